@@ -222,10 +222,16 @@ fn is_not_running(home: &Home) -> Failure {
 
 /// Waits until one of these, or of those who are connected, has lacked something for a while that it cannot have, and nobody lacks anything else.
 async fn they_cannot(home: &Home, peers: &[String]) -> Value {
-    let mut since = Instant::now();
+    let (mut since, mut warn_at) = (Instant::now(), Some(Instant::now() + 2 * synchronise::LACKS));
     loop {
         tokio::time::sleep(ASK).await;
         let now = synchronise::ask_now(home, &Question::Status).await.ok().flatten().and_then(Result::ok);
+        // While users change files, the wait does not end, although it cannot succeed.
+        if let Some(Err(skipped)) = now.as_ref().map(standing::skipped)
+            && warn_at.take_if(|at| *at <= Instant::now()).is_some()
+        {
+            tracing::warn!("still waiting, and {skipped}");
+        }
         match now.filter(|now| standing::cannot(now, peers)) {
             Some(now) if since.elapsed() >= synchronise::LACKS => return now,
             Some(_) => {}

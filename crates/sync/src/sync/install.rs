@@ -130,6 +130,11 @@ impl Installer {
                             let is_taken = error.kind() == io::ErrorKind::AlreadyExists;
                             return if is_taken { self.taken(shared, path) } else { Err(error) };
                         }
+                        // A scan would publish the changed name as a new directory, and the files below could never be installed.
+                        if shared.disk.find(path)?.is_none() && shared.disk.stat(path).is_ok() {
+                            self.within(shared, path, |disk| disk.remove_directory(path))?;
+                            return Err(io::Error::other("this disk cannot store its name: rename it on a peer"));
+                        }
                         return self.have_installed(shared, path, entry, heads, None);
                     }
                     Entry::Directory { mode } => {
@@ -416,9 +421,7 @@ impl Installer {
             return;
         };
         let stamp = was.stamp.expect("it was looked at");
-        if let Some(event) = was.is.base.first() {
-            shared.late.record(stamp.inode, *event, path.clone());
-        }
+        shared.index.record_origin(path, &was);
         match shared.store.keep(&shared.disk, &aside, content, successor, (stamp.size, stamp.mtime)) {
             Ok(is_written) => {
                 if is_written && !mutant!("sync_no_look_after_exchange") {

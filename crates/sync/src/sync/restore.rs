@@ -157,7 +157,7 @@ impl<F: FileSystem> Engine<F> {
     fn late_change(&self, old: ContentId, manifest: &Manifest, stat: &Stat) -> Option<Change> {
         let history = &self.shared.history;
         let has_old = |entry: &Entry| matches!(entry, Entry::File { content, .. } if *content == old);
-        // After a restart, nothing but the content tells which file it was: the latest event with this content whose file was replaced.
+        // Without an origin, the best guess is the latest event with this content whose file was replaced.
         let by_content = || {
             let is_replaced =
                 |path: &RelPath| !self.shared.index.get(path).is_some_and(|known| has_old(&known.is.entry));
@@ -165,8 +165,8 @@ impl<F: FileSystem> Engine<F> {
             events.filter(|event| is_replaced(&event.change.path)).last().map(|event| (event.id, event.change.path))
         };
         let is_old = |id: &EventId| history.get(id).and_then(|event| event.change.entry).as_ref().is_some_and(has_old);
-        let origin = self.shared.late.origin(stat.inode).filter(|(id, _)| is_old(id));
-        let (id, path) = origin.map(|(id, path)| (id, path.clone())).or_else(by_content)?;
+        let origin = self.shared.index.origin(stat.inode).filter(|origin| is_old(&origin.event));
+        let (id, path) = origin.map(|origin| (origin.event, origin.path.clone())).or_else(by_content)?;
         let Stat { size, mode, mtime, .. } = *stat;
         let entry = Entry::File { content: manifest.content(), size, mode: mode & 0o777, mtime };
         Some(Change { path, entry: Some(entry), replaces: vec![id], moved_from: None, forgets: false })

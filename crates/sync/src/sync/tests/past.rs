@@ -8,7 +8,7 @@ use crate::merge::{ContentId, Entry, PRIVATE, RelPath};
 use crate::sim::net::{Net, path};
 use crate::sync::{Keep, Notice};
 
-use super::{WHILE, files};
+use super::{LONG, WHILE, files};
 
 #[test]
 fn what_one_deleted_or_overwrote_comes_back_from_whoever_kept_it() {
@@ -312,6 +312,41 @@ fn late_write_to_a_conflict_copy_leaves_the_original_unchanged() {
     net.peers[1].engine.as_mut().unwrap().touch_old(content);
     net.run(WHILE);
     assert_eq!(net.agreed(), files(&[("a", "two"), (&copy, "late")]));
+}
+
+/// Two peers with the files `one`, `two` and a conflict copy of `a`, which all have the same text.
+fn three_files_with_one_text() -> (Net, [String; 3]) {
+    let mut net = Net::new(2);
+    net.cut(0, 1);
+    ["a", "one", "two"].iter().for_each(|name| net.save(0, name, "template"));
+    net.run(WHILE);
+    net.save(1, "a", "winner");
+    net.run(WHILE);
+    net.connect(0, 1);
+    net.run(WHILE);
+    let copy = net.agreed().into_keys().find(|name| name.contains("conflict")).unwrap();
+    (net, [copy, "one".to_owned(), "two".to_owned()])
+}
+
+/// After a restart, the text went to another file with the same content.
+#[test]
+fn late_write_after_a_restart_changes_only_the_open_file() {
+    for (written, in_order) in (0..3).flat_map(|written| [(written, true), (written, false)]) {
+        let (mut net, names) = three_files_with_one_text();
+        let disk = net.peers[1].disk.peer();
+        let open = disk.open_to_edit(&path(&names[written])).unwrap();
+        names.iter().for_each(|name| net.remove(0, name));
+        assert!(net.run_until(LONG, |net| net.tree(1).len() == 1));
+        net.stop(1, in_order);
+        net.run(WHILE);
+        disk.editor().write_at(&open, b"template, late", 0).unwrap();
+        disk.close_edited(&open);
+        net.start(1);
+        net.connect_all();
+        net.run(LONG);
+        let expected = files(&[("a", "winner"), (&names[written], "template, late")]);
+        assert_eq!(net.agreed(), expected, "orderly stop: {in_order}");
+    }
 }
 
 /// The content that some event has for this text.

@@ -86,3 +86,19 @@ fn name_that_a_disk_normalises_changes_everywhere() {
     net.run(LONG);
     assert_eq!(net.agreed(), files(&[("a\u{308}", "changed")]));
 }
+
+/// All peers got an empty directory with the changed name.
+#[test]
+fn directory_name_that_a_disk_changes_is_only_reported() {
+    let mut net = beside(Quirks { normalises: true, ..Quirks::default() });
+    net.save(0, "\u{e4}/1", "one");
+    net.save(0, "other", "text");
+    net.run(LONG);
+    assert_eq!(net.tree(0), files(&[("\u{e4}", "/"), ("\u{e4}/1", "one"), ("other", "text")]));
+    assert_eq!(net.tree(1), files(&[("other", "text")]));
+    let troubles = net.troubles();
+    assert!(troubles.iter().any(|(why, _)| why.contains("cannot store its name")), "{troubles:?}");
+    net.rename(0, "\u{e4}", "ae");
+    net.run(LONG);
+    assert_eq!(net.agreed(), files(&[("ae", "/"), ("ae/1", "one"), ("other", "text")]));
+}

@@ -6,111 +6,29 @@
 //! place](Index::begin_placement), because the user may replace that file before the index has it. And it says how much of the log it knows:
 //! what was told after that was on the disk.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod record;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::ops::Bound;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 
-use crate::folder::{FileSystem, Kind, Stat};
-use crate::merge::{ContentId, Disk, Entry, EventId, OnDisk, RelPath, WallTime};
-use netbelt_machines::wire::{WireError, put_sized, take_sized};
+use crate::folder::FileSystem;
+use crate::merge::{ContentId, Disk, OnDisk, RelPath};
+pub(super) use record::{Known, Placement, Stamp};
+use record::{Origin, Record, next_frame, put_frame, put_origin, put_placement, put_record, put_state, take_record};
 
 /// A frame is written when so many bytes have come together, or when there is time.
 const FRAME: usize = 1 << 20;
 /// The file is written anew when it is this many times as long as it has to be.
 const LOOSE: u64 = 3;
+/// The number of replaced and deleted files whose origin the index keeps. For older files, the engine finds the event by the content.
+const MOST_ORIGINS: usize = 10_000;
 /// What begins the file: its format.
 const MAGIC: &[u8; 8] = b"nbindex1";
 /// What ends it, after a life that ended in order.
 const END: &[u8] = b"end";
-
-/// What the file says of a path.
-enum Record {
-    Gone,
-    There(Known),
-    /// The disk was about to follow the tree there.
-    Begun,
-    /// Something was about to get its place there.
-    Placement(Placement),
-    /// So many events of the log are noted.
-    Noted(u64),
-    /// The log has this inode. A restored or copied directory has another one.
-    Home(u64),
-}
-const GONE: u8 = 0;
-const THERE: u8 = 1;
-const BEGUN: u8 = 2;
-const NOTED: u8 = 3;
-const PLACEMENT: u8 = 4;
-const HOME: u8 = 5;
-
-/// How a file looked: while that is the same, so is its content.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stamp {
-    pub(super) size: u64,
-    pub(super) mode: u32,
-    pub(super) mtime: WallTime,
-    pub(super) ctime: WallTime,
-    pub(super) inode: u64,
-    pub(super) device: u64,
-    pub(super) is_directory: bool,
-}
-
-impl Stamp {
-    pub(super) const fn of(stat: &Stat) -> Self {
-        let Stat { size, mode, mtime, ctime, inode, device, .. } = *stat;
-        let is_directory = matches!(stat.kind, Kind::Directory);
-        Self { size, mode: mode & 0o777, mtime, ctime, inode, device, is_directory }
-    }
-
-    /// Whether it is the same file with the same content, under another name perhaps: a rename changes only the time of change.
-    pub(super) fn is_moved(&self, other: &Self) -> bool {
-        Self { ctime: other.ctime, ..*self } == *other
-    }
-}
-
-/// Something on the disk.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Known {
-    pub(super) is: OnDisk,
-    /// None: it has to be read before anything is said about it.
-    pub(super) stamp: Option<Stamp>,
-    /// It was read so soon after its last change that another one may have the same time.
-    pub(super) is_fresh: bool,
-    /// A power cut may still undo it.
-    pub(super) is_unsure: bool,
-    /// That it is gone, or to go, is not believed until somebody says so.
-    pub(super) is_held: bool,
-}
-
-impl Known {
-    /// The content of a file.
-    const fn content(&self) -> Option<ContentId> {
-        match self.is.entry {
-            Entry::File { content, .. } => Some(content),
-            _ => None,
-        }
-    }
-}
-
-/// A file, symlink or directory that one rename or exchange puts in its place.
-#[derive(Clone, Debug)]
-pub(super) struct Placement {
-    /// Its name before that. Afterwards the name is free, or has what was at the place before.
-    pub(super) temp: RelPath,
-    /// What the place has afterwards.
-    pub(super) known: Known,
-}
-
-impl Placement {
-    /// Returns true if it has got its place. A backup copies files to other inodes, so that only size and time identify what has the name.
-    fn is_done<F: FileSystem>(&self, disk: &F) -> io::Result<bool> {
-        let look = |stamp: Stamp| (stamp.is_directory, stamp.size, stamp.mtime);
-        let there = disk.find(&self.temp)?.map(|stat| look(Stamp::of(&stat)));
-        Ok(there.is_none() || there != self.known.stamp.map(look))
-    }
-}
 
 /// All that is on the disk.
 pub(super) struct Index<F: FileSystem> {
@@ -120,6 +38,8 @@ pub(super) struct Index<F: FileSystem> {
     replaced: Vec<ContentId>,
     /// A file may have several names.
     inodes: BTreeSet<(u64, RelPath)>,
+    /// The latest files that the engine replaced or deleted, from the oldest to the newest.
+    origins: VecDeque<Origin>,
     /// Files of which git makes a single one now and then, by itself.
     packed: usize,
     /// Grows with every change.
@@ -179,6 +99,7 @@ impl<F: FileSystem> Index<F> {
             contents: BTreeSet::new(),
             replaced: Vec::new(),
             inodes: BTreeSet::new(),
+            origins: VecDeque::new(),
             packed: 0,
             version: 0,
             file,
@@ -241,6 +162,7 @@ impl<F: FileSystem> Index<F> {
                 match record {
                     Record::Noted(events) => self.noted = Some(events),
                     Record::Home(inode) => self.old_home = Some(inode),
+                    Record::Origin(inode, event) => self.push_origin(Origin { inode, event, path }),
                     Record::There(known) => {
                         self.begun.remove(&path);
                         placements.remove(&path);
@@ -266,6 +188,7 @@ impl<F: FileSystem> Index<F> {
     fn fill(&mut self, paths: BTreeMap<RelPath, Known>) {
         let mut pool = BytesMut::new();
         self.paths = paths.into_iter().map(|(path, known)| (path.copied_to(&mut pool), known)).collect();
+        self.origins.iter_mut().for_each(|origin| origin.path = origin.path.copied_to(&mut pool));
         self.contents = self.paths.iter().filter_map(|(path, known)| Some((known.content()?, path.clone()))).collect();
         self.inodes = self.paths.iter().filter_map(|(path, known)| Some((known.stamp?.inode, path.clone()))).collect();
         self.packed = self.contents.iter().filter(|(_, path)| git_of(path).is_some()).count();
@@ -322,6 +245,27 @@ impl<F: FileSystem> Index<F> {
     pub(super) fn with_inode(&self, inode: u64) -> impl Iterator<Item = &RelPath> {
         let from = (inode, RelPath::root());
         self.inodes.range(from..).take_while(move |(other, _)| *other == inode).map(|(_, path)| path)
+    }
+
+    /// Records that the engine has replaced or deleted the file `was` at this path.
+    pub(super) fn record_origin(&mut self, path: &RelPath, was: &Known) {
+        if let (Some(stamp), Some(event), Some(_)) = (was.stamp, was.is.base.first(), was.content()) {
+            let origin = Origin { inode: stamp.inode, event: *event, path: path.clone() };
+            put_origin(&mut self.news, &origin);
+            self.push_origin(origin);
+        }
+    }
+
+    fn push_origin(&mut self, origin: Origin) {
+        if self.origins.len() == MOST_ORIGINS {
+            self.origins.pop_front();
+        }
+        self.origins.push_back(origin);
+    }
+
+    /// Returns the origin of the replaced or deleted file with this inode.
+    pub(super) fn origin(&self, inode: u64) -> Option<&Origin> {
+        self.origins.iter().rev().find(|origin| origin.inode == inode)
     }
 
     /// Returns the contents that a path had until it was changed or removed, since the last call. Another path may still have them.
@@ -452,7 +396,7 @@ impl<F: FileSystem> Index<F> {
     /// # Errors
     /// Those of the disk. Then it is tried again the next time.
     pub(super) fn save(&mut self, disk: &F, noted: Option<usize>, ends: bool) -> io::Result<()> {
-        let needed = self.paths.len() as u64 * 200;
+        let needed = (self.paths.len() + self.origins.len()) as u64 * 200;
         if self.len > LOOSE * (needed + FRAME as u64) {
             return self.rewrite(disk, noted, ends);
         }
@@ -487,6 +431,7 @@ impl<F: FileSystem> Index<F> {
                 frame.clear();
             }
         }
+        self.origins.iter().for_each(|origin| put_origin(&mut frame, origin));
         put_state(&mut frame, &self.begun, noted, self.old_home.unwrap_or(self.home));
         put_frame(&mut frames, &frame);
         if ends {
@@ -514,148 +459,4 @@ pub(super) fn git_of(path: &RelPath) -> Option<RelPath> {
 
 fn file() -> RelPath {
     RelPath::private("index")
-}
-
-/// Length, checksum, and what stands in it.
-fn put_frame(out: &mut BytesMut, body: &[u8]) {
-    out.put_u32(body.len() as u32);
-    out.put_u32(crc32c::crc32c(body));
-    out.put_slice(body);
-}
-
-fn next_frame(from: &mut Bytes) -> Option<Bytes> {
-    let mut rest = from.clone();
-    let (len, sum) = (rest.try_get_u32().ok()? as usize, rest.try_get_u32().ok()?);
-    let body = (rest.len() >= len).then(|| rest.split_to(len))?;
-    *from = rest;
-    (crc32c::crc32c(&body) == sum).then_some(body)
-}
-
-/// Writes what does not belong to a single path: where something was begun, how much of the log is noted, and the inode of the log.
-fn put_state(out: &mut BytesMut, begun: &BTreeSet<RelPath>, noted: Option<usize>, home: u64) {
-    put_sized(out, &[]);
-    out.put_u8(HOME);
-    out.put_u64(home);
-    for path in begun {
-        put_sized(out, path.as_bytes());
-        out.put_u8(BEGUN);
-    }
-    if let Some(events) = noted {
-        put_sized(out, &[]); // it is of no path
-        out.put_u8(NOTED);
-        out.put_u64(events as u64);
-    }
-}
-
-fn put_record(out: &mut BytesMut, path: &RelPath, known: Option<&Known>) {
-    put_sized(out, path.as_bytes());
-    let Some(known) = known else { return out.put_u8(GONE) };
-    out.put_u8(THERE);
-    put_known(out, known);
-}
-
-fn put_known(out: &mut BytesMut, Known { is, stamp, is_fresh, is_unsure, is_held }: &Known) {
-    put_on_disk(out, is);
-    out.put_u8((*is_fresh).into());
-    out.put_u8(u8::from(*is_unsure) + 2 * u8::from(*is_held));
-    out.put_u8(stamp.is_some().into());
-    if let Some(Stamp { size, mode, mtime, ctime, inode, device, is_directory }) = stamp {
-        out.put_u64(*size);
-        out.put_u32(*mode);
-        out.put_i64(mtime.0);
-        out.put_i64(ctime.0);
-        out.put_u64(*inode);
-        out.put_u64(*device);
-        out.put_u8((*is_directory).into());
-    }
-}
-
-fn put_placement(out: &mut BytesMut, path: &RelPath, Placement { temp, known }: &Placement) {
-    put_sized(out, path.as_bytes());
-    out.put_u8(PLACEMENT);
-    put_sized(out, temp.name());
-    put_known(out, known);
-}
-
-fn take_record(from: &mut Bytes) -> Result<(RelPath, Record), WireError> {
-    let path = take_sized(from)?;
-    let path =
-        if path.is_empty() { RelPath::root() } else { RelPath::new(path).map_err(|_| WireError::Bad("path"))? };
-    match from.try_get_u8()? {
-        GONE => Ok((path, Record::Gone)),
-        BEGUN => Ok((path, Record::Begun)),
-        NOTED => Ok((path, Record::Noted(from.try_get_u64()?))),
-        HOME => Ok((path, Record::Home(from.try_get_u64()?))),
-        PLACEMENT => {
-            let name = take_sized(from)?;
-            let name = std::str::from_utf8(&name).map_err(|_| WireError::Bad("name of a temporary file"))?;
-            let temp = RelPath::private(&format!("tmp/{name}"));
-            Ok((path, Record::Placement(Placement { temp, known: take_known(from)? })))
-        }
-        THERE => Ok((path, Record::There(take_known(from)?))),
-        value => Err(WireError::Unknown { what: "kind of record", value }),
-    }
-}
-
-fn take_known(from: &mut Bytes) -> Result<Known, WireError> {
-    let is = take_on_disk(from)?;
-    let (is_fresh, flags) = (from.try_get_u8()? == 1, from.try_get_u8()?);
-    let stamp = if from.try_get_u8()? == 0 {
-        None
-    } else {
-        Some(Stamp {
-            size: from.try_get_u64()?,
-            mode: from.try_get_u32()?,
-            mtime: WallTime(from.try_get_i64()?),
-            ctime: WallTime(from.try_get_i64()?),
-            inode: from.try_get_u64()?,
-            device: from.try_get_u64()?,
-            is_directory: from.try_get_u8()? == 1,
-        })
-    };
-    Ok(Known { is, stamp, is_fresh, is_unsure: flags & 1 != 0, is_held: flags & 2 != 0 })
-}
-
-fn put_on_disk(out: &mut BytesMut, OnDisk { entry, base }: &OnDisk) {
-    match entry {
-        Entry::File { content, size, mode, mtime } => {
-            out.put_u8(0);
-            out.put_slice(&content.0);
-            out.put_u64(*size);
-            out.put_u32(*mode);
-            out.put_i64(mtime.0);
-        }
-        Entry::Directory { mode } => {
-            out.put_u8(1);
-            out.put_u32(*mode);
-        }
-        Entry::Symlink { target } => {
-            out.put_u8(2);
-            put_sized(out, target);
-        }
-    }
-    out.put_u16(base.len() as u16);
-    base.iter().for_each(|id| out.put_slice(&id.0));
-}
-
-fn take_on_disk(from: &mut Bytes) -> Result<OnDisk, WireError> {
-    fn id(from: &mut Bytes) -> Result<[u8; 32], WireError> {
-        let mut id = [0; 32];
-        from.try_copy_to_slice(&mut id)?;
-        Ok(id)
-    }
-    let entry = match from.try_get_u8()? {
-        0 => Entry::File {
-            content: ContentId(id(from)?),
-            size: from.try_get_u64()?,
-            mode: from.try_get_u32()?,
-            mtime: WallTime(from.try_get_i64()?),
-        },
-        1 => Entry::Directory { mode: from.try_get_u32()? },
-        2 => Entry::Symlink { target: take_sized(from)?[..].into() },
-        value => return Err(WireError::Unknown { what: "kind of entry", value }),
-    };
-    let count = from.try_get_u16()?;
-    let base = (0..count).map(|_| id(from).map(EventId)).collect::<Result<_, _>>()?;
-    Ok(OnDisk { entry, base })
 }
