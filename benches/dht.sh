@@ -2,6 +2,7 @@
 # How many find_node a second of the processor a node answers: dht-node beside an echo that answers in batches and does nothing else, the
 # crate mainline and libtorrent (Debian: python3-libtorrent), one after the other, in rounds. Then, of dht-node: signed puts, pings during a
 # flood of puts with bad tokens, and its memory, idle and after values from a million addresses.
+# dht-node/json also prints an event for each query, which the other programs do not.
 # Environment: NETBELT_BIN, where the tools are (default: target/dist); ROUNDS (3); SECONDS_EACH (3); VALUES (1000000)
 set -eu
 
@@ -31,8 +32,8 @@ serve() {
     : >"$work/ready"
     taskset -c 0 "$@" >"$work/ready" 2>"$work/trouble" <&9 &
     server=$!
-    eventually grep -q port "$work/ready" || eventually grep -q addr "$work/ready" || fail "$1: $(cat "$work/trouble")"
-    port=$(sed -n '1s/.*\("port": *\|"addr":"127.0.0.1:\)\([0-9]*\).*/\2/p' "$work/ready")
+    eventually grep -Eq 'port|127.0.0.1:' "$work/ready" || fail "$1: $(cat "$work/trouble")"
+    port=$(sed -n '1s/.*\("port": *\|127.0.0.1:\)\([0-9]*\).*/\2/p' "$work/ready")
 }
 stop() {
     kill "$server"
@@ -48,7 +49,9 @@ others=$(tr -dc '0-9,' <"$work/neighbours" | sed 's/[0-9][0-9]*/127.0.0.1:&/g')
 # shellcheck disable=SC2046,SC2086  # one word a node
 node() {
     case $1 in
-    dht-node) serve "$NETBELT_BIN/dht-node" --quiet --listen 127.0.0.1:0 --json --bootstrap "$others" ;;
+    dht-node) serve "$NETBELT_BIN/dht-node" --quiet --listen 127.0.0.1:0 --bootstrap "$others" ;;
+    dht-node/json) serve "$NETBELT_BIN/dht-node" --json --listen 127.0.0.1:0 --bootstrap "$others" ;;
+    dht-node/state) serve "$NETBELT_BIN/dht-node" --quiet --listen 127.0.0.1:0 --bootstrap "$others" --state "$work/state" ;;
     echo) serve "$load" echo 282 ;;
     mainline) serve "$load" mainline $(echo $others | tr , ' ') ;;
     libtorrent) serve /usr/bin/python3 "$root/tests/interop/libtorrent_node.py" $(echo $others | tr , ' ') ;;
@@ -59,7 +62,7 @@ each=${SECONDS_EACH:-3}
 echo "find_node answered in a second of the processor"
 for round in $(seq "${ROUNDS:-3}"); do
     line="round $round:"
-    for program in dht-node echo libtorrent mainline; do
+    for program in dht-node dht-node/json echo libtorrent mainline; do
         if [ $program = libtorrent ] && ! /usr/bin/python3 -c 'import libtorrent' 2>/dev/null; then continue; fi
         node $program
         if [ $program = echo ]; then what='answers'; else what='find'; fi
@@ -74,6 +77,9 @@ node dht-node
 printf 'idle: %s KiB resident\n' "$(kib)"
 printf 'signed puts: %s\n' "$("$load" put "$port" "$server" "$each")"
 printf 'a flood of puts with bad tokens: %s\n' "$("$load" flood "$port" "$each" 50000)"
+stop
+node dht-node/state
+printf 'signed puts with --state: %s\n' "$("$load" put "$port" "$server" "$each")"
 stop
 node dht-node
 printf 'values from as many addresses: %s' "$("$load" fill "127.0.0.1:$port" "${VALUES:-1000000}")"

@@ -15,6 +15,8 @@ use crate::threads;
 
 /// Events that may wait for a slow reader.
 const QUEUE: usize = 64 << 10;
+/// The number of events that share one write. Together they usually fit into the 4,096 bytes that a pipe does not mix with other writers.
+const TOGETHER: usize = 16;
 
 /// Where events go. Cloned for each who has some.
 #[derive(Clone, Debug)]
@@ -46,25 +48,22 @@ impl Events {
     pub fn start_on(stream: Stream, closed: CancellationToken) -> io::Result<Self> {
         let (queue, items) = sync_channel(QUEUE);
         threads::spawn("events", move || {
-            for item in items {
-                match item {
-                    Item::Line(line) => {
-                        let line = format!("{line}\n");
-                        let written = match stream {
-                            Stream::Stdout => {
-                                let mut stdout = io::stdout().lock();
-                                stdout.write_all(line.as_bytes()).and_then(|()| stdout.flush())
-                            }
-                            Stream::Stderr => io::stderr().write_all(line.as_bytes()),
-                            Stream::Nowhere => Ok(()),
-                        };
-                        if written.is_err() {
-                            closed.cancel();
-                            return;
-                        }
+            let mut text = String::new();
+            while let Ok(first) = items.recv() {
+                // Lines that are already queued share one write.
+                let mut marks = Vec::new();
+                for item in [first].into_iter().chain(items.try_iter().take(TOGETHER)) {
+                    match item {
+                        Item::Line(line) => text.extend([&line, "\n"]),
+                        Item::Mark(written) => marks.push(written),
                     }
-                    Item::Mark(written) => written.notify_one(),
                 }
+                if write(stream, &text).is_err() {
+                    closed.cancel();
+                    return;
+                }
+                text.clear();
+                marks.iter().for_each(|written| written.notify_one());
             }
         })?;
         Ok(Self { queue, lost: Arc::default() })
@@ -97,5 +96,16 @@ impl Events {
             true
         };
         tokio::time::timeout(time, all).await.unwrap_or(false)
+    }
+}
+
+fn write(stream: Stream, text: &str) -> io::Result<()> {
+    match stream {
+        Stream::Stdout => {
+            let mut stdout = io::stdout().lock();
+            stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush())
+        }
+        Stream::Stderr => io::stderr().write_all(text.as_bytes()),
+        Stream::Nowhere => Ok(()),
     }
 }

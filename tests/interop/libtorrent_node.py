@@ -1,4 +1,7 @@
-"""A node of libtorrent. Its bootstrap nodes are arguments; on stdin a question a line, on stdout an answer a line, as JSON."""
+"""A node of libtorrent. Its bootstrap nodes are arguments; on stdin a question a line, on stdout an answer a line, as JSON.
+
+With --bans, the node bans an address that sends too much, as libtorrent does by default.
+"""
 
 import collections
 import hashlib
@@ -91,14 +94,14 @@ def main():
         # All nodes of a test have one address, and much to say.
         "dht_restrict_routing_ips": False,
         "dht_restrict_search_ips": False,
-        "dht_block_ratelimit": 1_000_000,
+        "dht_block_ratelimit": lt.default_settings()["dht_block_ratelimit"] if "--bans" in sys.argv else 1_000_000,
         "dht_upload_rate_limit": 100_000_000,
         "alert_mask": lt.alert.category_t.all_categories,
     })
     alerts = Alerts(session)
     port = alerts.next(lt.listen_succeeded_alert, lambda one: one.socket_type == lt.socket_type_t.udp).port
     # Not as its bootstrap nodes: those never come into its table.
-    others = [node.rsplit(":", 1) for node in sys.argv[1:]]
+    others = [node.rsplit(":", 1) for node in sys.argv[1:] if node != "--bans"]
     while others and not sum(bucket["num_nodes"] for bucket in known(session, alerts)):
         for host, udp in others:
             session.add_dht_node((host, int(udp)))

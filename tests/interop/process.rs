@@ -57,15 +57,20 @@ pub(crate) struct Foreign {
 impl Foreign {
     /// Debian's libtorrent: its module is for the system's Python, not for another one in the path.
     pub(crate) fn libtorrent(bootstrap: &[SocketAddr]) -> Option<Self> {
-        Self::start("/usr/bin/python3", &["-c", "import libtorrent"], "libtorrent_node.py", bootstrap)
+        Self::start("/usr/bin/python3", &["-c", "import libtorrent"], &["libtorrent_node.py"], bootstrap)
+    }
+
+    /// A single node of libtorrent with its default limit for the datagrams from one address.
+    pub(crate) fn strict_libtorrent() -> Option<Self> {
+        Self::start("/usr/bin/python3", &["-c", "import libtorrent"], &["libtorrent_node.py", "--bans"], &[])
     }
 
     pub(crate) fn bittorrent_dht(bootstrap: &[SocketAddr]) -> Option<Self> {
         let import = ["--input-type=module", "--eval", "import 'bittorrent-dht'"];
-        Self::start("node", &import, "bittorrent_dht_node.mjs", bootstrap)
+        Self::start("node", &import, &["bittorrent_dht_node.mjs"], bootstrap)
     }
 
-    fn start(interpreter: &str, import: &[&str], script: &str, bootstrap: &[SocketAddr]) -> Option<Self> {
+    fn start(interpreter: &str, import: &[&str], script: &[&str], bootstrap: &[SocketAddr]) -> Option<Self> {
         let here = Path::new(env!("CARGO_MANIFEST_DIR"));
         let command = || {
             let mut command = Command::new(interpreter);
@@ -76,7 +81,7 @@ impl Foreign {
             println!("left out: {interpreter} {} does not work here", import.join(" "));
             return None;
         }
-        let mut process = Process::start(command().arg(script).args(bootstrap.iter().map(ToString::to_string)));
+        let mut process = Process::start(command().args(script).args(bootstrap.iter().map(ToString::to_string)));
         let port = process.line()["port"].as_u64().unwrap();
         Some(Self { process, addr: ([127, 0, 0, 1], port.try_into().unwrap()).into() })
     }

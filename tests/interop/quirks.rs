@@ -3,13 +3,14 @@
 //! libtorrent keeps 700 items by default, and accepts only packets that end in `e`.
 
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use mainline::MutableItem;
 use serde_bencode::value::Value;
 use serde_json::json;
 
 use crate::netbelt::Netbelt;
-use crate::process::hex;
+use crate::process::{Foreign, hex};
 use crate::program::{Node, Owned, PATIENCE, Program};
 use crate::raw::{Dict, Raw, ask, at, bytes, contact, decode, dict, inner};
 
@@ -41,6 +42,15 @@ fn bittorrent_dht_takes_a_value_of_several_items() {
     takes_a_value_of_several_items(Program::BittorrentDht);
 }
 
+/// By default, libtorrent bans an address for five minutes after 50 datagrams within ten seconds.
+#[test]
+fn libtorrent_does_not_ban_a_large_put() {
+    let Some(node) = Foreign::strict_libtorrent() else { return };
+    let value: String = (0..4000).map(|number| format!("{number} ")).collect();
+    let tools = Netbelt::guest(node.addr());
+    assert_eq!(tools.call("dht-put", &["large", &value]).unwrap()["copies"], 1);
+}
+
 /// What is stored at a node made by hand.
 fn stores(method: &[u8], _args: &Dict) -> Option<(&'static str, Value)> {
     let said = match method {
@@ -52,7 +62,11 @@ fn stores(method: &[u8], _args: &Dict) -> Option<(&'static str, Value)> {
 
 #[test]
 fn mainline_drops_what_has_another_form_than_ours() {
-    let raw = Raw::start(stores);
+    let has_value = AtomicBool::new(false);
+    let raw = Raw::start(move |method, args| match (method, has_value.fetch_or(method == b"put", Ordering::Relaxed)) {
+        (b"get", true) => Some(("r", Value::Dict(dict([("id", bytes(ID)), ("v", bytes("hello"))])))),
+        _ => stores(method, args),
+    });
     Netbelt::guest(raw.addr).call("dht-put", &["--immutable", "hello"]).unwrap();
     let mut heard: Vec<_> = raw.heard.try_iter().collect();
     let node = Netbelt::start(&[raw.addr]);

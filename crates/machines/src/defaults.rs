@@ -409,8 +409,8 @@ pub const MAX_JOBLOG_LINE: usize = 16 << 20;
 pub const DHT_PATIENCE: Duration = Duration::from_secs(10);
 /// Pauses between two times that a node without contacts asks those it was told of: doubled each time, within these limits.
 pub const DHT_ENTRANCE_PAUSES: RangeInclusive<Duration> = Duration::from_millis(250)..=Duration::from_secs(60);
-/// Chunks of a large value that are stored or fetched at a time: each is a search of its own, with up to eight answers on their way,
-/// for which the socket's buffer has room.
+/// The limit for chunks of a large value that are stored or fetched at a time. Each one is a search with up to eight answers in flight,
+/// for which the buffer of the socket has room.
 pub const DHT_CHUNKS_AT_ONCE: usize = 64;
 /// Times that a chunk is tried: datagrams are lost.
 pub const DHT_CHUNK_TRIES: usize = 3;
@@ -418,10 +418,9 @@ pub const DHT_CHUNK_TRIES: usize = 3;
 pub const DHT_POLITE_BYTES: usize = 16 << 10;
 /// Copies of a value that are enough, where there are so many nodes.
 pub const DHT_MIN_COPIES: usize = 3;
-/// How often nodes are told anew what is to be kept. They forget it after two hours (BEP 44), and between the first two times there may
-/// be twice this: the first time all is told at once, and then one after the other.
+/// How often `dht-node --keep` stores a value again. Nodes delete a value after two hours (BEP 44), so one renewal may fail.
 pub const DHT_RENEWAL: Duration = Duration::from_secs(45 * 60);
 /// After so long a node tries again what nobody has taken.
 pub const DHT_RENEWAL_RETRY: Duration = Duration::from_secs(60);
-/// How often a node writes down whom it knows: after a crash most of them are still there.
+/// The pause between two writes of `dht-node --state`, once the file has enough nodes. After a crash, most of them still run.
 pub const DHT_STATE_PAUSE: Duration = Duration::from_secs(180);

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::entrance::{Entrance, families, keep_in};
 use super::node::{Answers, Node, Way};
-use super::trace;
+use super::{remembered, trace};
 use crate::cli::{Failure, Kind, Output, args};
 use crate::defaults::{DHT_ENTRANCE_PAUSES, DHT_PATIENCE};
 use crate::kademlia::{Config, Event, Found, Kademlia, Place, Search, Store, Stored};
@@ -48,6 +48,8 @@ impl Reach {
 #[derive(Clone)]
 pub(in crate::tools) struct Client {
     node: Node,
+    /// The bootstrap nodes as the user has named them.
+    names: Vec<String>,
     started: Instant,
     timeout: Option<Duration>,
 }
@@ -67,7 +69,7 @@ impl Client {
             .local_addr()
             .map_err(|error| Failure::local(format!("cannot read the address of the socket: {error}")))?;
         let networks = families(addr, &names).into_iter().map(|family| (family, None)).collect();
-        let machine = Kademlia::new(Config { read_only: true, networks, ..Config::new(entropy()?) });
+        let machine = Kademlia::new(Config { read_only: true, networks, port: addr.port(), ..Config::new(entropy()?) });
         let (answers, tracer) = (Answers::new(), output.clone());
         let taken = answers.clone();
         let on_event = move |event| {
@@ -86,8 +88,22 @@ impl Client {
         });
         handle.start().await.map_err(|stopped| Failure::local(stopped.to_string()))?;
         let node = Node::new(handle, answers);
-        tokio::spawn(keep_in(node.clone(), names, |_| false));
-        Ok(Self { node, started, timeout: reach.timeout })
+        tokio::spawn(keep_in(node.clone(), names.clone(), remembered::nodes(&names), |_| false));
+        Ok(Self { node, names, started, timeout: reach.timeout })
+    }
+
+    /// Remembers the nodes that have answered for later commands, and warns if no bootstrap node is among them.
+    pub(in crate::tools) async fn finish(&self) {
+        let contacts =
+            self.node.handle.inspect(|node| node.contacts().map(|contact| contact.at).collect::<Vec<_>>()).await;
+        let Some(contacts) = contacts.ok().filter(|contacts| !contacts.is_empty()) else { return };
+        let Way { bypassed, trouble, .. } = self.node.way().borrow().clone();
+        if bypassed.is_some_and(|bootstrap| !bootstrap.iter().any(|node| contacts.contains(node))) {
+            tracing::warn!(
+                "{trouble}. This command used nodes that earlier commands found through the same --bootstrap"
+            );
+        }
+        remembered::add(&self.names, contacts.into_iter().map(Into::into).collect());
     }
 
     /// Searches. While nobody answers it tries on, and fails in the end; that time was up before the end stands in [`Found::is_late`].

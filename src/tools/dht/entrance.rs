@@ -56,7 +56,14 @@ pub(in crate::tools) fn families(addr: SocketAddr, names: &[String]) -> Vec<Fami
 
 /// Shows the node the way whenever it knows nobody, or nobody any more in one of its networks, for ever: asks for the addresses of the names again each time, in longer and
 /// longer pauses. `is_own` tells the node's own address, which a list for all nodes may have, too.
-pub(in crate::tools) async fn keep_in(node: Node, names: Vec<String>, is_own: impl Fn(SocketAddr) -> bool) {
+///
+/// If the first attempt fails, the node also asks the `remembered` nodes.
+pub(in crate::tools) async fn keep_in(
+    node: Node,
+    names: Vec<String>,
+    remembered: Vec<SocketAddr>,
+    is_own: impl Fn(SocketAddr) -> bool,
+) {
     let mut way = node.way().subscribe();
     let (mut pause, mut told) = (*DHT_ENTRANCE_PAUSES.start(), String::new());
     loop {
@@ -98,6 +105,13 @@ pub(in crate::tools) async fn keep_in(node: Node, names: Vec<String>, is_own: im
         if tokio::time::timeout(pause, way.wait_for(Way::is_in)).await.is_ok() {
             pause = *DHT_ENTRANCE_PAUSES.start();
             continue;
+        }
+        if !remembered.is_empty() {
+            let all = entrances.iter().copied().chain(remembered.iter().copied().map(Endpoint::from)).collect();
+            if node.handle.request(Command::Bootstrap(all)).await.is_err() {
+                return;
+            }
+            node.way().send_modify(|way| (way.is_shown, way.bypassed) = (true, Some(entrances)));
         }
         // Not the first time, when all may just have started.
         if pause > *DHT_ENTRANCE_PAUSES.start() && told != trouble && way.borrow().known.is_empty() {

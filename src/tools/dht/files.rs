@@ -1,8 +1,8 @@
 //! Files that are there whole, or as they were before.
 
-use std::fs::{File, OpenOptions, Permissions};
+use std::fs::{DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, PermissionsExt};
 use std::path::Path;
 
 use tempfile::NamedTempFile;
@@ -34,17 +34,32 @@ pub(in crate::tools) fn new_beside(path: &Path) -> io::Result<NamedTempFile> {
     NamedTempFile::new_in(dir_of(path))
 }
 
-/// Writes items behind those that a file of records has, all of them or none.
+/// Creates the directory of a file if it is missing, for this user alone.
+pub(super) fn create_private_parent(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(dir_of(path))
+}
+
+/// Appends items to the file of `--save`.
 pub(in crate::tools) fn save(path: &Path, items: &[Item]) -> Result<(), Failure> {
-    let lines: String = items.iter().map(|item| record::line(item) + "\n").collect();
-    let append = || {
-        let mut file = OpenOptions::new().create(true).append(true).open(path)?;
-        let before = file.metadata()?;
-        let written = file.write_all(lines.as_bytes());
-        if written.is_err() && before.is_file() {
-            file.set_len(before.len())?;
-        }
-        written
-    };
-    append().map_err(|error| Failure::local(format!("cannot write --save {}: {error}", path.display())))
+    append(path, items).map_err(|error| Failure::local(format!("cannot write --save {}: {error}", path.display())))
+}
+
+/// Appends items to a file of records: all of them, or none.
+pub(in crate::tools) fn append(path: &Path, items: &[Item]) -> io::Result<()> {
+    let mut lines: String = items.iter().map(|item| record::line(item) + "\n").collect();
+    let mut file = OpenOptions::new().create(true).append(true).open(path)?;
+    let before = file.metadata()?;
+    // An editor may have removed the end of the last line.
+    let mut last = [b'\n'];
+    if before.is_file() && before.len() > 0 && !items.is_empty() {
+        let _ = File::open(path).and_then(|file| file.read_exact_at(&mut last, before.len() - 1)); // it may not be readable
+    }
+    if last != [b'\n'] {
+        lines.insert(0, '\n');
+    }
+    let written = file.write_all(lines.as_bytes());
+    if written.is_err() && before.is_file() {
+        file.set_len(before.len())?;
+    }
+    written
 }

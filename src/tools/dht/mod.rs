@@ -6,4 +6,6 @@ pub(super) mod entrance;
 pub(super) mod files;
 pub(super) mod node;
 pub(super) mod owner;
+mod remembered;
 mod trace;
+pub(super) mod whole;

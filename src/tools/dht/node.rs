@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
 use crate::cli::Failure;
-use crate::kademlia::{Command, Event, Family, Found, Kademlia, Place, RequestId, Search, Store, Stored};
+use crate::kademlia::{Command, Endpoint, Event, Family, Found, Kademlia, Place, RequestId, Search, Store, Stored};
 use crate::net::driver::{Handle, Stopped};
 
 /// What a machine tells, and who waits for it. Cheap to clone.
@@ -31,6 +31,8 @@ pub(in crate::tools) struct Way {
     pub(in crate::tools) lost: BTreeSet<Family>,
     /// It was told whom to ask.
     pub(in crate::tools) is_shown: bool,
+    /// The addresses of the bootstrap nodes, if remembered nodes were asked in addition to them.
+    pub(in crate::tools) bypassed: Option<Vec<Endpoint>>,
     /// What was in vain the last time; nothing before the first.
     pub(in crate::tools) trouble: String,
 }
@@ -90,6 +92,7 @@ impl Answers {
             Event::Answered { .. }
             | Event::Queried { .. }
             | Event::Kept { .. }
+            | Event::Full { .. }
             | Event::Expired { .. }
             | Event::Renamed { .. } => Some(event),
         }

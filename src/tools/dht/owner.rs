@@ -1,8 +1,8 @@
 //! The owner's key: who has it may change what is under his names.
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io::{ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use ed25519_dalek::SigningKey;
@@ -17,13 +17,17 @@ pub(in crate::tools) fn path(key: Option<&Path>) -> Result<PathBuf, Failure> {
     if let Some(key) = key {
         return Ok(key.to_owned());
     }
-    let data = std::env::var_os("XDG_DATA_HOME").map(PathBuf::from).filter(|dir| dir.is_absolute());
-    let home = || std::env::home_dir().filter(|dir| dir.is_absolute()).map(|home| home.join(".local/share"));
-    let data = data.or_else(home);
-    let data = data.ok_or_else(|| {
+    let directory = data_directory().ok_or_else(|| {
         Failure::local("no place for your key: this user has no home directory. Name a file with --key")
     })?;
-    Ok(data.join("netbelt/dht.key"))
+    Ok(directory.join("dht.key"))
+}
+
+/// Returns the directory for the files of this user.
+pub(super) fn data_directory() -> Option<PathBuf> {
+    let data = std::env::var_os("XDG_DATA_HOME").map(PathBuf::from).filter(|dir| dir.is_absolute());
+    let home = || std::env::home_dir().filter(|dir| dir.is_absolute()).map(|home| home.join(".local/share"));
+    Some(data.or_else(home)?.join("netbelt"))
 }
 
 /// The key in that file; None when there is none.
@@ -55,9 +59,7 @@ pub(in crate::tools) fn read_or_make(path: &Path) -> Result<SigningKey, Failure>
         Failure::local(format!("cannot create a key: the system provides no random numbers: {error}"))
     })?;
     let make = || {
-        if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
-            DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-        }
+        files::create_private_parent(path)?;
         let mut file = files::new_beside(path)?;
         file.write_all(format!("{}\n", hex::of(&seed)).as_bytes())?;
         file.as_file().sync_all()?;

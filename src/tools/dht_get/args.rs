@@ -6,6 +6,7 @@ use bytes::Bytes;
 use clap::Parser;
 
 use crate::cli::{Common, Failure, Kind};
+use crate::dht::link::{self, Link};
 use crate::dht::name::{self, Address, InvalidName, Wanted};
 use crate::kademlia::{Id, mutable_target};
 use crate::tools::dht::client::Reach;
@@ -18,7 +19,7 @@ use crate::tools::dht::owner;
 #[command(
     name = "dht-get",
     version,
-    override_usage = "dht-get [OPTIONS] <KEY/NAME|NAME|KEY|TARGET>\n       dht-get [OPTIONS] --peers INFOHASH",
+    override_usage = "dht-get [OPTIONS] <KEY/NAME|NAME|KEY|TARGET|MAGNET>\n       dht-get [OPTIONS] --peers INFOHASH",
     after_help = "Examples:\n  \
         export DHT_BOOTSTRAP=127.0.0.1:6881  # any node of the network\n  \
         dht-get greeting                     # stored by you: dht-put greeting hello\n  \
@@ -26,14 +27,19 @@ use crate::tools::dht::owner;
         dht-get --public board               # stored with dht-put --public\n  \
         dht-get TARGET                       # immutable value: its id of 40 digits\n  \
         dht-get KEY --salt foobar            # stored by another program\n  \
+        dht-get 'magnet:?xt=urn:btih:HASH'   # the hosts that serve a torrent\n  \
         dht-get notes --out notes.txt\n  \
         dht-get greeting --trace             # shows each queried node\n\n\
         Exit codes: 0 found, 1 not found, 2 wrong command line, 3 no node answers,\n\
         5 forged or damaged value, 6 this machine has a problem, 124 timed out"
 )]
 pub struct Args {
-    /// Address, name, public key (64 digits) or id (40 digits) of the value
-    #[arg(value_name = "KEY/NAME|NAME|KEY|TARGET", required_unless_present = "peers", allow_negative_numbers = true)]
+    /// Address, name, public key (64 hexadecimal digits, or 52 in z-base-32) or id (40 digits) of the value, or a magnet link
+    #[arg(
+        value_name = "KEY/NAME|NAME|KEY|TARGET|MAGNET",
+        required_unless_present = "peers",
+        allow_negative_numbers = true
+    )]
     wanted: Option<String>,
     #[command(flatten)]
     pub(super) reach: Reach,
@@ -55,8 +61,8 @@ pub struct Args {
     /// Print a line for each queried node: its distance, round trip time, program and answer
     #[arg(long)]
     pub(super) trace: bool,
-    /// Print the addresses of the hosts that serve this torrent (BEP 5)
-    #[arg(long, value_name = "INFOHASH", conflicts_with_all = ["wanted", "key", "salt", "public", "out", "save"])]
+    /// Print the addresses of the hosts that serve this torrent (BEP 5); INFOHASH may be a magnet link
+    #[arg(long, value_name = "INFOHASH", value_parser = link::info_hash, conflicts_with_all = ["wanted", "key", "salt", "public", "out", "save"])]
     peers: Option<Id>,
     #[command(flatten)]
     pub(super) common: Common,
@@ -77,12 +83,34 @@ pub(super) enum What {
 }
 
 impl Args {
-    /// What is looked for.
-    pub(super) fn what(&self) -> Result<What, Failure> {
+    /// Returns what to search for. A magnet link or a key in z-base-32 is also a valid name. In this case, the first result is the user's own
+    /// value with this name, which has priority.
+    pub(super) fn what(&self) -> Result<(Option<What>, What), Failure> {
         let wanted = match (self.peers, &self.wanted) {
-            (Some(info_hash), _) => return Ok(What::Peers(info_hash)),
+            (Some(info_hash), _) => return Ok((None, What::Peers(info_hash))),
             (None, wanted) => wanted.as_deref().unwrap_or_default(),
         };
+        let Some(link) = Link::parse(wanted).filter(|_| !self.public) else { return Ok((None, self.value(wanted)?)) };
+        let own_name = self.value(wanted).ok();
+        let what = match link {
+            Link::Key { salt: Some(_), .. } if self.salt.is_some() => {
+                return Err(Failure::usage("this magnet link has its own salt: leave out --salt"));
+            }
+            Link::Key { key, salt } => {
+                let salt = salt.or_else(|| self.salt.clone()).unwrap_or_default();
+                What::Item { target: mutable_target(&key, &salt), salt: Some(salt) }
+            }
+            Link::Torrent(_) if self.salt.is_some() || self.out.is_some() || self.save.is_some() => {
+                let needs_value =
+                    || Failure::usage("--salt, --out and --save need a value, but this link names a torrent");
+                return Ok((None, own_name.ok_or_else(needs_value)?));
+            }
+            Link::Torrent(info_hash) => What::Peers(info_hash),
+        };
+        Ok((own_name, what))
+    }
+
+    fn value(&self, wanted: &str) -> Result<What, Failure> {
         let wanted: Wanted = wanted.parse().map_err(|error: InvalidName| Failure::usage(error.to_string()))?;
         if self.salt.is_some() && !matches!(wanted, Wanted::Key(_)) {
             return Err(Failure::usage("--salt needs a KEY of 64 digits, because a name has its own salt"));

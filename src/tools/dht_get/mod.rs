@@ -2,6 +2,7 @@
 
 use std::io::IsTerminal;
 
+use bytes::Bytes;
 use serde_json::json;
 
 use crate::cli::escape::harmless;
@@ -10,11 +11,10 @@ use crate::dht::{self, large::Index, unquoted};
 use crate::kademlia::{Found, Id, Item, Search};
 use crate::tools::counted;
 use crate::tools::dht::client::Client;
-use crate::tools::dht::files;
+use crate::tools::dht::{files, whole};
 use crate::wire::hex;
 
 mod args;
-mod whole;
 
 pub use args::Args;
 use args::What;
@@ -28,20 +28,21 @@ impl Tool for Args {
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
         self.reach.check()?;
-        let what = self.what()?;
+        let (own_name, what) = self.what()?;
         signals::interruptible(async {
             let client = Client::start(&self.reach, output).await?;
-            match what {
-                What::Peers(info_hash) => self.peers(&client, info_hash, output).await,
-                What::Item { target, salt } => {
-                    // Of a mutable one there may be a newer one elsewhere.
-                    let is_bare = salt.is_none();
-                    let search = Search::Item { target, first: is_bare, salt: salt.unwrap_or_default() };
-                    let found = client.search(search, self.trace).await?;
-                    let item = item_of(&client, &found, is_bare)?;
-                    self.show(&client, &found, item, output).await
+            let mut result = Err(Failure::new(Kind::No, "not found"));
+            for what in own_name.into_iter().chain([what]) {
+                result = match what {
+                    What::Peers(info_hash) => self.peers(&client, info_hash, output).await,
+                    What::Item { target, salt } => self.item(&client, target, salt, output).await,
+                };
+                if !result.as_ref().is_err_and(|failure| failure.kind == Kind::No) {
+                    break;
                 }
             }
+            client.finish().await;
+            result
         })
         .await
     }
@@ -66,11 +67,33 @@ fn item_of(client: &Client, found: &Found, is_bare: bool) -> Result<Item, Failur
             Failure::new(Kind::Peer, message)
         }
         (0, true) => client.late("not found"),
+        (0, false) if found.silent_closest > 0 => {
+            let silent = counted(found.silent_closest as u64, "node");
+            Failure::new(
+                Kind::No,
+                format!("not found: {nodes} answered without this value, and {silent} close to it did not answer"),
+            )
+        }
         (0, false) => Failure::new(Kind::No, format!("not found: {nodes} answered, but no node has this value")),
     })
 }
 
 impl Args {
+    /// Finds and prints a value. Without a salt, only the id of the value is known.
+    async fn item(&self, client: &Client, target: Id, salt: Option<Bytes>, output: &Output) -> Result<(), Failure> {
+        let is_bare = salt.is_none();
+        let found =
+            client.search(Search::Item { target, first: is_bare, salt: salt.unwrap_or_default() }, self.trace).await?;
+        let item = item_of(client, &found, is_bare)?;
+        if found.silent_closest > 0 {
+            let silent = counted(found.silent_closest as u64, "node");
+            tracing::warn!("{silent} close to this value did not answer, so a newer version may exist");
+        } else if found.is_late && item.signed.is_some() {
+            tracing::warn!("the search timed out before all nodes had answered, so a newer version may exist");
+        }
+        self.show(client, &found, item, output).await
+    }
+
     async fn peers(&self, client: &Client, info_hash: Id, output: &Output) -> Result<(), Failure> {
         let found = client.search(Search::Peers(info_hash), self.trace).await?;
         let peers: Vec<_> = found.peers.iter().map(ToString::to_string).collect();
@@ -96,7 +119,12 @@ impl Args {
         let (mut items, mut value) = (vec![item], string.map(|string| string.to_vec()));
         if let Some(index) = index {
             let live = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
-            let whole = whole::get(client, &index, live).await?;
+            let client = client.clone();
+            let search = move |search| {
+                let client = client.clone();
+                async move { client.search(search, false).await }
+            };
+            let whole = whole::get(search, &index, live).await?;
             value = Some(whole.value);
             items.splice(..0, whole.parts);
         }
@@ -134,6 +162,7 @@ impl Args {
             (None, Some(_), Ok(text)) => result["value"] = json!(text),
             (None, Some(_), Err(_)) => result["hex"] = json!(hex::of(bytes)),
         }
+        result["silent"] = json!(found.silent_closest);
         output.line(&result.to_string())
     }
 }

@@ -16,7 +16,7 @@ use crate::tools::dht::entrance::Entrance;
 #[command(
     name = "dht-node",
     version,
-    mut_arg("quiet", |quiet| quiet.help("Print only the ready line, and log only errors")),
+    mut_arg("quiet", |quiet| quiet.help("Log only errors, and without --json, print only the ready line")),
     after_help = "Examples:\n  \
         dht-node                                        # first node, on port 6881\n  \
         dht-node --listen 127.0.0.1:6882 --bootstrap 127.0.0.1:6881  # next node\n  \
@@ -33,13 +33,13 @@ pub struct Args {
     pub(super) listen: String,
     #[command(flatten)]
     pub(super) entrance: Entrance,
-    /// Save the node's id and the nodes that it knows in this file, so that a restart needs no --bootstrap
+    /// Save the node's id and the nodes that it knows in FILE, and its values in FILE.values, so that a restart loses nothing
     #[arg(long, value_name = "FILE")]
     pub(super) state: Option<PathBuf>,
     /// Answer no queries and store no values: for a node that others cannot reach (BEP 43)
     #[arg(long)]
     pub(super) read_only: bool,
-    /// Store the values of this file again every 45 minutes; --save of dht-put and dht-get writes it
+    /// Store the values of this file again every 45 minutes, and add newer versions to it; --save of dht-put and dht-get writes it
     #[arg(long, value_name = "FILE")]
     pub(super) keep: Option<PathBuf>,
     /// Also write the ready line to this file, as JSON

@@ -1,19 +1,22 @@
-//! Items that a node puts again every so often, for their owners: nodes forget them after two (BEP 44).
+//! `--keep`: stores the values of a file in the network again and again, because nodes delete a value after two hours (BEP 44).
 
-use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
 use super::report::Reporter;
 use crate::cli::Failure;
 use crate::defaults::{DHT_PATIENCE, DHT_RENEWAL, DHT_RENEWAL_RETRY};
-use crate::dht::record;
+use crate::dht::record::{self, Value};
 use crate::kademlia::{Item, Search, Store};
+use crate::tools::dht::each::each;
 use crate::tools::dht::node::Node;
+use crate::tools::dht::{files, whole};
 
-/// The items of a file, each in its newest version. Of lines that are none it warns.
+/// The number of nodes that get a value.
+const COPIES: usize = 8;
+
+/// Returns the items of a file, and warns of the lines that are not items.
 pub(super) fn read(path: &Path) -> Result<Vec<Item>, Failure> {
     let failed = |error| Failure::local(format!("cannot read --keep {}: {error}", path.display()));
     let text = std::fs::read_to_string(path).map_err(failed)?;
@@ -21,53 +24,95 @@ pub(super) fn read(path: &Path) -> Result<Vec<Item>, Failure> {
         let item = record::item(line);
         item.map_err(|why| tracing::warn!("ignoring line {} of --keep {}: {why}", at + 1, path.display())).ok()
     });
-    Ok(record::newest(items))
+    Ok(items.collect())
 }
 
-/// Puts the items of a file again and again, spread over the time between, for ever. They are `items` at first, and put one after the other, for
-/// they may be nowhere; then the file is read again. A node that is not the first of its network finds its way first.
+/// Stores the values of the file in every period of [`DHT_RENEWAL`], and never returns. `items` is the content of the file at the start.
 pub(super) async fn renew(path: &Path, mut items: Vec<Item>, is_first: bool, node: &Node, reporter: &Reporter) {
     if !is_first {
         let mut way = node.way().subscribe();
-        let _ = tokio::time::timeout(DHT_RENEWAL_RETRY, way.wait_for(|way| !way.known.is_empty())).await; // then without
+        let _ = tokio::time::timeout(DHT_RENEWAL_RETRY, way.wait_for(|way| !way.known.is_empty())).await; // then it stores them alone
     }
-    let mut between = Duration::ZERO;
+    // Newer versions from the network that could not be added to the file.
+    let mut unsaved = Vec::new();
     loop {
-        let begun = Instant::now();
-        let mut due: BTreeMap<_, _> =
-            (0..).zip(&items).map(|(at, item)| ((begun + between * at, item.target()), item)).collect();
-        while let Some(((at, target), item)) = due.pop_first().filter(|((at, _), _)| *at < begun + DHT_RENEWAL) {
-            sleep_until(at).await;
-            match put(item, node).await {
-                Ok(0) => drop(due.insert((Instant::now() + DHT_RENEWAL_RETRY, target), item)),
-                Ok(copies) => reporter.renewed(target, copies),
-                Err(Newer(seq)) => {
-                    tracing::info!("did not store {target} again, because the network has a newer value (seq {seq})");
+        let next_round = Instant::now() + DHT_RENEWAL;
+        let mut left = record::values(items.iter().chain(&unsaved).cloned());
+        loop {
+            let mut failed = Vec::new();
+            for mut value in left {
+                let new = update(&mut value, node).await;
+                if !new.is_empty()
+                    && let Err(error) = files::append(path, &new)
+                {
+                    tracing::warn!(
+                        "cannot add a newer value to --keep {}: {error}. After a restart, this node may store the older value again",
+                        path.display()
+                    );
+                    unsaved.extend(new);
+                }
+                if !store(&value, node, reporter).await {
+                    failed.push(value);
                 }
             }
+            left = failed;
+            if left.is_empty() || Instant::now() + DHT_RENEWAL_RETRY >= next_round {
+                break;
+            }
+            sleep_until(Instant::now() + DHT_RENEWAL_RETRY).await;
         }
-        sleep_until(begun + DHT_RENEWAL).await;
+        sleep_until(next_round).await;
         match read(path) {
             Ok(read) => items = read,
             Err(failure) => tracing::warn!("{failure}. This node continues with the values that it read before"),
         }
-        between = DHT_RENEWAL / items.len().max(1) as u32;
     }
 }
 
-/// The owner has put another value meanwhile.
-struct Newer(i64);
-
-/// At how many nodes it is now.
-async fn put(item: &Item, node: &Node) -> Result<usize, Newer> {
-    let salt = item.signed.as_ref().map(|signed| signed.salt.clone()).unwrap_or_default();
-    let search = Search::Item { target: item.target(), salt, first: false };
-    let Ok(found) = node.search(search, DHT_PATIENCE, false).await else { return Ok(0) };
-    if let Some(seq) = found.item.as_ref().and_then(Item::seq)
-        && Some(seq) > item.seq()
-    {
-        return Err(Newer(seq));
+/// Replaces a value by a newer version from the network, and fetches the chunks that the value lacks. Returns the items that are new.
+async fn update(value: &mut Value, node: &Node) -> Vec<Item> {
+    let mut new = Vec::new();
+    if let Some(signed) = &value.head.signed {
+        let search = Search::Item { target: value.head.target(), salt: signed.salt.clone(), first: false };
+        let found = node.search(search, DHT_PATIENCE, false).await.ok().and_then(|found| found.item);
+        if let Some(newer) = found.filter(|item| item.seq() > value.head.seq()) {
+            let (target, seq) = (newer.target(), newer.seq().unwrap_or_default());
+            tracing::info!("the network has a newer version of {target} (seq {seq}): this node keeps that version");
+            *value = Value::new(newer.clone(), &Default::default());
+            new.push(newer);
+        }
     }
-    let store = Store::Item { item: item.clone(), cas: None };
-    Ok(node.store(store, found.places, DHT_PATIENCE).await.map_or(0, |stored| stored.copies))
+    if let Some(index) = record::index(&value.head).filter(|_| !value.is_complete) {
+        let node = node.clone();
+        let search = move |search| {
+            let node = node.clone();
+            async move { node.search(search, DHT_PATIENCE, false).await }
+        };
+        match whole::get(search, &index, false).await {
+            Ok(whole) => {
+                new.splice(..0, whole.parts.iter().filter(|part| !value.parts.contains(part)).cloned());
+                (value.parts, value.is_complete) = (whole.parts, true);
+            }
+            Err(failure) => tracing::warn!("{} in --keep is incomplete: {failure}", value.head.target()),
+        }
+    }
+    new
+}
+
+/// Stores the chunks of a value, and then its head. Returns false if an item has no copy.
+async fn store(value: &Value, node: &Node, reporter: &Reporter) -> bool {
+    let put = |item: Item| {
+        let (node, reporter) = (node.clone(), reporter.clone());
+        async move {
+            let target = item.target();
+            let found = node.search(Search::Places { target, count: COPIES }, DHT_PATIENCE, false).await?;
+            let copies = node.store(Store::Item { item, cas: None }, found.places, DHT_PATIENCE).await?.copies;
+            if copies > 0 {
+                reporter.renewed(target, copies);
+            }
+            Ok(copies > 0)
+        }
+    };
+    let has_parts = each(value.parts.clone(), false, put).await.is_ok_and(|stored| !stored.contains(&false));
+    put(value.head.clone()).await.is_ok_and(|has_head| has_head && has_parts)
 }

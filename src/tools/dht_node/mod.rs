@@ -4,13 +4,15 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
-use crate::cli::{Common, Failure, Output, Tool, ready, signals};
+use crate::cli::signals::{Signal, Signals};
+use crate::cli::{Common, Failure, Output, Tool, ready};
 use crate::datagram::socket::own_addresses;
 use crate::kademlia::{Config, Family, Kademlia};
-use crate::net::driver::Driver;
+use crate::net::driver::{Driver, Handle};
 use crate::net::node;
-use crate::net::udp::Udp;
+use crate::net::udp::{Udp, UdpMetrics};
 use crate::net::writer::NoJournal;
 use crate::tools::dht::entrance::{families, keep_in};
 use crate::tools::dht::node::{Answers, Node};
@@ -21,10 +23,12 @@ mod args;
 mod keep;
 mod report;
 mod state;
+mod values;
 
 pub use args::Args;
 use report::Reporter;
 use state::{State, StateFile};
+use values::ValuesFile;
 
 impl Tool for Args {
     const NAME: &'static str = "dht-node";
@@ -34,7 +38,7 @@ impl Tool for Args {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
-        let stop = signals::stop_token()?;
+        let (signals, stop) = (Signals::new()?, CancellationToken::new());
         ready::forget(self.ready_file.as_deref());
         let kept = self.keep.as_deref().map(keep::read).transpose()?;
         let udp = Udp::bind(&self.listen, &resolve(&self.listen).await?).map_err(|error| bind_failure(&error))?;
@@ -46,20 +50,27 @@ impl Tool for Args {
         let names = self.entrance.names();
         let networks = families(addr, &names).into_iter().map(|family| (family, state.id(family))).collect();
         let is_first = names.is_empty() && state.contacts.is_empty();
-        let config =
-            Config { networks, contacts: state.contacts, read_only: self.read_only, ..Config::new(entropy()?) };
-        let machine = Kademlia::new(config);
+        let config = Config {
+            networks,
+            contacts: state.contacts,
+            read_only: self.read_only,
+            port: addr.port(),
+            ..Config::new(entropy()?)
+        };
+        let mut machine = Kademlia::new(config);
         let id = machine.id(Family::V4).or(machine.id(Family::V6)).expect("it is in one of them");
+        let state = State::of(&machine);
         if let Some(file) = &mut file {
-            file.write(&State::of(&machine))?; // what cannot be written is said now, and not at the end
+            file.write(&state)?; // a file that cannot be written fails the start, and not the end
         }
+        let values = self.state.as_deref().map(|path| ValuesFile::open(path, &mut machine)).transpose()?;
 
         // People who want it quiet read the ready line alone.
         let events = if self.common.quiet { output.beside(true) } else { output.clone() };
         let reporter = Reporter::start(&events, self.common.verbose > 0);
         let reporter =
             reporter.map_err(|error| Failure::local(format!("cannot start the thread that prints events: {error}")))?;
-        let (answers, told) = (Answers::new(), reporter.clone());
+        let (answers, mut told) = (Answers::new(), reporter.clone());
         let taken = answers.clone();
         let on_event = move |event| {
             if let Some(event) = taken.take(event) {
@@ -82,6 +93,10 @@ impl Tool for Args {
                 likely(addr)
             );
         }
+        let metrics = udp.metrics().clone();
+        tokio::spawn(obey(signals, stop.clone(), handle.clone(), reporter.clone(), metrics.clone()));
+        let saving_values = values.map(|file| tokio::spawn(file.keep(handle.clone(), stop.clone())));
+        let saving_state = file.map(|file| tokio::spawn(file.keep(state, handle.clone(), stop.clone())));
         let (fail, failed) = oneshot::channel();
         let (of, receiving) = (stop.clone(), handle.clone());
         let server = tokio::spawn(async move {
@@ -98,17 +113,18 @@ impl Tool for Args {
             let is_here = other.ip() == addr.ip() || addr.ip().is_unspecified() && own.contains(&other.ip());
             other.port() == addr.port() && is_here
         };
-        tokio::spawn(keep_in(node.clone(), names, is_own));
+        tokio::spawn(keep_in(node.clone(), names, Vec::new(), is_own));
         if let (Some(path), Some(items)) = (self.keep, kept) {
             let (node, reporter) = (node.clone(), reporter.clone());
             tokio::spawn(async move { keep::renew(&path, items, is_first, &node, &reporter).await });
         }
-        let remembering = file.map(|file| tokio::spawn(file.keep(handle, stop.clone())));
-        let farewell = async {
+        let summary = reporter.clone();
+        let farewell = async move {
             ready::stopping();
-            if let Some(remembering) = remembering {
-                let _ = remembering.await; // it says itself what went wrong
+            for saving in saving_values.into_iter().chain(saving_state) {
+                let _ = saving.await; // the task logs its own errors
             }
+            let _ = handle.inspect(move |node| summary.totals("summary", node, metrics.bad.get())).await;
         };
         let ended = node::run(driver, server, stop, farewell, |_| {}).await;
         ended.map_err(|error| Failure::local(error.to_string()))?;
@@ -118,4 +134,20 @@ impl Tool for Args {
             Err(_) => Ok(()),
         }
     }
+}
+
+/// Prints an interval after each SIGUSR1, and cancels `stop` after SIGINT or SIGTERM.
+async fn obey(
+    mut signals: Signals,
+    stop: CancellationToken,
+    node: Handle<Kademlia>,
+    reporter: Reporter,
+    metrics: UdpMetrics,
+) {
+    while signals.next().await == Signal::Interval {
+        let (reporter, undecodable) = (reporter.clone(), metrics.bad.get());
+        let _ = node.inspect(move |node| reporter.totals("interval", node, undecodable)).await; // the node may have stopped
+    }
+    stop.cancel();
+    tracing::info!("stopping; a second signal stops at once");
 }

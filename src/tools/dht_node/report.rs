@@ -1,15 +1,20 @@
 //! What a node tells: lines for people, or JSON.
 
 use std::io;
+use std::time::Duration;
 
 use serde_json::{Value, json};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::Output;
 use crate::cli::events::Events;
 use crate::defaults::DRAIN;
-use crate::kademlia::{Event, Family, Id};
+use crate::kademlia::{Event, Family, Id, Kademlia};
 use crate::tools::counted;
+
+/// The pause between two warnings that the store is full.
+const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
 /// Tells events. Never waits for whoever reads them. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -18,6 +23,9 @@ pub(super) struct Reporter {
     json: bool,
     /// Whether people want to hear of each query and each chunk.
     verbose: bool,
+    started: Instant,
+    /// The earliest time of the next warning that the store is full.
+    warn_at: Instant,
 }
 
 impl Reporter {
@@ -28,11 +36,11 @@ impl Reporter {
     pub(super) fn start(output: &Output, verbose: bool) -> io::Result<Self> {
         // A server does not stop because nobody listens.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
-        Ok(Self { events, json: output.is_json(), verbose })
+        Ok(Self { events, json: output.is_json(), verbose, started: Instant::now(), warn_at: Instant::now() })
     }
 
     /// Of the machine.
-    pub(super) fn event(&self, event: &Event) {
+    pub(super) fn event(&mut self, event: &Event) {
         match event {
             Event::Bootstrapped { family, nodes } => {
                 let (network, nodes) = (network(*family), *nodes);
@@ -48,11 +56,23 @@ impl Reporter {
                     || format!("disconnected from the {network} network: no known node answers"),
                 );
             }
-            Event::Queried { from, method } => {
-                self.detail(
-                    || json!({ "event": "query", "from": from.to_string(), "method": method }),
-                    || format!("received {method} from {from}"),
-                );
+            // This is the most frequent event. Its fields need no escapes, and a JSON value would take more time than the query.
+            Event::Queried { from, method } if self.json => {
+                self.events.put(format!(r#"{{"event":"query","from":"{from}","method":"{method}"}}"#));
+            }
+            Event::Queried { from, method } if self.verbose => {
+                self.events.put(format!("received {method} from {from}"));
+            }
+            Event::Full { target, from } => {
+                let json = || json!({ "event": "full", "target": target.to_string(), "from": from.to_string() });
+                self.detail(json, || format!("rejected {target} from {from}: a limit of the store is reached"));
+                if Instant::now() >= self.warn_at {
+                    self.warn_at = Instant::now() + WARNING_PAUSE;
+                    tracing::warn!(
+                        "the store is full, or has too many values from {}: this node rejects new values until others expire",
+                        from.ip()
+                    );
+                }
             }
             Event::Kept { target, from, seq } => {
                 let json =
@@ -72,7 +92,7 @@ impl Reporter {
                     format!("changed the id of this node to {id}: other nodes see it at {}", endpoint.ip())
                 });
             }
-            Event::Found { .. } | Event::Stored { .. } | Event::Answered { .. } => {}
+            Event::Queried { .. } | Event::Found { .. } | Event::Stored { .. } | Event::Answered { .. } => {}
         }
     }
 
@@ -80,6 +100,25 @@ impl Reporter {
     pub(super) fn renewed(&self, target: Id, copies: usize) {
         let json = || json!({ "event": "renewed", "target": target.to_string(), "copies": copies });
         self.put(json, || format!("stored {target} again on {}", counted(copies as u64, "node")));
+    }
+
+    /// Prints the event `summary` or `interval`, which counts everything since the start. `undecodable` is the number of datagrams that were no
+    /// messages.
+    pub(super) fn totals(&self, event: &str, node: &Kademlia, undecodable: u64) {
+        let (counts, (values, announcements), nodes) = (node.counts(), node.kept(), node.contacts().count());
+        let (queries, malformed, rejected) = (counts.queries, counts.malformed + undecodable, counts.rejected);
+        let json = || {
+            json!({
+                "event": event, "seconds": self.started.elapsed().as_secs_f64(), "queries": queries, "malformed": malformed,
+                "rejected": rejected, "values": values, "announcements": announcements, "nodes": nodes,
+            })
+        };
+        self.put(json, || {
+            format!(
+                "queries: {queries}, malformed datagrams: {malformed}, values rejected for lack of room: {rejected}, stored values: {values}, \
+                 announcements: {announcements}, known nodes: {nodes}"
+            )
+        });
     }
 
     /// Waits until all is printed, a while at most.

@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
@@ -28,6 +29,9 @@ struct Text {
 
 /// The format of this version.
 const FORMAT: u32 = 1;
+/// While the file has fewer nodes than this, the state is checked after each short pause. After a crash, the node needs one that still runs.
+const ENOUGH: usize = 8;
+const SHORT_PAUSE: Duration = Duration::from_millis(250);
 
 /// What is remembered.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -112,17 +116,26 @@ impl StateFile {
         write().map_err(failed)
     }
 
-    /// Writes what the node knows every few minutes, and at the end.
-    pub(super) async fn keep(mut self, node: Handle<Kademlia>, stop: CancellationToken) {
+    /// Writes the state whenever it has changed, with pauses, and at the end.
+    pub(super) async fn keep(mut self, mut written: State, node: Handle<Kademlia>, stop: CancellationToken) {
+        let (mut pause, mut has_failed) = (SHORT_PAUSE, false);
         loop {
-            let is_over = tokio::time::timeout(DHT_STATE_PAUSE, stop.cancelled()).await.is_ok();
+            let is_over = tokio::time::timeout(pause, stop.cancelled()).await.is_ok();
             let Ok(state) = node.inspect(State::of).await else { return };
-            if let Err(failure) = self.write(&state) {
-                tracing::warn!("{failure}");
+            if state != written {
+                match self.write(&state) {
+                    Ok(()) => (written, has_failed) = (state, false),
+                    Err(_) if has_failed => {}
+                    Err(failure) => {
+                        tracing::warn!("{failure}");
+                        has_failed = true;
+                    }
+                }
             }
             if is_over {
                 return;
             }
+            pause = if written.contacts.len() < ENOUGH { SHORT_PAUSE } else { (2 * pause).min(DHT_STATE_PAUSE) };
         }
     }
 }

@@ -10,6 +10,7 @@ use ed25519_dalek::SigningKey;
 use crate::cli::{Common, Failure, args};
 use crate::defaults::DHT_POLITE_BYTES;
 use crate::dht::large::MAX_VALUE;
+use crate::dht::link;
 use crate::dht::name::{self, Address, Name, Wanted};
 use crate::kademlia::Id;
 use crate::tools::dht::client::Reach;
@@ -19,7 +20,7 @@ use crate::wire::hex;
 /// Store a value under a name in a distributed hash table (DHT)
 ///
 /// Prints the address with which other users find the value: your public key and the name. The nodes delete a value after two hours
-/// unless it is stored again: see --save.
+/// unless it is stored again. dht-node --keep does this every 45 minutes: see --save.
 #[derive(Debug, Parser)]
 #[command(
     name = "dht-put",
@@ -32,6 +33,7 @@ use crate::wire::hex;
         dht-put greeting hello                    # others: dht-get KEY/greeting\n  \
         dht-put notes @notes.txt                  # a file of up to 2 MiB\n  \
         date | dht-put now                        # standard input\n  \
+        printf @ada | dht-put handle              # a value that begins with @\n  \
         dht-put --public board 'hello, everyone'  # everyone can overwrite it\n  \
         dht-put --immutable hello                 # stored under its hash\n  \
         dht-put greeting hello --save kept.jsonl  # for dht-node --keep kept.jsonl\n\n\
@@ -43,7 +45,7 @@ pub struct Args {
     /// Name of the value; leave it out with --immutable and --salt
     #[arg(value_name = "NAME", allow_negative_numbers = true)]
     name: Option<String>,
-    /// The value, @FILE for the content of a file, or - for stdin [default: -]
+    /// The value, @FILE for the content of a file, or - for stdin; pass a value that begins with @ on stdin [default: -]
     #[arg(value_name = "VALUE", allow_negative_numbers = true)]
     value: Option<String>,
     #[command(flatten)]
@@ -72,8 +74,8 @@ pub struct Args {
     /// Allow a value of more than 16 KiB with --mainline
     #[arg(long)]
     force: bool,
-    /// Announce that this host serves a torrent (BEP 5)
-    #[arg(long, value_name = "INFOHASH", conflicts_with_all = ["name", "key", "salt", "public", "immutable", "cas", "save", "force"])]
+    /// Announce that this host serves a torrent (BEP 5); INFOHASH may be a magnet link
+    #[arg(long, value_name = "INFOHASH", value_parser = link::info_hash, conflicts_with_all = ["name", "key", "salt", "public", "immutable", "cas", "save", "force"])]
     announce: Option<Id>,
     /// Port on which this host serves the torrent
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
@@ -144,7 +146,7 @@ impl Args {
             return Err(Failure::usage(format!(
                 "a value of {} bytes causes about {} datagrams for other people's nodes: more than 16 KiB with --mainline requires --force",
                 value.len(),
-                value.len().div_ceil(1000) * 27
+                value.len().div_ceil(1000) * 48
             )));
         }
         Ok(What::Value(self.place(name)?, value))
@@ -213,7 +215,11 @@ fn read(value: Option<&str>) -> Result<Vec<u8>, Failure> {
         }
         Some("-") => all("stdin", &mut std::io::stdin())?,
         Some(value) => match value.strip_prefix('@') {
-            Some(path) => all(path, &mut std::fs::File::open(path).map_err(|error| failed(path, error))?)?,
+            Some(path) => {
+                let hint = "To store a value that begins with @, pass it on stdin";
+                let file = std::fs::File::open(path);
+                all(path, &mut file.map_err(|error| Failure::usage(format!("{}. {hint}", failed(path, error))))?)?
+            }
             None => value.as_bytes().to_vec(),
         },
     };

@@ -11,6 +11,7 @@ use crate::tools::dht::client::Client;
 use crate::tools::dht::files;
 
 mod args;
+mod outcome;
 mod store;
 mod verdict;
 
@@ -29,48 +30,55 @@ impl Tool for Args {
         self.reach.check()?;
         let what = self.what()?; // a signal ends it while it reads the value
         signals::interruptible(async {
-            match what {
-                What::Announce(info_hash, port) => self.announce(info_hash, port, output).await,
-                What::Value(place, value) => self.put(place, &value, output).await,
+            if let (What::Value(..), Some(file)) = (&what, &self.save) {
+                files::save(file, &[])?; // a file that cannot be written fails the command before anything is stored
             }
+            let client = Client::start(&self.reach, output).await?;
+            let result = match what {
+                What::Announce(info_hash, port) => self.announce(&client, info_hash, port, output).await,
+                What::Value(place, value) => self.put(&client, place, &value, output).await,
+            };
+            client.finish().await;
+            result
         })
         .await
     }
 }
 
 impl Args {
-    async fn announce(&self, info_hash: Id, port: Option<u16>, output: &Output) -> Result<(), Failure> {
-        let client = Client::start(&self.reach, output).await?;
-        let found = store::find(&client, Search::Peers(info_hash)).await?;
-        let (hops, places) = (found.hops, found.places.len());
+    async fn announce(
+        &self,
+        client: &Client,
+        info_hash: Id,
+        port: Option<u16>,
+        output: &Output,
+    ) -> Result<(), Failure> {
+        let found = store::find(client, Search::Peers(info_hash)).await?;
+        let (hops, enough) = (found.hops, store::enough(self.min_copies, &found.places));
         let stored = client.store(Store::Peer { info_hash, port }, found.places).await?;
         let result = json!({
             "info_hash": info_hash.to_string(),
             "port": port,
             "copies": stored.copies,
-            "outcomes": verdict::outcomes(&stored),
+            "outcomes": outcome::outcomes(&stored),
             "hops": hops,
             "ms": client.ms(),
         });
-        output.result(&result, || format!("announced: {}", verdict::text(&stored)))?;
-        verdict::enough_of(&stored, self.min_copies, places)
+        output.result(&result, || format!("announced: {}", outcome::text(&stored)))?;
+        verdict::enough_of(&stored, enough)
     }
 
-    async fn put(&self, place: Place, value: &[u8], output: &Output) -> Result<(), Failure> {
-        if let Some(file) = &self.save {
-            files::save(file, &[])?; // what cannot be written is said before anything is put
-        }
-        let client = Client::start(&self.reach, output).await?;
+    async fn put(&self, client: &Client, place: Place, value: &[u8], output: &Output) -> Result<(), Failure> {
         let large::Stored { mut parts, value } = large::split(value);
         let live = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
-        store::parts(&client, &parts, self.min_copies, live).await?;
+        store::parts(client, &parts, self.min_copies, live).await?;
         let (address, put) = match place {
             Place::Immutable => {
                 let item = Item::immutable(value);
-                (item.target().to_string(), store::immutable(&client, item).await?)
+                (item.target().to_string(), store::immutable(client, item, self.min_copies).await?)
             }
             Place::Mutable { key, salt, address } => {
-                (address, store::mutable(&client, &key, salt, value, self.cas).await?)
+                (address, store::mutable(client, &key, salt, value, self.cas, self.min_copies).await?)
             }
         };
         let Put { item, found, stored } = &put;
@@ -80,16 +88,16 @@ impl Args {
             "target": item.target().to_string(),
             "seq": item.seq(),
             "copies": copies,
-            "outcomes": verdict::outcomes(stored),
+            "outcomes": outcome::outcomes(stored),
             "hops": found.hops,
             "ms": ms,
         });
         if output.is_json() {
             output.line(&result.to_string())?;
         } else if !self.common.quiet {
-            let _ = writeln!(std::io::stderr(), "{}, {ms} ms", verdict::text(stored)); // with stderr closed there is nobody to tell
+            let _ = writeln!(std::io::stderr(), "{}, {ms} ms", outcome::text(stored)); // with stderr closed there is nobody to tell
         }
-        verdict::check(&client, &put, self.min_copies, self.cas).await?;
+        verdict::check(client, &put, self.min_copies, self.cas).await?;
         if let Some(file) = &self.save {
             parts.push(put.item);
             files::save(file, &parts)?;

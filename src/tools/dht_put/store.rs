@@ -5,9 +5,10 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 
+use super::outcome;
 use crate::cli::{Failure, Kind};
 use crate::defaults::{DHT_CHUNK_TRIES, DHT_MIN_COPIES};
-use crate::kademlia::{Found, Item, Place, Search, Store, Stored, mutable_target};
+use crate::kademlia::{Found, Item, Place, Refusal, Search, Store, Stored, count_nodes, mutable_target};
 use crate::tools::counted;
 use crate::tools::dht::client::Client;
 use crate::tools::dht::each::each;
@@ -21,11 +22,31 @@ pub(super) struct Put {
     pub(super) stored: Stored,
 }
 
+/// The number of nodes that get an item.
+const COPIES: usize = 8;
+
 /// Stores an item that is named by its value.
-pub(super) async fn immutable(client: &Client, item: Item) -> Result<Put, Failure> {
-    let search = Search::Item { target: item.target(), salt: Bytes::new(), first: false };
-    let found = find(client, search).await?;
-    let stored = client.store(Store::Item { item: item.clone(), cas: None }, found.places.clone()).await?;
+pub(super) async fn immutable(client: &Client, item: Item, min_copies: Option<usize>) -> Result<Put, Failure> {
+    let found = find(client, Search::Places { target: item.target(), count: COPIES }).await?;
+    store(client, item, found, None, min_copies).await
+}
+
+/// Stores an item on the closest nodes. If too few of them keep it, it also goes to the next nodes, where a search still finds it.
+async fn store(
+    client: &Client,
+    item: Item,
+    found: Found,
+    cas: Option<i64>,
+    min_copies: Option<usize>,
+) -> Result<Put, Failure> {
+    let mut stored = client.store(Store::Item { item: item.clone(), cas }, found.places.clone()).await?;
+    let has_conflict = cas.is_some() || stored.refused.contains_key(&Refusal::SEQ_TOO_OLD);
+    if stored.copies < enough(min_copies, &found.places) && found.places.len() >= COPIES && !has_conflict {
+        let more = client.search(Search::Places { target: item.target(), count: 3 * COPIES }, false).await?.places;
+        if more.len() > found.places.len() {
+            stored = client.store(Store::Item { item: item.clone(), cas: None }, more).await?;
+        }
+    }
     Ok(Put { item, found, stored })
 }
 
@@ -39,15 +60,15 @@ pub(super) async fn parts(
     let one = |part: Item| {
         let client = client.clone();
         async move {
-            let mut copies = 0;
+            let mut stored = Stored::default();
             for _ in 0..DHT_CHUNK_TRIES {
-                let put = immutable(&client, part.clone()).await?;
-                if put.stored.copies >= enough(min_copies, put.found.places.len()) {
+                let put = immutable(&client, part.clone(), min_copies).await?;
+                if put.stored.copies >= enough(min_copies, &put.found.places) {
                     return Ok(());
                 }
-                copies = put.stored.copies.max(copies);
+                stored = put.stored;
             }
-            Err(Failure::new(Kind::No, format!("too few nodes stored a chunk of this value ({copies})")))
+            Err(Failure::new(Kind::No, format!("a chunk of this value has too few copies: {}", outcome::text(&stored))))
         }
     };
     let stored = each(parts.to_vec(), live && !parts.is_empty(), one).await;
@@ -60,9 +81,9 @@ pub(super) async fn parts(
     })
 }
 
-/// So many copies are enough, where so many nodes would take one.
-pub(super) fn enough(min_copies: Option<usize>, places: usize) -> usize {
-    min_copies.unwrap_or(DHT_MIN_COPIES.min(places))
+/// Returns the number of copies that are enough, if these nodes may store one.
+pub(super) fn enough(min_copies: Option<usize>, places: &[Place]) -> usize {
+    min_copies.unwrap_or(DHT_MIN_COPIES.min(count_nodes(places.iter().map(|place| place.contact))))
 }
 
 /// Stores an owner's value, as the newest: its number is the time in milliseconds, or higher than all that are there.
@@ -72,6 +93,7 @@ pub(super) async fn mutable(
     salt: Bytes,
     value: Bytes,
     cas: Option<i64>,
+    min_copies: Option<usize>,
 ) -> Result<Put, Failure> {
     let target = mutable_target(key.verifying_key().as_bytes(), &salt);
     let found = find(client, Search::Item { target, salt: salt.clone(), first: false }).await?;
@@ -87,16 +109,7 @@ pub(super) async fn mutable(
     let Some(above) = there.unwrap_or(-1).checked_add(1) else {
         return no("the current value has the highest possible seq, so it cannot be overwritten".to_owned());
     };
-    let item = Item::mutable(key, salt, above.max(now()), value);
-    // Who has an older value than the others is no witness against this one.
-    let is_behind = |place: &Place| place.has.as_ref().is_some_and(|(seq, _)| cas.is_some_and(|cas| *seq < cas));
-    let (behind, places): (Vec<_>, Vec<_>) = found.places.iter().cloned().partition(is_behind);
-    let mut stored = client.store(Store::Item { item: item.clone(), cas }, places).await?;
-    if !behind.is_empty() {
-        let more = client.store(Store::Item { item: item.clone(), cas: None }, behind).await?;
-        stored = sum(stored, more);
-    }
-    Ok(Put { item, found, stored })
+    store(client, Item::mutable(key, salt, above.max(now()), value), found, cas, min_copies).await
 }
 
 /// Searches for places; that there are none is a failure.
@@ -110,15 +123,6 @@ pub(super) async fn find(client: &Client, search: Search) -> Result<Found, Failu
             Err(Failure::new(Kind::No, format!("no node stores data for others, although {nodes} answered")))
         }
     }
-}
-
-fn sum(mut one: Stored, other: Stored) -> Stored {
-    one.copies += other.copies;
-    one.silent += other.silent;
-    for (code, count) in other.refused {
-        *one.refused.entry(code).or_default() += count;
-    }
-    one
 }
 
 /// The time in milliseconds.

@@ -1,50 +1,14 @@
-//! What came of a put, node by node, and whether that is enough.
+//! Decides whether a put has succeeded.
 
 use std::collections::BTreeMap;
 
-use serde_json::{Map, Value, json};
-
+use super::outcome::text;
 use super::store::{Put, enough};
 use crate::cli::{Failure, Kind};
 use crate::defaults::DHT_MIN_COPIES;
 use crate::kademlia::{Item, Refusal, Search, Stored};
 use crate::tools::counted;
 use crate::tools::dht::client::Client;
-
-/// How many nodes said what: `stored`, the code of a refusal, or `silent`.
-pub(super) fn outcomes(stored: &Stored) -> Value {
-    let refused = stored.refused.iter().map(|(code, count)| (code.to_string(), *count));
-    let all =
-        [("stored".to_owned(), stored.copies)].into_iter().chain(refused).chain([("silent".to_owned(), stored.silent)]);
-    Value::Object(all.filter(|(_, count)| *count > 0).map(|(what, count)| (what, json!(count))).collect::<Map<_, _>>())
-}
-
-/// The same for people.
-pub(super) fn text(stored: &Stored) -> String {
-    let mut text = format!("stored on {}", counted(stored.copies as u64, "node"));
-    for (code, count) in &stored.refused {
-        text += &format!(", rejected by {count} ({code}: {})", reason(*code));
-    }
-    if stored.silent > 0 {
-        text += &format!(", {} did not answer", stored.silent);
-    }
-    text
-}
-
-/// What a refusal means (BEPs 5 and 44).
-const fn reason(code: i64) -> &'static str {
-    match code {
-        Refusal::SERVER => "the node is full or has a problem",
-        Refusal::PROTOCOL => "invalid token or arguments",
-        Refusal::UNKNOWN_METHOD => "does not store values",
-        Refusal::TOO_BIG => "value too large",
-        Refusal::BAD_SIGNATURE => "invalid signature",
-        Refusal::SALT_TOO_BIG => "salt too large",
-        Refusal::CAS_MISMATCH => "has another value",
-        Refusal::SEQ_TOO_OLD => "has a newer value",
-        _ => "unknown reason",
-    }
-}
 
 /// Whether the value is there now, in enough copies, and no newer one.
 pub(super) async fn check(
@@ -58,7 +22,7 @@ pub(super) async fn check(
     if is_newer || cas.is_some() {
         look_again(client, item, is_newer).await?;
     }
-    enough_of(stored, min_copies, found.places.len())?;
+    enough_of(stored, enough(min_copies, &found.places))?;
     if stored.copies < DHT_MIN_COPIES {
         let (nodes, stop) =
             if stored.copies == 1 { ("node has", "that node stops") } else { ("nodes have", "they stop") };
@@ -67,9 +31,8 @@ pub(super) async fn check(
     Ok(())
 }
 
-/// Whether as many nodes have taken it as are wanted, where there are so many places.
-pub(super) fn enough_of(stored: &Stored, min_copies: Option<usize>, places: usize) -> Result<(), Failure> {
-    let enough = enough(min_copies, places);
+/// Fails if fewer than `enough` nodes have a copy.
+pub(super) fn enough_of(stored: &Stored, enough: usize) -> Result<(), Failure> {
     if stored.copies >= enough {
         Ok(())
     } else if stored.copies == 0 && stored.silent == 0 {
@@ -99,7 +62,7 @@ async fn look_again(client: &Client, item: &Item, is_refused: bool) -> Result<()
     let others: Vec<_> = nodes.iter().rev().map(at).collect();
     let newest = found.item.as_ref().and_then(Item::seq).filter(|seq| *seq > signed.seq);
     let message = match newest {
-        Some(seq) => format!("a newer value (seq {seq}) is on {}", counted(nodes[&seq] as u64, "node")),
+        Some(seq) => format!("a newer value (seq {seq}) is on {}", counted(found.copies as u64, "node")),
         None => "some nodes already had another value".to_owned(),
     };
     let own = format!("this value (seq {}) is on {}", signed.seq, counted(own as u64, "node"));

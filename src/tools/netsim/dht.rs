@@ -59,7 +59,8 @@ const COMMANDS: &[(&str, &str)] = &[
 /// it and values are stored. Then --dead stops some of the nodes, and others search for the values.
 ///
 /// With --seeds, a small network has all kinds of faults while clients store and search values. When the faults end, clients must
-/// find every value that a running node close to it has.
+/// find every value that a running node close to it has. Then the network grows and each node restarts once. The values must
+/// survive this, and must expire after two hours.
 #[derive(Debug, clap::Args)]
 #[command(after_help = commands::help::<DhtScript>(EXAMPLES, COMMANDS))]
 pub(super) struct Options {

@@ -6,7 +6,7 @@ use super::{Network, at, node_command};
 use crate::common::{Process, Reader, Server, dht_get, run, run_with};
 
 /// Bytes that do not repeat soon.
-fn noise(length: usize) -> Vec<u8> {
+pub(super) fn noise(length: usize) -> Vec<u8> {
     let mut state = 1_u64;
     let next = || {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);

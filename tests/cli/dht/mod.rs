@@ -11,9 +11,11 @@ use crate::common::{Ended, Server, dht_get, dht_node, dht_put, run};
 mod endings;
 mod fake;
 mod large;
+mod lasting;
 mod names;
 mod node;
 mod usage;
+mod wire;
 
 /// `dht-node --json` on a free port of 127.0.0.1, with these arguments.
 fn node_command(arguments: &[&str]) -> Command {

@@ -2,6 +2,7 @@
 //! not hold, and items in files, from which they can be renewed.
 
 pub mod large;
+pub mod link;
 pub mod name;
 pub mod record;
 

@@ -1,11 +1,12 @@
 //! Items in files: a line of JSON each, from which anybody can put them again without the owner's private key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::MAX_STRING;
+use super::large::Index;
+use super::{MAX_STRING, unquoted};
 use crate::kademlia::{Id, Item, MAX_SALT, Signed};
 use crate::wire::hex;
 
@@ -96,6 +97,44 @@ pub fn newest(items: impl IntoIterator<Item = Item>) -> Vec<Item> {
     newest.into_values().collect()
 }
 
+/// A value with all items that belong to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Value {
+    /// The item under the name of the value: the value itself, or the index of a large value.
+    pub head: Item,
+    /// The chunks of a large value and the lists of these chunks, each once.
+    pub parts: Vec<Item>,
+    /// False if parts are missing.
+    pub is_complete: bool,
+}
+
+impl Value {
+    /// Collects the parts of the value with this head from `items`.
+    pub fn new(head: Item, items: &BTreeMap<Id, Item>) -> Self {
+        let Some(index) = index(&head) else { return Self { head, parts: Vec::new(), is_complete: true } };
+        let lists: Option<Vec<_>> = index.lists().iter().map(|id| unquoted(&items.get(id)?.value)).collect();
+        let chunks = lists.and_then(|lists| index.chunks(&lists).ok());
+        let ids: BTreeSet<_> = chunks.iter().flatten().chain(index.lists()).collect();
+        let parts: Vec<_> = ids.iter().filter_map(|id| items.get(id).cloned()).collect();
+        Self { head, is_complete: chunks.is_some() && parts.len() == ids.len(), parts }
+    }
+}
+
+/// Returns the index in an item, if the item is the head of a large value.
+pub fn index(item: &Item) -> Option<Index> {
+    Index::read(&unquoted(&item.value)?).ok()?
+}
+
+/// Returns the newest version of each value in these items. Older versions are left out, and so are the chunks that only they have.
+pub fn values(items: impl IntoIterator<Item = Item>) -> Vec<Value> {
+    let items: Vec<_> = items.into_iter().collect();
+    let current: BTreeMap<_, _> = newest(items.iter().cloned()).into_iter().map(|item| (item.target(), item)).collect();
+    let parts = items.into_iter().flat_map(|item| Value::new(item, &current).parts);
+    let parts: BTreeSet<_> = parts.map(|part| part.target()).collect();
+    let heads = current.iter().filter(|(target, _)| !parts.contains(target));
+    heads.map(|(_, head)| Value::new(head.clone(), &current)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
@@ -137,6 +176,24 @@ mod tests {
             let newest = newest(all.map(Item::clone));
             assert!(newest.len() == 2 && newest.contains(&new) && newest.contains(&other), "{newest:?}");
         }
+    }
+
+    #[test]
+    fn chunks_of_a_replaced_value_are_left_out() {
+        let version = |seq: i64, length: u32| {
+            let bytes: Vec<_> = (0..length).flat_map(|number| (number * 2 + seq as u32).to_be_bytes()).collect();
+            let stored = crate::dht::large::split(&bytes);
+            let head = Item::mutable(&SigningKey::from_bytes(&[7; 32]), Bytes::new(), seq, stored.value);
+            (head, stored.parts)
+        };
+        let ((old, old_parts), (new, mut new_parts)) = (version(1, 20_000), version(2, 15_000));
+        let other = Item::immutable(string(b"other"));
+        let found = values([old_parts, new_parts.clone(), vec![new.clone(), old, other.clone()]].concat());
+        new_parts.sort_by_key(Item::target);
+        assert_eq!(found.len(), 2);
+        assert!(found.contains(&Value { head: new.clone(), parts: new_parts, is_complete: true }));
+        assert!(found.contains(&Value { head: other, parts: Vec::new(), is_complete: true }));
+        assert!(!values([new])[0].is_complete);
     }
 
     proptest! {

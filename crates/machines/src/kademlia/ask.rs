@@ -1,6 +1,6 @@
 //! What the application asks of a node, and what it is told.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -56,8 +56,15 @@ pub enum Search {
         target: Id,
         /// Of a mutable one, its salt: without it nobody can verify it.
         salt: Bytes,
-        /// Whether the first genuine one is enough; of a mutable one there may be a newer one elsewhere.
+        /// If true, the first copy of an immutable item ends the search. A mutable item never does, because a newer version may exist.
         first: bool,
+    },
+    /// Only the nodes on which to store an item. This needs fewer queries than [`Search::Item`] if the item does not exist yet.
+    Places {
+        /// The id of the item.
+        target: Id,
+        /// The number of nodes, from 1 to 24.
+        count: usize,
     },
     /// Who has a torrent, and where to announce it.
     Peers(Id),
@@ -102,7 +109,7 @@ pub struct Found {
     pub closest: Vec<Contact>,
     /// The newest genuine item.
     pub item: Option<Item>,
-    /// How many nodes have shown this item.
+    /// The number of nodes that have returned this item ([`count_nodes`]).
     pub copies: usize,
     /// How many have shown one that is not genuine.
     pub forged: usize,
@@ -112,6 +119,8 @@ pub struct Found {
     pub answered: usize,
     /// How many have not.
     pub silent: usize,
+    /// The number of silent nodes that are close enough to have the item, or a newer version of it.
+    pub silent_closest: usize,
     /// How many nodes stood between this one and the closest that answered.
     pub hops: u32,
     /// Its time was up before it was at its end.
@@ -121,8 +130,10 @@ pub struct Found {
 /// What has become of something that was to be stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stored {
-    /// How many nodes have it.
+    /// The number of nodes that have it ([`count_nodes`]). An item counts only if the node has returned it after the write.
     pub copies: usize,
+    /// The number of nodes that confirmed the write, but then did not return the item.
+    pub missing: usize,
     /// How many have refused it, by the code of their refusal.
     pub refused: BTreeMap<i64, usize>,
     /// How many have not answered.
@@ -181,6 +192,13 @@ pub enum Event {
         /// Its version, if it is mutable.
         seq: Option<i64>,
     },
+    /// The node has rejected an item because of a limit of its store.
+    Full {
+        /// The id of the item.
+        target: Id,
+        /// The sender.
+        from: Endpoint,
+    },
     /// An item is kept no more: nobody has renewed it.
     Expired {
         /// Its name.
@@ -216,4 +234,12 @@ pub struct Hop {
     pub nodes: usize,
     /// Whether it had what is looked for.
     pub has: bool,
+}
+
+/// Returns the number of different nodes among these contacts, or a lower number. A node may have different ids in the IPv4 network and in the
+/// IPv6 network, and no message links these ids. Therefore only the network with more of the contacts counts.
+pub fn count_nodes(contacts: impl IntoIterator<Item = Contact>) -> usize {
+    let nodes: BTreeSet<_> = contacts.into_iter().map(|contact| (contact.at.family(), contact.id)).collect();
+    let v4 = nodes.iter().filter(|(family, _)| *family == Family::V4).count();
+    v4.max(nodes.len() - v4)
 }

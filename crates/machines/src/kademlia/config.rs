@@ -14,6 +14,8 @@ pub struct Config {
     pub contacts: Vec<Endpoint>,
     /// Answers no queries and is in nobody's table (BEP 43): for who comes, asks and goes.
     pub read_only: bool,
+    /// The UDP port of the node, or 0 if it is unknown. Announcements without a port contain this one.
+    pub port: u16,
     /// Limits.
     pub limits: Limits,
 }
@@ -41,7 +43,7 @@ impl Config {
     /// A node that answers, in the network of IPv4, with the usual limits.
     pub fn new(seed: u64) -> Self {
         let networks = vec![(Family::V4, None)];
-        Self { seed, networks, contacts: Vec::new(), read_only: false, limits: Limits::default() }
+        Self { seed, networks, contacts: Vec::new(), read_only: false, port: 0, limits: Limits::default() }
     }
 }
 

@@ -22,6 +22,15 @@ pub enum Family {
     V6,
 }
 
+impl Family {
+    pub(super) const fn other(self) -> Self {
+        match self {
+            Self::V4 => Self::V6,
+            Self::V6 => Self::V4,
+        }
+    }
+}
+
 impl Endpoint {
     /// An address and a port.
     pub const fn new(ip: IpAddr, port: u16) -> Self {

@@ -1,126 +1,137 @@
-//! Items that this node keeps for others.
+//! Items that this node stores for others.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use super::config::Limits;
 use super::endpoint::{Endpoint, Source};
-use super::id::{Distance, Id};
+use super::id::Id;
 use super::item::{Item, Signed};
 use super::message::Refusal;
 use crate::mutant;
 use crate::protocol::Time;
 
-/// Who wants an item to stay has to store it again within this time (BEP 44: two hours, and an hour between two times).
-const LIFE: Duration = Duration::from_secs(2 * 60 * 60);
-/// What an item takes beside its value.
+/// A node deletes an item that no client has stored again for this time (BEP 44).
+pub const LIFETIME: Duration = Duration::from_secs(2 * 60 * 60);
+/// The bytes that an item needs in addition to its value.
 const OVERHEAD: usize = 256;
 
-/// By their distance from the node: where there is no more room the farthest goes, for others are closer to it.
+/// An item in the store of a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredItem {
+    /// The item.
+    pub item: Item,
+    /// The sender of the item. Its address family selects the network in which the item is stored.
+    pub from: Endpoint,
+    /// When the node deletes the item.
+    pub expires: Time,
+}
+
+/// The store of one network. A full store rejects new items. It never evicts an item, because the item may be a chunk of a large value, and
+/// a value is lost if one of its chunks is lost.
 #[derive(Debug)]
 pub(super) struct Items {
-    own: Id,
     limits: Limits,
-    by_distance: BTreeMap<Distance, Kept>,
+    /// Each item with the number of its last change.
+    by_target: BTreeMap<Id, (u64, StoredItem)>,
+    by_change: BTreeMap<u64, Id>,
     bytes: usize,
     by_source: BTreeMap<Source, usize>,
 }
 
-#[derive(Debug)]
-struct Kept {
-    target: Id,
-    item: Item,
-    source: Source,
-    until: Time,
-}
-
 impl Items {
-    pub(super) const fn new(own: Id, limits: Limits) -> Self {
-        Self { own, limits, by_distance: BTreeMap::new(), bytes: 0, by_source: BTreeMap::new() }
+    pub(super) const fn new(limits: Limits) -> Self {
+        Self { limits, by_target: BTreeMap::new(), by_change: BTreeMap::new(), bytes: 0, by_source: BTreeMap::new() }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.by_distance.len()
+        self.by_target.len()
     }
 
     pub(super) fn get(&self, target: Id) -> Option<&Item> {
-        self.by_distance.get(&self.own.distance(target)).map(|kept| &kept.item)
+        self.stored(target).map(|stored| &stored.item)
     }
 
-    /// Keeps an item that came from there (BEP 44). True when it was not there before.
-    pub(super) fn put(&mut self, now: Time, from: Endpoint, item: &Item, cas: Option<i64>) -> Result<bool, Refusal> {
-        if !item.is_genuine() && !mutant!("dht_signature_unchecked") {
+    pub(super) fn stored(&self, target: Id) -> Option<&StoredItem> {
+        self.by_target.get(&target).map(|(_, stored)| stored)
+    }
+
+    /// Returns the next target after `previous`, or the first target.
+    pub(super) fn target_after(&self, previous: Option<Id>) -> Option<Id> {
+        let start = previous.map_or(Bound::Unbounded, Bound::Excluded);
+        self.by_target.range((start, Bound::Unbounded)).next().map(|(target, _)| *target)
+    }
+
+    /// Returns the items whose last change has a higher number than `change`.
+    pub(super) fn changed_after(&self, change: u64) -> impl Iterator<Item = &StoredItem> {
+        self.by_change.range(change + 1..).map(|(_, target)| &self.by_target[target].1)
+    }
+
+    /// Stores an item if its signature and its sequence number allow this (BEP 44). Returns true if the target is new.
+    pub(super) fn put(&mut self, new: &StoredItem, cas: Option<i64>, change: u64) -> Result<bool, Refusal> {
+        let (item, target) = (&new.item, new.item.target());
+        let old = self.get(target);
+        if old != Some(item) && !item.is_genuine() && !mutant!("dht_signature_unchecked") {
             return Err(Refusal::new(Refusal::BAD_SIGNATURE, "invalid signature"));
         }
-        let target = item.target();
-        let distance = self.own.distance(target);
-        let before = self.by_distance.get(&distance).map(|kept| &kept.item);
-        if let (Some(before), Some(seq)) = (before, item.seq()) {
-            let kept = before.seq().unwrap_or_default();
-            let is_same = seq == kept && item.value == before.value; // his first answer may be lost
-            if !is_same && cas.is_some_and(|cas| cas != kept) {
-                return Err(Refusal::new(Refusal::CAS_MISMATCH, format!("the current sequence number is {kept}")));
+        if let (Some(old), Some(seq)) = (old, item.seq()) {
+            let current = old.seq().unwrap_or_default();
+            let refusal = |code| Err(Refusal::new(code, format!("the current sequence number is {current}")));
+            if cas.is_some_and(|cas| cas != current) {
+                return refusal(Refusal::CAS_MISMATCH);
             }
-            let is_old = seq <= kept && !is_same;
-            if is_old && !mutant!("dht_seq_not_compared") {
-                return Err(Refusal::new(Refusal::SEQ_TOO_OLD, format!("the current sequence number is {kept}")));
+            let is_renewal = seq == current && item.value == old.value;
+            if seq <= current && !is_renewal && !mutant!("dht_seq_not_compared") {
+                return refusal(Refusal::SEQ_TOO_OLD);
             }
         }
-        let (is_new, source) = (before.is_none(), from.source());
-        if is_new
-            && !from.is_local()
-            && self.by_source.get(&source).is_some_and(|items| *items >= self.limits.items_per_source)
-        {
+        self.insert(target, new, change)
+    }
+
+    /// Stores a verified item if the limits allow this. Returns true if the target is new.
+    pub(super) fn insert(&mut self, target: Id, new: &StoredItem, change: u64) -> Result<bool, Refusal> {
+        let old = self.stored(target);
+        let is_new = old.is_none();
+        let of_source = self.by_source.get(&new.from.source()).copied().unwrap_or_default();
+        if is_new && !new.from.is_local() && of_source >= self.limits.items_per_source {
             return Err(Refusal::new(Refusal::SERVER, "too many items from this address"));
         }
-        let before = self.remove(distance);
-        self.insert(distance, Kept { target, item: apart(item), source, until: now + LIFE });
-        while self.bytes > self.limits.item_bytes || self.by_distance.len() > self.limits.items {
-            let (farthest, _) = self.by_distance.last_key_value().expect("an empty store is below every limit");
-            let farthest = *farthest;
-            self.remove(farthest);
-            if farthest == distance {
-                if let Some(before) = before {
-                    self.insert(distance, before); // a version that fits is better than none
-                }
-                return Err(Refusal::new(Refusal::SERVER, "no space: all stored items are closer to this node"));
-            }
+        let bytes = self.bytes + cost(&new.item) - old.map_or(0, |old| cost(&old.item));
+        if bytes > self.limits.item_bytes || is_new && self.len() >= self.limits.items {
+            return Err(Refusal::new(Refusal::SERVER, "the store is full"));
         }
+        // A handover with a short lifetime must not shorten the lifetime that a client has set.
+        let expires = self.remove(target).map_or(new.expires, |old| old.expires.max(new.expires));
+        self.bytes = bytes;
+        *self.by_source.entry(new.from.source()).or_default() += 1;
+        self.by_change.insert(change, target);
+        self.by_target.insert(target, (change, StoredItem { item: apart(&new.item), from: new.from, expires }));
         Ok(is_new)
     }
 
-    fn insert(&mut self, distance: Distance, kept: Kept) {
-        self.bytes += cost(&kept.item);
-        *self.by_source.entry(kept.source).or_default() += 1;
-        self.by_distance.insert(distance, kept);
-    }
-
-    fn remove(&mut self, distance: Distance) -> Option<Kept> {
-        let kept = self.by_distance.remove(&distance)?;
-        self.bytes -= cost(&kept.item);
-        if let Some(items) = self.by_source.get_mut(&kept.source) {
+    fn remove(&mut self, target: Id) -> Option<StoredItem> {
+        let (change, stored) = self.by_target.remove(&target)?;
+        self.by_change.remove(&change);
+        self.bytes -= cost(&stored.item);
+        if let Some(items) = self.by_source.get_mut(&stored.from.source()) {
             *items -= 1;
             if *items == 0 {
-                self.by_source.remove(&kept.source);
+                self.by_source.remove(&stored.from.source());
             }
         }
-        Some(kept)
+        Some(stored)
     }
 
-    /// Nobody has renewed these for too long: their names.
+    /// Removes the items that have expired, and returns their targets.
     pub(super) fn expire(&mut self, now: Time) -> Vec<Id> {
-        let old = self.by_distance.iter().filter(|(_, kept)| kept.until <= now && !mutant!("dht_items_never_expire"));
-        let old: Vec<_> = old.map(|(distance, _)| *distance).collect();
-        old.into_iter().filter_map(|distance| self.remove(distance)).map(|kept| kept.target).collect()
-    }
-
-    /// The node has another id.
-    pub(super) fn rename(&mut self, own: Id) {
-        self.own = own;
-        let kept = std::mem::take(&mut self.by_distance).into_values();
-        self.by_distance = kept.map(|kept| (own.distance(kept.target), kept)).collect();
+        let has_expired = |stored: &StoredItem| stored.expires <= now && !mutant!("dht_items_never_expire");
+        let expired = self.by_target.iter().filter(|(_, (_, stored))| has_expired(stored));
+        let expired: Vec<_> = expired.map(|(target, _)| *target).collect();
+        expired.iter().for_each(|target| drop(self.remove(*target)));
+        expired
     }
 }
 
@@ -128,7 +139,7 @@ fn cost(item: &Item) -> usize {
     item.value.len() + item.signed.as_ref().map_or(0, |signed| signed.salt.len()) + OVERHEAD
 }
 
-/// The same in memory of its own, and not in that of the datagram which brought it.
+/// Copies an item, so that it does not keep the memory of a larger buffer alive.
 fn apart(item: &Item) -> Item {
     let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
     let signed = item.signed.as_ref().map(|signed| Signed { salt: copy(&signed.salt), ..signed.clone() });

@@ -1,7 +1,7 @@
 //! The iterative search for the nodes closest to an id, in one network (Kademlia §2.3).
 //!
-//! It asks the closest nodes that it knows of for closer ones, a few at a time, until the closest have all answered. Who does
-//! not answer in time makes room for the next one, and is taken all the same when he answers late.
+//! A lookup asks the closest nodes that it knows for closer ones, a few at a time, until the closest nodes have all answered. If a node does
+//! not answer in time, the lookup continues with the next node, but it still accepts a late answer.
 
 use std::collections::BTreeMap;
 
@@ -10,38 +10,47 @@ use super::id::{Distance, Id};
 use super::message::Contact;
 use super::table::K;
 
-/// Questions under way at a time: Kademlia's alpha, and one more.
+/// The number of queries in flight: Kademlia's alpha, and one more.
 const ALPHA: usize = 4;
-/// The closest nodes that are kept in mind: most are never asked, and a crowd should not make all others forgotten.
+/// The number of candidates that a lookup remembers. It is high, so that a crowd of false nodes does not displace all others.
 const MEMORY: usize = 256;
-/// Of one answer, so many nodes are looked at: twice what anybody tells.
+/// The number of nodes that a lookup takes from one answer.
 const MOST_NODES: usize = 2 * K;
+/// The number of nodes that store nothing and that a lookup passes before it gives up.
+const MOST_PASSED: usize = 128;
+/// The number of neighbouring ranges of ids in which a lookup searches for more nodes.
+const MOST_PROBES: u64 = 32;
 
 #[derive(Debug)]
 pub(super) struct Lookup {
     target: Id,
-    /// Closest first. One id may be said to be at several addresses: who names it at a wrong one hides nobody.
+    /// Closest first. One id may appear at several addresses, so that a wrong address does not hide the node.
     by_distance: BTreeMap<Place, Candidate>,
-    /// Nodes of which only the address is known.
-    entrances: BTreeMap<Endpoint, State>,
-    /// Questions that somebody may still answer in time.
+    /// Nodes that were known only by their address, each with its id if another node has named it.
+    entrances: BTreeMap<Endpoint, (State, Option<Id>)>,
+    /// Queries that have not timed out.
     in_flight: usize,
-    /// The latest answers told of nobody closer: the rest is asked at once.
+    /// True if the latest answer named no closer node. The remaining nodes are then asked at once.
     is_closing: bool,
-    /// How many questions may be under way.
+    /// The limit for queries in flight.
     parallel: usize,
-    /// Somebody crowds the place: who is closer than this ([`Distance::high`]) takes nobody's place who is not.
+    /// The number of closest nodes that must answer.
+    width: usize,
+    /// Nodes closer than this ([`Distance::high`]) belong to a crowd, and do not count for `width`. 0 if there is no crowd.
     crowd: u64,
     is_measured: bool,
+    probes: Probes,
+    /// True while a query with [`Ask::Nodes`] is in flight.
+    waits_for_nodes: bool,
 }
 
-/// How far an id is, and where it is said to be.
+/// The distance of a node from the target, and its address.
 type Place = (Distance, Endpoint);
 
 #[derive(Debug)]
 struct Candidate {
     contact: Contact,
-    /// How many had to be asked, one after the other, to hear of it.
+    /// The number of hops that led to this node.
     depth: u32,
     state: State,
 }
@@ -50,50 +59,108 @@ struct Candidate {
 enum State {
     Known,
     Asked,
-    /// It has not answered in time, once or twice.
+    /// The first query has timed out, or (`again`) the second one.
     Silent {
         again: bool,
     },
-    Answered,
+    Answered {
+        stores: bool,
+        list: List,
+    },
 }
 
-/// Who is to be asked next.
+/// Whether a node has returned the nodes that it knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum List {
+    Complete,
+    /// A value left no room for the nodes in the datagram.
+    Truncated,
+    /// The node did not answer a separate query for the nodes.
+    Unavailable,
+}
+
+/// The search for nodes beyond those that answers name. All nodes name the same few nodes near the target. To find the next ones, a lookup
+/// divides the ids into ranges by their distance from the target, and asks for the nodes of one range after the other.
+#[derive(Clone, Copy, Debug)]
+enum Probes {
+    Off,
+    NotStarted,
+    /// The size of a range ([`Distance::high`]), and the number of the next range.
+    Started {
+        size: u64,
+        next: u64,
+    },
+}
+
+/// The next query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Next {
     pub(super) at: Endpoint,
-    /// None: known by its address alone.
+    /// `None` if only the address is known.
     pub(super) id: Option<Id>,
     pub(super) depth: u32,
-    /// It did not answer the question itself, as some programs do: it is asked for nodes alone.
-    pub(super) again: bool,
+    pub(super) ask: Ask,
+}
+
+/// What a query asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ask {
+    /// The subject of the search, such as an item.
+    Subject,
+    /// Only nodes, because the first query has timed out. Some programs ignore `get`.
+    Again,
+    /// The nodes near this id, from a node that has already answered.
+    Nodes(Id),
+}
+
+/// The answer of a node.
+pub(super) struct Answer<'a> {
+    pub(super) from: Contact,
+    pub(super) nodes: &'a [Contact],
+    /// False if the search needs nodes that store data, and this node has returned no token.
+    pub(super) stores: bool,
+    pub(super) list: List,
 }
 
 impl Lookup {
-    /// The first answer names nodes that are much closer than all that are known here, so one question is enough to begin with,
-    /// and each that nobody answers adds one. Who is in haste does not wait for that.
+    /// The first answer names much closer nodes than this node knows. Therefore a lookup begins with one query, unless it is `in_haste`.
     pub(super) fn new(target: Id, known: Vec<Contact>, entrances: &[Endpoint], in_haste: bool) -> Self {
         let entrances = entrances.iter().filter(|at| known.iter().all(|contact| contact.at != **at));
         let mut lookup = Self {
             target,
             by_distance: BTreeMap::new(),
-            entrances: entrances.map(|at| (*at, State::Known)).collect(),
+            entrances: entrances.map(|at| (*at, (State::Known, None))).collect(),
             in_flight: 0,
             is_closing: false,
             parallel: if in_haste { ALPHA } else { 1 },
+            width: K,
             crowd: 0,
             is_measured: false,
+            probes: Probes::Off,
+            waits_for_nodes: false,
         };
         for contact in known {
-            lookup.hear_of(contact, 1);
+            lookup.add_candidate(contact, 1);
         }
         lookup
     }
 
-    fn hear_of(&mut self, contact: Contact, depth: u32) {
-        let is_asked = |other: &Candidate| other.contact.at == contact.at && other.state != State::Known;
-        let is_entrance = self.entrances.get(&contact.at).is_some_and(|state| *state != State::Known);
-        if is_entrance || self.by_distance.values().any(is_asked) {
-            return; // one question is enough for one address
+    /// Continues until `width` nodes that store data have answered, or until no further nodes can be found.
+    pub(super) fn require(&mut self, width: usize) {
+        self.width = width;
+        if matches!(self.probes, Probes::Off) {
+            self.probes = Probes::NotStarted;
+        }
+    }
+
+    fn add_candidate(&mut self, contact: Contact, depth: u32) {
+        // One query is enough for one address.
+        if let Some((_, id)) = self.entrances.get_mut(&contact.at).filter(|(state, _)| *state != State::Known) {
+            *id = Some(contact.id);
+            return;
+        }
+        if self.by_distance.values().any(|other| other.contact.at == contact.at && other.state != State::Known) {
+            return;
         }
         let candidate = Candidate { contact, depth, state: State::Known };
         self.by_distance.entry(self.place(contact)).or_insert(candidate);
@@ -109,140 +176,234 @@ impl Lookup {
         (contact.id.distance(self.target), contact.at)
     }
 
-    /// Those whose answers make the result: the closest eight that have not been silent, and beside a crowd the closest eight others. One
-    /// party's address has one place among them, however many nodes it says there are: else it could have them all.
-    fn window(&self) -> impl Iterator<Item = (&Place, &Candidate)> {
+    /// Returns the closest `width` candidates that have not timed out. Three kinds of candidates between them are included but do not count:
+    /// members of a crowd, nodes that store nothing, and further nodes at one public address. Otherwise, a single party could fill the window.
+    fn window(&self, width: usize) -> impl Iterator<Item = &Candidate> {
+        let (mut places, mut crowded, mut passed, mut neighbours) = (width, K, MOST_PASSED, width - 1);
+        let take = |left: &mut usize| left.checked_sub(1).map(|rest| *left = rest).is_some();
         let mut sources = Vec::new();
-        let is_another = move |at: Endpoint| {
-            let source = at.source();
-            let is_another = at.is_local() || !sources.contains(&source);
-            sources.push(source);
-            is_another
+        let candidates =
+            self.by_distance.iter().filter(|(_, candidate)| !matches!(candidate.state, State::Silent { .. }));
+        let choose = move |((distance, at), candidate): (&Place, _)| {
+            let candidate: &Candidate = candidate;
+            if places == 0 {
+                return None;
+            }
+            if !candidate.may_store() && take(&mut passed) {
+                return Some(Some(candidate));
+            }
+            let is_neighbour = !at.is_local() && sources.contains(&at.source());
+            sources.extend((!at.is_local()).then(|| at.source()));
+            let left = match (is_neighbour, distance.high() < self.crowd) {
+                (true, _) => &mut neighbours,
+                (false, true) => &mut crowded,
+                (false, false) => &mut places,
+            };
+            Some(take(left).then_some(candidate))
         };
-        let lives = self.by_distance.iter().filter(|(_, candidate)| !matches!(candidate.state, State::Silent { .. }));
-        let lives =
-            lives.scan(is_another, |is_another, one| Some(is_another(one.1.contact.at).then_some(one))).flatten();
-        let (crowd, mut places) = (self.crowd, [K; 2]);
-        let has_place = move |((distance, _), _): &(&Place, &Candidate)| {
-            let left = &mut places[usize::from(distance.high() < crowd)];
-            let has_place = *left > 0;
-            *left -= usize::from(has_place);
-            has_place
-        };
-        lives.filter(has_place).take(if crowd == 0 { K } else { 2 * K })
+        candidates.map_while(choose).flatten()
     }
 
-    /// Whom to ask now, if anybody. He counts as asked.
+    /// Returns true if fewer than `width` candidates are left that may store data.
+    fn is_short_of(&self, width: usize) -> bool {
+        self.window(width).filter(|candidate| candidate.may_store()).count() < width
+    }
+
+    fn is_open(&self) -> bool {
+        self.window(self.width).any(|candidate| matches!(candidate.state, State::Known | State::Asked))
+    }
+
+    /// Returns the next query, and counts it as sent.
     pub(super) fn next(&mut self) -> Option<Next> {
-        let is_lost = self.window().next().is_none();
+        let is_lost = self.window(K).next().is_none();
         let waits = |state| state == State::Known || is_lost && state == State::Silent { again: false };
-        if let Some((at, state)) = self.entrances.iter_mut().find(|(_, state)| waits(**state)) {
-            let again = *state != State::Known;
-            *state = State::Asked;
+        let ask = |state| if state == State::Known { Ask::Subject } else { Ask::Again };
+        if let Some((at, (state, _))) = self.entrances.iter_mut().find(|(_, (state, _))| waits(*state)) {
+            let ask = ask(std::mem::replace(state, State::Asked));
             self.in_flight += 1;
-            return Some(Next { at: *at, id: None, depth: 1, again });
+            return Some(Next { at: *at, id: None, depth: 1, ask });
+        }
+        if let Some((next, probes)) = self.query_for_nodes() {
+            (self.waits_for_nodes, self.probes) = (true, probes);
+            return Some(next);
         }
         if self.in_flight >= self.parallel && !self.is_closing {
             return None;
         }
-        let place = match self.window().find(|(_, candidate)| candidate.state == State::Known) {
-            Some((place, _)) => *place,
-            None => self.second_chance()?,
-        };
-        let candidate = self.by_distance.get_mut(&place)?;
-        let again = candidate.state != State::Known;
-        candidate.state = State::Asked;
+        let known = self.window(self.width).find(|candidate| candidate.state == State::Known);
+        let place = self.place(known.or_else(|| self.second_chance())?.contact);
+        let Candidate { contact, depth, state } = self.by_distance.get_mut(&place)?;
         self.in_flight += 1;
-        Some(Next { at: candidate.contact.at, id: Some(candidate.contact.id), depth: candidate.depth, again })
+        Some(Next {
+            at: contact.at,
+            id: Some(contact.id),
+            depth: *depth,
+            ask: ask(std::mem::replace(state, State::Asked)),
+        })
     }
 
-    /// Where everybody else has answered and there are fewer than eight, those that were silent are asked again.
-    fn second_chance(&self) -> Option<Place> {
-        let is_short = self.in_flight == 0 && self.window().count() < K;
-        let silent = |(_, candidate): &(&Place, &Candidate)| candidate.state == State::Silent { again: false };
-        self.by_distance.iter().find(silent).filter(|_| is_short).map(|(place, _)| *place)
+    /// Returns a node that has timed out once, if all other nodes have answered and they are too few.
+    fn second_chance(&self) -> Option<&Candidate> {
+        let silent = self.by_distance.values().find(|candidate| candidate.state == State::Silent { again: false });
+        silent.filter(|_| self.in_flight == 0 && self.is_short_of(K))
     }
 
-    /// Who was asked has answered, in time or not, and told of these nodes.
-    pub(super) fn on_answer(&mut self, asked: Next, in_time: bool, who: Contact, nodes: &[Contact]) {
+    /// If the whole window has answered but may be incomplete, returns a query for more nodes, and the state of the probes after it.
+    fn query_for_nodes(&self) -> Option<(Next, Probes)> {
+        if self.waits_for_nodes || matches!(self.probes, Probes::Off) || self.is_open() {
+            return None;
+        }
+        let query = |node: &Candidate, around| Next {
+            at: node.contact.at,
+            id: Some(node.contact.id),
+            depth: node.depth,
+            ask: Ask::Nodes(around),
+        };
+        let responsive =
+            || self.by_distance.values().filter(|node| node.list().is_some_and(|list| list != List::Unavailable));
+        let closest = responsive().next()?;
+        if closest.list() == Some(List::Truncated) {
+            return Some((query(closest, self.target), self.probes));
+        }
+        let (size, number) = match self.probes {
+            Probes::Started { size, next } => (size, next),
+            // A range of this size has room for about as many nodes as an answer names.
+            Probes::Off | Probes::NotStarted => (1 << self.by_distance.keys().nth(K - 1)?.0.high().checked_ilog2()?, 1),
+        };
+        let offset = size.checked_mul(number).filter(|_| number <= MOST_PROBES && self.is_short_of(self.width))?;
+        let mut around = self.target;
+        around.0.iter_mut().zip(offset.to_be_bytes()).for_each(|(byte, bits)| *byte ^= bits);
+        let node = responsive().min_by_key(|node| node.contact.id.distance(around))?;
+        Some((query(node, around), Probes::Started { size, next: number + 1 }))
+    }
+
+    /// Records the answer to a query. `in_time` is false if the query has timed out before.
+    pub(super) fn on_answer(&mut self, asked: Next, in_time: bool, answer: &Answer<'_>) {
+        if let Ask::Nodes(around) = asked.ask {
+            self.waits_for_nodes &= !in_time;
+            if around == self.target {
+                self.set_list(asked, List::Complete);
+            }
+            return self.add_candidates(answer.nodes, asked.depth + 1);
+        }
         self.in_flight -= usize::from(in_time);
         self.parallel = ALPHA;
+        let state = State::Answered { stores: answer.stores, list: answer.list };
         match asked.id {
-            Some(id) if id != who.id => drop(self.by_distance.remove(&self.place(Contact { id, at: asked.at }))), // others call him wrong
+            Some(id) if id != answer.from.id => {
+                self.by_distance.remove(&self.place(Contact { id, at: asked.at }));
+            }
             Some(_) => {}
-            None => drop(self.entrances.insert(asked.at, State::Answered)),
+            None => drop(self.entrances.insert(asked.at, (state, None))),
         }
-        let before = self.closest_known();
-        let candidate = Candidate { contact: who, depth: asked.depth, state: State::Answered };
-        self.by_distance.insert(self.place(who), candidate);
-        self.hear(nodes, asked.depth + 1);
+        let (before, place) = (self.closest_known(), self.place(answer.from));
+        // A slow node answers both of its queries, and only the first answer has a token.
+        if !self.by_distance.get(&place).is_some_and(|node| matches!(node.state, State::Answered { stores: true, .. }))
+        {
+            self.by_distance.insert(place, Candidate { contact: answer.from, depth: asked.depth, state });
+        }
+        self.add_candidates(answer.nodes, asked.depth + 1);
         self.is_closing = self.closest_known() >= before && before.is_some();
     }
 
-    /// These nodes are there, somebody says.
-    pub(super) fn hear(&mut self, nodes: &[Contact], depth: u32) {
+    /// Adds nodes that an answer has named.
+    pub(super) fn add_candidates(&mut self, nodes: &[Contact], depth: u32) {
         for contact in nodes.iter().take(MOST_NODES) {
-            self.hear_of(*contact, depth);
+            self.add_candidate(*contact, depth);
         }
     }
 
     fn closest_known(&self) -> Option<Distance> {
-        self.window().next().map(|((distance, _), _)| *distance)
+        self.window(K).next().map(|candidate| candidate.contact.id.distance(self.target))
     }
 
-    /// Who was asked has not answered in time. He still may.
-    pub(super) fn on_silence(&mut self, asked: Next) {
-        self.in_flight -= 1;
-        self.parallel = ALPHA.min(self.parallel + 1);
-        let state = match asked.id {
-            Some(id) => {
-                let place = self.place(Contact { id, at: asked.at });
-                self.by_distance.get_mut(&place).map(|candidate| &mut candidate.state)
-            }
-            None => self.entrances.get_mut(&asked.at),
-        };
-        if let Some(state) = state.filter(|state| **state == State::Asked) {
-            *state = State::Silent { again: asked.again };
+    fn state_of(&mut self, asked: Next) -> Option<&mut State> {
+        match asked.id {
+            Some(id) => self.by_distance.get_mut(&self.place(Contact { id, at: asked.at })).map(|node| &mut node.state),
+            None => self.entrances.get_mut(&asked.at).map(|(state, _)| state),
         }
     }
 
-    /// Whether the closest have all answered, and nobody else is left to be asked.
-    pub(super) fn is_done(&self) -> bool {
-        let is_open = |state: State| matches!(state, State::Known | State::Asked);
-        let is_lost = self.window().next().is_none();
-        let could_return = |state: &State| is_open(*state) || is_lost && *state == State::Silent { again: false };
-        !self.entrances.values().any(could_return)
-            && !self.window().any(|(_, candidate)| is_open(candidate.state))
-            && self.second_chance().is_none()
+    fn set_list(&mut self, asked: Next, new: List) {
+        if let Some(State::Answered { list, .. }) = self.state_of(asked) {
+            *list = new;
+        }
     }
 
-    /// Once it is done: how far away the eighth of those is that have answered, where there are so many. It is told once.
+    /// Records that a query has timed out.
+    pub(super) fn on_silence(&mut self, asked: Next) {
+        if let Ask::Nodes(_) = asked.ask {
+            self.waits_for_nodes = false;
+            return self.set_list(asked, List::Unavailable);
+        }
+        self.in_flight -= 1;
+        self.parallel = ALPHA.min(self.parallel + 1);
+        if let Some(state) = self.state_of(asked).filter(|state| **state == State::Asked) {
+            *state = State::Silent { again: asked.ask == Ask::Again };
+        }
+    }
+
+    /// Returns true if the closest nodes have all answered, and no query is left to send.
+    pub(super) fn is_done(&self) -> bool {
+        let is_lost = self.window(K).next().is_none();
+        let may_answer = |(state, _): &(State, _)| {
+            matches!(state, State::Known | State::Asked) || is_lost && *state == State::Silent { again: false }
+        };
+        !self.entrances.values().any(may_answer)
+            && !self.waits_for_nodes
+            && !self.is_open()
+            && self.second_chance().is_none()
+            && self.query_for_nodes().is_none()
+    }
+
+    /// Returns the addresses of the nodes that have timed out, and would otherwise be among the closest eight.
+    pub(super) fn silent_among_closest(&self) -> impl Iterator<Item = Endpoint> {
+        let last = self.window(K).last().filter(|_| !self.is_short_of(K));
+        let radius = last.map(|last| last.contact.id.distance(self.target));
+        let entrances =
+            self.entrances.iter().filter_map(|(at, (state, id))| Some((Contact { id: (*id)?, at: *at }, *state)));
+        let all = self.by_distance.values().map(|node| (node.contact, node.state)).chain(entrances);
+        all.filter(|(_, state)| matches!(state, State::Silent { .. }))
+            .filter(move |(node, _)| radius.is_none_or(|radius| node.id.distance(self.target) < radius))
+            .map(|(node, _)| node.at)
+    }
+
+    /// Returns the distance of the eighth node that has answered, but only once, and only if the lookup is done.
     pub(super) fn take_radius(&mut self) -> Option<Distance> {
         if self.is_measured || !self.is_done() {
             return None;
         }
         self.is_measured = true;
-        self.answered().nth(K - 1).map(|(contact, _)| contact.id.distance(self.target))
+        self.answered(K).nth(K - 1).map(|(contact, _)| contact.id.distance(self.target))
     }
 
-    /// Who is closer than this is one of a crowd: eight others are asked, too.
+    /// Treats the nodes that are closer than `crowd` as a crowd, so that the lookup also asks the nodes behind them.
     pub(super) fn pass_over(&mut self, crowd: u64) {
         self.crowd = crowd;
     }
 
-    /// Those that have answered, closest first, with their depth: eight, or twice as many where somebody crowds the place.
-    pub(super) fn answered(&self) -> impl Iterator<Item = (Contact, u32)> {
-        let answered = self.window().filter(|(_, candidate)| candidate.state == State::Answered);
-        answered.map(|(_, candidate)| (candidate.contact, candidate.depth))
+    /// Returns the nodes in the window of this width that have answered, closest first, each with its number of hops.
+    pub(super) fn answered(&self, width: usize) -> impl Iterator<Item = (Contact, u32)> {
+        self.window(width).filter(|node| node.list().is_some()).map(|node| (node.contact, node.depth))
     }
 
-    /// Nodes may be here, too.
+    /// Adds addresses at which nodes may be.
     pub(super) fn enter(&mut self, entrances: impl Iterator<Item = Endpoint>) {
         for at in entrances {
-            let is_known = self.by_distance.values().any(|candidate| candidate.contact.at == at);
-            if !is_known {
-                self.entrances.entry(at).or_insert(State::Known);
+            if self.by_distance.values().all(|candidate| candidate.contact.at != at) {
+                self.entrances.entry(at).or_insert((State::Known, None));
             }
         }
+    }
+}
+
+impl Candidate {
+    const fn may_store(&self) -> bool {
+        !matches!(self.state, State::Answered { stores: false, .. })
+    }
+
+    /// Returns `None` if the node has not answered.
+    const fn list(&self) -> Option<List> {
+        if let State::Answered { list, .. } = self.state { Some(list) } else { None }
     }
 }

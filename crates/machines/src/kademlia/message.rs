@@ -11,7 +11,7 @@ use super::item::Item;
 pub struct Message {
     /// The asker's name for the query, which the answer repeats: `t`.
     pub transaction: Bytes,
-    /// Which program speaks, and its version: `v`. `NB` and two bytes is this one.
+    /// Which program speaks, and its version: `v`. netbelt sends `nb` and two bytes.
     pub client: Option<[u8; 4]>,
     /// In an answer, where the asker is as the one who answers sees it: `ip` (BEP 42).
     pub you_are: Option<Endpoint>,
@@ -19,6 +19,25 @@ pub struct Message {
     pub size: u16,
     /// What it says.
     pub body: Body,
+}
+
+impl Message {
+    /// The program and the version that netbelt sends.
+    pub(super) const CLIENT: [u8; 4] = *b"nb\0\x01";
+    /// What earlier releases of netbelt send. The letters belong to Net::BitTorrent.
+    pub(super) const OLD_CLIENT: [u8; 4] = *b"NB\0\x01";
+    /// The size that a datagram should not exceed (BEP 32). Only an item that needs more may exceed it.
+    pub(super) const MOST_BYTES: usize = 1024;
+
+    /// A message from this program.
+    pub(super) const fn new(transaction: Bytes, body: Body) -> Self {
+        Self { transaction, client: Some(Self::CLIENT), you_are: None, size: 0, body }
+    }
+
+    /// Returns true if a release of netbelt has sent the message.
+    pub(super) fn is_from_netbelt(&self) -> bool {
+        self.client.is_some_and(|client| client[..2] == Self::CLIENT[..2] || client == Self::OLD_CLIENT)
+    }
 }
 
 /// What a message says.
@@ -132,6 +151,16 @@ pub enum Method {
         /// From the answer to `get_peers`.
         token: Bytes,
     },
+    /// An `announce_peer` with `implied_port` that also names the source port, for programs that ignore `implied_port` or reject port 0.
+    /// It is decoded as [`Method::AnnouncePeer`] without a port.
+    AnnounceSourcePort {
+        /// The torrent.
+        info_hash: Id,
+        /// The port from which the query is sent.
+        port: u16,
+        /// From the answer to `get_peers`.
+        token: Bytes,
+    },
     /// What is stored here?
     Get {
         /// The item's name.
@@ -148,6 +177,15 @@ pub enum Method {
         /// Only in place of the item with this sequence number.
         cas: Option<i64>,
     },
+    /// A `put` by a node that has the item. Its argument `ttl` is an extension of netbelt, which other programs ignore.
+    HandOver {
+        /// From the answer to `get`.
+        token: Bytes,
+        /// What to store.
+        item: Item,
+        /// The remaining lifetime of the item: `ttl`.
+        seconds: u32,
+    },
     /// A query of a later time. One that names something can be answered as `find_node`.
     Unknown {
         /// Its `target` or `info_hash`.
@@ -156,15 +194,28 @@ pub enum Method {
 }
 
 impl Method {
+    /// Returns the id that the query is about.
+    pub fn target(&self) -> Option<Id> {
+        match self {
+            Self::Ping => None,
+            Self::FindNode { target } | Self::Get { target, .. } => Some(*target),
+            Self::GetPeers { info_hash }
+            | Self::AnnouncePeer { info_hash, .. }
+            | Self::AnnounceSourcePort { info_hash, .. } => Some(*info_hash),
+            Self::Put { item, .. } | Self::HandOver { item, .. } => Some(item.target()),
+            Self::Unknown { target } => *target,
+        }
+    }
+
     /// Its name on the wire.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Ping => "ping",
             Self::FindNode { .. } => "find_node",
             Self::GetPeers { .. } => "get_peers",
-            Self::AnnouncePeer { .. } => "announce_peer",
+            Self::AnnouncePeer { .. } | Self::AnnounceSourcePort { .. } => "announce_peer",
             Self::Get { .. } => "get",
-            Self::Put { .. } => "put",
+            Self::Put { .. } | Self::HandOver { .. } => "put",
             Self::Unknown { .. } => "unknown",
         }
     }

@@ -3,6 +3,7 @@
 use rand_chacha::ChaCha8Rng;
 
 use super::config::Limits;
+use super::handover::Handovers;
 use super::id::{Distance, Id};
 use super::items::Items;
 use super::peers::Peers;
@@ -22,6 +23,7 @@ pub(super) struct Network {
     pub(super) table: Table,
     pub(super) tokens: Tokens,
     pub(super) items: Items,
+    pub(super) handovers: Handovers,
     pub(super) peers: Peers,
     pub(super) votes: Votes,
     /// Whether the application has been told that others are known.
@@ -34,7 +36,8 @@ impl Network {
             id,
             table: Table::new(id),
             tokens: Tokens::new(now, rng),
-            items: Items::new(id, limits),
+            items: Items::new(limits),
+            handovers: Handovers::default(),
             peers: Peers::new(id, limits),
             votes: Votes::default(),
             has_joined: false,
@@ -44,7 +47,6 @@ impl Network {
     pub(super) fn rename(&mut self, id: Id) {
         self.id = id;
         self.table.rename(id);
-        self.items.rename(id);
         self.peers.rename(id);
     }
 

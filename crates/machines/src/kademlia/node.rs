@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
@@ -12,9 +11,11 @@ use super::config::Config;
 use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 use super::item::Item;
+use super::items::StoredItem;
 use super::message::{Body, Contact, Message};
 use super::network::Network;
-use super::question::{Absent, Pace, Question, SearchId};
+use super::pace::Pace;
+use super::question::{Absent, Question, SearchId, Transaction};
 use super::round_trips::RoundTrips;
 use super::search::Searching;
 use super::storing::Storing;
@@ -30,7 +31,7 @@ pub struct Kademlia {
     pub(super) networks: BTreeMap<Family, Box<Network>>,
     /// Where others may be found while few are known.
     pub(super) entrances: Vec<Endpoint>,
-    pub(super) questions: BTreeMap<[u8; 4], Question>,
+    pub(super) questions: BTreeMap<Transaction, Question>,
     pub(super) searches: BTreeMap<SearchId, Box<Searching>>,
     pub(super) stores: BTreeMap<RequestId, Storing>,
     pub(super) deadlines: Deadlines<Timer>,
@@ -42,6 +43,20 @@ pub struct Kademlia {
     pub(super) joins: u64,
     /// Who did not answer of late, so that the next search does not wait for him again.
     pub(super) absent: Absent,
+    pub(super) counts: Counts,
+}
+
+/// What has happened since the start of a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// Valid queries that the node has received.
+    pub queries: u64,
+    /// Queries with a missing or invalid argument.
+    pub malformed: u64,
+    /// Items that the node has rejected because of a limit of its store.
+    pub rejected: u64,
+    /// Items that the node has stored, replaced or renewed.
+    pub writes: u64,
 }
 
 /// The machine's timers.
@@ -77,6 +92,7 @@ impl Kademlia {
             newcomers: Newcomers::default(),
             joins: 0,
             absent: Absent::default(),
+            counts: Counts::default(),
         }
     }
 
@@ -105,6 +121,28 @@ impl Kademlia {
         self.networks
             .values()
             .fold((0, 0), |(items, peers), network| (items + network.items.len(), peers + network.peers.len()))
+    }
+
+    /// Returns what has happened since the start.
+    pub const fn counts(&self) -> Counts {
+        self.counts
+    }
+
+    /// Returns the items that were written after [`Counts::writes`] had this value. With 0, it returns all items.
+    pub fn items_since(&self, writes: u64) -> impl Iterator<Item = &StoredItem> {
+        self.networks.values().flat_map(move |network| network.items.changed_after(writes))
+    }
+
+    /// Stores an item from an earlier run, which the caller has verified. It replaces any version that was restored before. Returns false if the
+    /// limits do not allow this.
+    pub fn restore(&mut self, stored: &StoredItem) -> bool {
+        // The node may have left the network in which it received the item.
+        let family = stored.from.family();
+        let family = if self.networks.contains_key(&family) { family } else { family.other() };
+        self.counts.writes += 1;
+        let insert =
+            |network: &mut Box<Network>| network.items.insert(stored.item.target(), stored, self.counts.writes);
+        self.networks.get_mut(&family).map(insert).is_some_and(|result| result.is_ok())
     }
 
     pub(super) fn random_id(&mut self) -> Id {
@@ -150,15 +188,5 @@ impl Protocol for Kademlia {
             },
             Input::Synced { .. } => {}
         }
-    }
-}
-
-impl Message {
-    /// Which program this is, and its version.
-    pub(super) const CLIENT: [u8; 4] = *b"NB\0\x01";
-
-    /// One of this program's.
-    pub(super) const fn new(transaction: Bytes, body: Body) -> Self {
-        Self { transaction, client: Some(Self::CLIENT), you_are: None, size: 0, body }
     }
 }

@@ -18,7 +18,7 @@ const PORTS: usize = 16;
 /// Peers told at a time: what a datagram has room for beside the rest.
 const MOST_TOLD: usize = 100;
 
-/// By the distance of the torrent from the node, as [`Items`](super::items::Items).
+/// Ordered by the distance of the torrent from the node. A full node drops the farthest torrent, because other nodes are closer to it.
 #[derive(Debug)]
 pub(super) struct Peers {
     own: Id,

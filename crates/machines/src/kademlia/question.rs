@@ -4,15 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::ask::RequestId;
-use super::endpoint::{Endpoint, Family, Source};
+use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 use super::lookup::Next;
+use super::storing::Step;
 use crate::protocol::Time;
 
 /// A late answer is taken for so long.
 pub(super) const GRACE: Duration = Duration::from_secs(10);
-/// Questions a second to one address: others ban who asks more than five for ten seconds.
-const PACE: u32 = 4;
+
+/// The name of a query, which its answer repeats.
+pub(super) type Transaction = [u8; 4];
 
 /// Which search a question belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,10 +28,12 @@ pub(super) enum SearchId {
 /// What a question is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// One step of a search.
-    Search { search: SearchId, next: Next },
-    /// To store something: at which of the places, and whether it is the second time.
-    Store { store: RequestId, place: usize, again: bool },
+    /// One step of a search. With `wants_both`, the query asks for the nodes of both networks.
+    Search { search: SearchId, next: Next, wants_both: bool },
+    /// One step of a request to store something at one of its places. `again` is true for the second attempt.
+    Store { store: RequestId, place: usize, step: Step, again: bool },
+    /// The `get` or the `put` of a handover.
+    Offer { target: Id, is_put: bool, again: bool },
     /// Whether a node is there.
     Check,
     /// Who is around this id.
@@ -42,45 +46,18 @@ pub(super) struct Question {
     /// As others call it; None: known by its address alone.
     pub(super) id: Option<Id>,
     pub(super) purpose: Purpose,
-    /// When it was sent, or will be.
+    /// When it was sent.
     pub(super) at: Time,
     pub(super) state: State,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// Its address has been asked enough for now.
+    /// The query waits for its turn in `Pace`.
     Waits,
     Sent,
     /// Nobody waits for the answer any more, but it is taken.
     Late,
-}
-
-/// How often each address has been asked in the present second.
-#[derive(Debug, Default)]
-pub(super) struct Pace {
-    by_source: BTreeMap<Source, (u64, u32)>,
-    cleaned: u64,
-}
-
-impl Pace {
-    /// When a question may go there. It counts. One's own network takes what comes.
-    pub(super) fn next(&mut self, now: Time, to: Endpoint) -> Time {
-        if to.is_local() {
-            return now;
-        }
-        let this = now.since_epoch().as_secs();
-        if self.cleaned < this {
-            self.cleaned = this;
-            self.by_source.retain(|_, (second, _)| *second >= this);
-        }
-        let (second, count) = self.by_source.entry(to.source()).or_insert((this, 0));
-        if *count == PACE {
-            (*second, *count) = (*second + 1, 0);
-        }
-        *count += 1;
-        if *second == this { now } else { Time::after_epoch(Duration::from_secs(*second)) }
-    }
 }
 
 /// Addresses at which several questions in a row were not answered, and when the last of them was.
@@ -95,14 +72,16 @@ impl Absent {
     const MOST: usize = 1024;
 
     pub(super) fn on_silence(&mut self, now: Time, at: Endpoint) {
-        if self.0.len() >= Self::MOST {
-            self.0.retain(|_, (last, _)| now.since(*last) < Self::SPELL);
-        }
-        if self.0.len() < Self::MOST {
+        if self.0.len() < Self::MOST || self.0.contains_key(&at) {
             let (last, count) = self.0.entry(at).or_insert((now, 0));
             *count = if now.since(*last) < Self::SPELL { count.saturating_add(1) } else { 1 };
             *last = now;
         }
+    }
+
+    /// Removes the addresses whose last timeout is old.
+    pub(super) fn prune(&mut self, now: Time) {
+        self.0.retain(|_, (last, _)| now.since(*last) < Self::SPELL);
     }
 
     pub(super) fn on_answer(&mut self, at: Endpoint) {
@@ -111,20 +90,5 @@ impl Absent {
 
     pub(super) fn has(&self, now: Time, at: Endpoint) -> bool {
         self.0.get(&at).is_some_and(|(last, count)| *count >= Self::ENOUGH && now.since(*last) < Self::SPELL)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_address_is_asked_four_times_a_second() {
-        let (mut pace, now) = (Pace::default(), Time::after_epoch(Duration::from_millis(7300)));
-        let to = Endpoint::new([203, 0, 113, 1].into(), 1);
-        let mut ask = |now: Time, port| pace.next(now, to.with_port(port)).since_epoch().as_millis();
-        let times: Vec<_> = (0..9).map(|port| ask(now, port)).collect();
-        assert_eq!(times, [7300, 7300, 7300, 7300, 8000, 8000, 8000, 8000, 9000]);
-        assert_eq!(ask(Time::after_epoch(Duration::from_millis(9500)), 1), 9500);
     }
 }

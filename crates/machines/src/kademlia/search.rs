@@ -1,79 +1,118 @@
-//! A search as its application sees it: one lookup in each network, and what they have found together.
+//! A search as its application sees it: one lookup in each network, and their common result.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use super::ask::{Found, Place, Search};
-use super::endpoint::Family;
+use super::ask::{Found, Place, Search, count_nodes};
+use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 use super::item::Item;
-use super::lookup::Lookup;
+use super::lookup::{Ask, Lookup};
 use super::message::{Contact, Method, Reply};
+use super::table::K;
 use crate::mutant;
 use crate::protocol::Time;
+
+/// The number of nodes that must lack an item before it counts as not found. After a network has grown, the holders may not be the closest.
+const WIDE: usize = 3 * K;
+/// How long a search waits for a close node that may have a newer version of the item than all others.
+const SLOWEST_HOLDER: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Searching {
     pub(super) search: Search,
     pub(super) began: Time,
     pub(super) deadline: Time,
+    /// When the wait for slow nodes ends.
+    pub(super) wait_ends: Option<Time>,
     pub(super) trace: bool,
     pub(super) lookups: BTreeMap<Family, Lookup>,
-    /// Who would store it.
+    /// True once the search has sent a query.
+    pub(super) has_asked: bool,
+    /// True if the closest nodes lack the item, and the search continues behind them.
+    is_wide: bool,
+    /// The nodes that have returned a token.
     places: BTreeMap<Contact, Place>,
+    /// The nodes that have returned the newest item.
+    holders: Vec<Contact>,
+    /// The nodes that have not answered at all, each with the time of its first query.
+    overdue: BTreeMap<Endpoint, Time>,
     found: Found,
 }
 
 impl Search {
-    /// What is looked for.
     pub(super) const fn target(&self) -> Id {
         match self {
-            Self::Nodes(target) | Self::Item { target, .. } | Self::Peers(target) => *target,
+            Self::Nodes(target) | Self::Item { target, .. } | Self::Places { target, .. } | Self::Peers(target) => {
+                *target
+            }
         }
     }
 
-    /// What nodes are asked. Those that do not know the question itself are asked for nodes alone.
-    pub(super) fn method(&self, again: bool) -> Method {
+    /// Returns how many nodes that store data the result contains, or `None` if all nodes count.
+    pub(super) fn places(&self) -> Option<usize> {
         match self {
-            Self::Item { target, .. } if !again => Method::Get { target: *target, seq: None },
-            Self::Peers(info_hash) if !again => Method::GetPeers { info_hash: *info_hash },
-            Self::Nodes(target) | Self::Item { target, .. } | Self::Peers(target) => {
-                Method::FindNode { target: *target }
-            }
+            Self::Nodes(_) => None,
+            Self::Item { .. } | Self::Peers(_) => Some(K),
+            Self::Places { count, .. } => Some((*count).clamp(1, WIDE)),
+        }
+    }
+
+    pub(super) const fn method(&self, ask: Ask) -> Method {
+        let target = self.target();
+        match (self, ask) {
+            (_, Ask::Nodes(target)) => Method::FindNode { target },
+            (Self::Nodes(_), _) | (_, Ask::Again) => Method::FindNode { target },
+            (Self::Item { .. } | Self::Places { .. }, Ask::Subject) => Method::Get { target, seq: None },
+            (Self::Peers(_), Ask::Subject) => Method::GetPeers { info_hash: target },
         }
     }
 }
 
 impl Searching {
     pub(super) fn new(search: Search, began: Time, deadline: Time, trace: bool) -> Self {
-        let (lookups, places, found) = (BTreeMap::new(), BTreeMap::new(), Found::default());
-        Self { search, began, deadline, trace, lookups, places, found }
+        Self {
+            search,
+            began,
+            deadline,
+            wait_ends: None,
+            trace,
+            lookups: BTreeMap::new(),
+            has_asked: false,
+            is_wide: false,
+            places: BTreeMap::new(),
+            holders: Vec::new(),
+            overdue: BTreeMap::new(),
+            found: Found::default(),
+        }
     }
 
-    /// The node has an item of this name itself.
-    pub(super) fn on_own_item(&mut self, item: Option<&Item>) {
-        item.and_then(|item| self.judge(item));
+    /// Records an item that this node has itself.
+    pub(super) fn on_own_item(&mut self, own: Contact, item: &Item) {
+        self.judge(own, item);
     }
 
-    /// What somebody has said. True when it had what is looked for.
-    pub(super) fn on_reply(&mut self, who: Contact, reply: &Reply) -> bool {
+    /// Records an answer. Returns true if it contains the subject of the search.
+    pub(super) fn on_reply(&mut self, from: Contact, reply: &Reply) -> bool {
         self.found.answered += 1;
+        self.overdue.remove(&from.at);
         let peers = self.found.peers.len();
         for peer in &reply.peers {
             if !self.found.peers.contains(peer) {
                 self.found.peers.push(*peer);
             }
         }
-        let item = reply.item.as_ref().and_then(|item| self.judge(item));
+        let item = reply.item.as_ref().and_then(|item| self.judge(from, item));
         let has = item.is_some() || self.found.peers.len() > peers;
         if let Some(token) = reply.token.clone() {
             let has = item.map(|item| (item.seq().unwrap_or_default(), item.value));
-            self.places.insert(who, Place { contact: who, token, has });
+            self.places.insert(from, Place { contact: from, token, has });
         }
         has
     }
 
-    /// The item, if it is genuine.
-    fn judge(&mut self, item: &Item) -> Option<Item> {
+    /// Records an item, and returns it if it is genuine.
+    fn judge(&mut self, holder: Contact, item: &Item) -> Option<Item> {
         let Search::Item { target, salt, .. } = &self.search else { return None };
         let mut item = item.clone();
         if let Some(signed) = &mut item.signed {
@@ -89,36 +128,69 @@ impl Searching {
         let age = |item: &Item| (item.seq(), item.value.clone());
         match &self.found.item {
             Some(best) if age(best) > age(&item) => {}
-            Some(best) if age(best) == age(&item) => self.found.copies += 1,
-            Some(_) | None => (self.found.item, self.found.copies) = (Some(item.clone()), 1),
+            Some(best) if age(best) == age(&item) => self.holders.push(holder),
+            Some(_) | None => (self.found.item, self.holders) = (Some(item.clone()), vec![holder]),
         }
         Some(item)
     }
 
-    /// Somebody has not answered in time.
-    pub(super) const fn on_silence(&mut self) {
+    /// Records that a node gave no usable answer in time. `asked` is the time of the query if the node may still answer.
+    pub(super) fn on_silence(&mut self, node: Endpoint, asked: Option<Time>) {
         self.found.silent += 1;
+        match asked {
+            Some(asked) => drop(self.overdue.entry(node).or_insert(asked)),
+            None => drop(self.overdue.remove(&node)),
+        }
     }
 
-    /// Somebody who was late has answered after all.
+    /// Records that a node has answered after its query had timed out.
     pub(super) const fn on_late_answer(&mut self) {
         self.found.silent = self.found.silent.saturating_sub(1);
     }
 
-    /// Whether nobody is left to be asked, or enough is known.
+    /// Returns true if no query is left to send, or if the result cannot change.
     pub(super) fn is_done(&self) -> bool {
-        let has_enough = matches!(self.search, Search::Item { first: true, .. }) && self.found.item.is_some();
-        has_enough || self.lookups.values().all(Lookup::is_done)
+        matches!(self.search, Search::Item { first: true, .. }) && self.has_immutable_item()
+            || self.lookups.values().all(Lookup::is_done)
     }
 
-    /// What it has come to.
-    pub(super) fn end(mut self, is_late: bool) -> Found {
-        let mut closest: Vec<_> = self.lookups.values().flat_map(Lookup::answered).collect();
+    fn has_immutable_item(&self) -> bool {
+        self.found.item.as_ref().is_some_and(|item| item.signed.is_none())
+    }
+
+    /// Continues behind the closest nodes if they lack the item. Returns true if the search has become wider.
+    pub(super) fn widen(&mut self) -> bool {
+        let widens = matches!(self.search, Search::Item { .. }) && self.found.item.is_none() && !self.is_wide;
+        if widens && !mutant!("dht_search_stops_at_eight") {
+            self.lookups.values_mut().for_each(|lookup| lookup.require(WIDE));
+        }
+        self.is_wide |= widens;
+        widens
+    }
+
+    /// Returns when each close node was asked that has not answered, and that may have the item or a newer version of it.
+    fn silent_holders(&self) -> impl Iterator<Item = Time> {
+        let may_change = matches!(self.search, Search::Item { .. }) && !self.has_immutable_item();
+        let silent = self.lookups.values().filter(move |_| may_change).flat_map(Lookup::silent_among_closest);
+        silent.filter_map(|node| self.overdue.get(&node).copied())
+    }
+
+    /// Returns until when the search must wait for slow nodes.
+    pub(super) fn waits_until(&self) -> Option<Time> {
+        self.silent_holders().max().map(|asked| asked + SLOWEST_HOLDER).filter(|_| !mutant!("dht_slow_holder_ignored"))
+    }
+
+    /// Returns the result. `timed_out` is true if the deadline has ended the search.
+    pub(super) fn end(mut self, timed_out: bool) -> Found {
+        let width = self.search.places().unwrap_or(K);
+        let mut closest: Vec<_> = self.lookups.values().flat_map(|lookup| lookup.answered(width)).collect();
         closest.sort_by_key(|(contact, _)| contact.id.distance(self.search.target()));
+        self.found.silent_closest = self.silent_holders().count();
+        self.found.is_late = timed_out && !self.is_wide && !self.is_done();
+        self.found.copies = count_nodes(self.holders);
         self.found.hops = closest.first().map_or(0, |(_, depth)| *depth);
         self.found.places = closest.iter().filter_map(|(contact, _)| self.places.remove(contact)).collect();
         self.found.closest = closest.into_iter().map(|(contact, _)| contact).collect();
-        self.found.is_late = is_late;
         self.found
     }
 }

@@ -1,9 +1,12 @@
 //! What others ask, and what they are told.
 
+use std::time::Duration;
+
 use super::ask::Event;
 use super::endpoint::Endpoint;
 use super::id::Id;
 use super::item::Item;
+use super::items::{LIFETIME, StoredItem};
 use super::message::{Body, Contact, Message, Method, Query, Refusal, Reply};
 use super::node::Kademlia;
 use super::question::Purpose;
@@ -24,8 +27,9 @@ impl Kademlia {
         if self.config.read_only || query.id == network.id {
             return; // who comes, asks and goes is no node; and one's own question says nothing
         }
+        self.counts.queries += 1;
         out.emit(Event::Queried { from, method: query.method.name() });
-        let body = match self.serve(now, from, message.client, query, out) {
+        let body = match self.serve(now, from, message.is_from_netbelt(), query, out) {
             Ok(reply) => Body::Reply(reply),
             Err(refusal) => Body::Error(refusal),
         };
@@ -42,6 +46,7 @@ impl Kademlia {
         refusal: &Refusal,
         out: &mut Effects<Self>,
     ) {
+        self.counts.malformed += 1;
         if !self.config.read_only {
             self.answer(now, from, message, Body::Error(refusal.clone()), out);
         }
@@ -50,10 +55,20 @@ impl Kademlia {
     fn answer(&mut self, now: Time, to: Endpoint, asked: &Message, body: Body, out: &mut Effects<Self>) {
         let mut answer = Message::new(asked.transaction.clone(), body);
         answer.you_are = Some(to);
-        let bytes = answer.fit(to.family());
-        let is_longer = matches!(asked.body, Body::Bad(_)) && bytes > usize::from(asked.size);
-        let fits = bytes <= to.family().room(); // its transaction may be as long as he likes
-        if fits && !is_longer && self.budget.allows(now, to, bytes, &self.config.limits) {
+        let (bytes, limit) = if matches!(answer.body, Body::Error(_)) {
+            // A longer error would amplify an attack with a forged source address.
+            let limit = if asked.size == 0 { asked.encoded_len() } else { asked.size.into() };
+            (answer.shrink_error(limit), limit.min(Message::MOST_BYTES))
+        } else if asked.client == Some(Message::OLD_CLIENT) {
+            // These releases end a search at an answer without nodes.
+            (answer.fit(to.family()), to.family().room())
+        } else {
+            let has_item = matches!(answer.body, Body::Reply(Reply { item: Some(_), .. }));
+            let limit = if has_item { to.family().room() } else { Message::MOST_BYTES };
+            (answer.shrink(to.family(), Message::MOST_BYTES), limit)
+        };
+        // The answer repeats the transaction of the query, which can have any length.
+        if bytes <= limit && self.budget.allows(now, to, bytes, &self.config.limits) {
             out.send(to, answer);
         }
     }
@@ -73,13 +88,12 @@ impl Kademlia {
         &mut self,
         now: Time,
         from: Endpoint,
-        client: Option<[u8; 4]>,
+        is_netbelt: bool,
         query: &Query,
         out: &mut Effects<Self>,
     ) -> Result<Reply, Refusal> {
         // When half of a network is gone, eight closest nodes are four. Other programs have no room for more than eight.
-        let is_own_kind = client.is_some_and(|client| client[..2] == Message::CLIENT[..2]);
-        let count = if is_own_kind { 2 * K } else { K };
+        let count = if is_netbelt { 2 * K } else { K };
         let nodes = |target| self.nodes_for(from, query, target, count);
         let mut reply = match &query.method {
             Method::Ping => Reply::default(),
@@ -101,14 +115,26 @@ impl Kademlia {
                 let is_new = kept.is_none() || *seq < kept;
                 Reply { nodes, token, item: item.filter(|_| is_new).cloned(), seq: kept, ..Reply::default() }
             }
-            Method::AnnouncePeer { info_hash, port, token } => {
+            Method::AnnouncePeer { info_hash, port: Some(port), token } => {
                 self.check_token(from, *info_hash, token)?;
                 self.keep_peer(now, from, *info_hash, *port, out);
                 Reply::default()
             }
+            Method::AnnouncePeer { info_hash, port: None, token }
+            | Method::AnnounceSourcePort { info_hash, token, .. } => {
+                self.check_token(from, *info_hash, token)?;
+                self.keep_peer(now, from, *info_hash, from.port(), out);
+                Reply::default()
+            }
             Method::Put { token, item, cas } => {
                 self.check_token(from, item.target(), token)?;
-                self.keep_item(now, from, item, *cas, out)?;
+                self.keep_item(&StoredItem { item: item.clone(), from, expires: now + LIFETIME }, *cas, out)?;
+                Reply::default()
+            }
+            Method::HandOver { token, item, seconds } => {
+                self.check_token(from, item.target(), token)?;
+                let expires = now + LIFETIME.min(Duration::from_secs((*seconds).into()));
+                self.keep_item(&StoredItem { item: item.clone(), from, expires }, None, out)?;
                 Reply::default()
             }
         };
@@ -128,26 +154,32 @@ impl Kademlia {
         if is_good { Ok(()) } else { Err(Refusal::new(Refusal::PROTOCOL, "invalid token")) }
     }
 
-    fn keep_peer(&mut self, now: Time, from: Endpoint, info_hash: Id, port: Option<u16>, out: &mut Effects<Self>) {
+    fn keep_peer(&mut self, now: Time, from: Endpoint, info_hash: Id, port: u16, out: &mut Effects<Self>) {
         let Some(network) = self.networks.get_mut(&from.family()) else { return };
-        if network.peers.add(now, info_hash, from.with_port(port.unwrap_or(from.port()))) {
+        if network.peers.add(now, info_hash, from.with_port(port)) {
             out.emit(Event::Kept { target: info_hash, from, seq: None });
         }
     }
 
-    /// Keeps an item for others.
+    /// Stores an item for others.
     pub(super) fn keep_item(
         &mut self,
-        now: Time,
-        from: Endpoint,
-        item: &Item,
+        new: &StoredItem,
         cas: Option<i64>,
         out: &mut Effects<Self>,
     ) -> Result<(), Refusal> {
+        let StoredItem { item, from, .. } = new;
         let Some(network) = self.networks.get_mut(&from.family()) else { return Ok(()) };
-        if network.items.put(now, from, item, cas)? {
-            out.emit(Event::Kept { target: item.target(), from, seq: item.seq() });
+        let result = network.items.put(new, cas, self.counts.writes + 1);
+        self.counts.writes += u64::from(result.is_ok());
+        match &result {
+            Ok(true) => out.emit(Event::Kept { target: item.target(), from: *from, seq: item.seq() }),
+            Err(Refusal { code: Refusal::SERVER, .. }) => {
+                self.counts.rejected += 1;
+                out.emit(Event::Full { target: item.target(), from: *from });
+            }
+            Ok(false) | Err(_) => {}
         }
-        Ok(())
+        result.map(drop)
     }
 }

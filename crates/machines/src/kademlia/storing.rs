@@ -1,76 +1,126 @@
-//! Something on its way to the nodes that are to keep it.
+//! The state of a request to store an item or an announcement on several nodes.
+//!
+//! Some nodes confirm a `put` and do not store the item. Therefore a copy of an item counts only after the node has returned it.
 
-use super::ask::{Place, Store, Stored};
-use super::message::{Method, Refusal};
+use super::ask::{Place, Store, Stored, count_nodes};
+use super::message::{Contact, Method, Refusal, Reply};
+use crate::mutant;
 use crate::protocol::Time;
 
 #[derive(Debug)]
 pub(super) struct Storing {
-    pub(super) what: Store,
+    what: Store,
     pub(super) places: Vec<Place>,
     pub(super) deadline: Time,
-    /// Who has not answered yet, by their place.
-    open: Vec<bool>,
+    /// The step at each of the places.
+    steps: Vec<Step>,
+    /// The nodes that have a copy.
+    holders: Vec<Contact>,
     stored: Stored,
 }
 
+/// What this node waits for at one place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Write,
+    /// Reads the item back. `conflict` is the error code if the node rejected the write because of its current version. That version may be
+    /// this item, because the first of two equal queries may have succeeded.
+    Read {
+        conflict: Option<i64>,
+    },
+    Done,
+}
+
 impl Storing {
-    /// `own` is what the node itself says.
-    pub(super) fn new(what: Store, places: Vec<Place>, deadline: Time, own: Vec<Result<(), Refusal>>) -> Self {
-        let mut stored = Stored::default();
-        for answer in own {
-            match answer {
-                Ok(()) => stored.copies += 1,
-                Err(refusal) => *stored.refused.entry(refusal.code).or_default() += 1,
+    /// `own` has the results of this node's own stores.
+    pub(super) fn new(what: Store, places: Vec<Place>, deadline: Time, own: Vec<Result<Contact, Refusal>>) -> Self {
+        let steps = vec![Step::Write; places.len()];
+        let mut storing = Self { what, places, deadline, steps, holders: Vec::new(), stored: Stored::default() };
+        for result in own {
+            match result {
+                Ok(holder) => storing.holders.push(holder),
+                Err(refusal) => storing.count_refusal(refusal.code),
             }
         }
-        Self { what, open: vec![true; places.len()], places, deadline, stored }
+        storing
     }
 
-    /// What the node at this place is asked.
-    pub(super) fn method(&self, place: usize) -> Method {
-        let token = self.places[place].token.clone();
-        match &self.what {
-            Store::Item { item, cas } => Method::Put { token, item: item.clone(), cas: *cas },
-            Store::Peer { info_hash, port } => Method::AnnouncePeer { info_hash: *info_hash, port: *port, token },
+    pub(super) fn step(&self, place: usize) -> Option<Step> {
+        self.steps.get(place).copied()
+    }
+
+    /// Returns the query for the current step at a place. `own_port` is the port from which this node sends, or 0 if it is unknown.
+    pub(super) fn method(&self, place: usize, own_port: u16) -> Method {
+        let Place { token, has, .. } = &self.places[place];
+        match (&self.what, self.steps[place]) {
+            (Store::Item { item, .. }, Step::Read { .. }) => Method::Get { target: item.target(), seq: None },
+            (Store::Item { item, cas }, Step::Write | Step::Done) => {
+                // BEP 44 forbids `cas` for a node that has returned no item. A node with an older version would reject the update for ever.
+                let cas = cas.filter(|cas| has.as_ref().is_some_and(|(seq, _)| seq >= cas));
+                Method::Put { token: token.clone(), item: item.clone(), cas }
+            }
+            (Store::Peer { info_hash, port: None }, _) if own_port != 0 => {
+                Method::AnnounceSourcePort { info_hash: *info_hash, port: own_port, token: token.clone() }
+            }
+            (Store::Peer { info_hash, port }, _) => {
+                Method::AnnouncePeer { info_hash: *info_hash, port: *port, token: token.clone() }
+            }
         }
     }
 
-    pub(super) fn on_answer(&mut self, place: usize, answer: Result<(), &Refusal>) {
-        if !std::mem::replace(&mut self.open[place], false) {
-            return; // asked twice, answered twice
+    /// Records the answer to the current step at a place, and returns the next step.
+    pub(super) fn on_answer(&mut self, place: usize, answer: Result<&Reply, &Refusal>) -> Step {
+        let (contact, mut next) = (self.places[place].contact, Step::Done);
+        match (&self.what, self.steps[place], answer) {
+            (_, Step::Done, _) => {}
+            (Store::Item { .. }, Step::Write, Ok(_)) if !mutant!("dht_put_not_read_back") => {
+                next = Step::Read { conflict: None };
+            }
+            (
+                Store::Item { .. },
+                Step::Write,
+                Err(Refusal { code: code @ (Refusal::CAS_MISMATCH | Refusal::SEQ_TOO_OLD), .. }),
+            ) => {
+                next = Step::Read { conflict: Some(*code) };
+            }
+            (_, Step::Write, Err(refusal)) => self.count_refusal(refusal.code),
+            (Store::Item { item, .. }, Step::Read { conflict }, answer) => {
+                match (answer.ok().and_then(|reply| reply.item.as_ref()), conflict) {
+                    (Some(read), _) if read.value == item.value && read.seq() == item.seq() => {
+                        self.holders.push(contact);
+                    }
+                    (_, Some(code)) => self.count_refusal(code),
+                    (Some(read), None) if read.signed.is_some() && read.seq() >= item.seq() => {
+                        self.count_refusal(Refusal::SEQ_TOO_OLD);
+                    }
+                    (_, None) => self.stored.missing += 1,
+                }
+            }
+            (_, Step::Write | Step::Read { .. }, _) => self.holders.push(contact),
         }
-        match answer {
-            Ok(()) => self.stored.copies += 1,
-            Err(refusal) if self.has_it(place, refusal) => self.stored.copies += 1,
-            Err(refusal) => *self.stored.refused.entry(refusal.code).or_default() += 1,
-        }
+        self.steps[place] = next;
+        next
     }
 
-    /// Some programs refuse what they have already as too old.
-    fn has_it(&self, place: usize, refusal: &Refusal) -> bool {
-        let Store::Item { item, .. } = &self.what else { return false };
-        let has = self.places[place].has.as_ref();
-        refusal.code == Refusal::SEQ_TOO_OLD
-            && has.is_some_and(|(seq, value)| Some(*seq) == item.seq() && *value == item.value)
-    }
-
-    /// Whether the node at this place has not answered.
-    pub(super) fn is_open(&self, place: usize) -> bool {
-        self.open[place]
-    }
-
-    /// It never will.
+    /// Stops waiting for the node at this place.
     pub(super) fn give_up(&mut self, place: usize) {
-        self.stored.silent += usize::from(std::mem::replace(&mut self.open[place], false));
+        match std::mem::replace(&mut self.steps[place], Step::Done) {
+            Step::Read { conflict: Some(code) } => self.count_refusal(code),
+            Step::Write | Step::Read { conflict: None } => self.stored.silent += 1,
+            Step::Done => {}
+        }
     }
 
     pub(super) fn is_done(&self) -> bool {
-        !self.open.contains(&true)
+        self.steps.iter().all(|step| *step == Step::Done)
     }
 
     pub(super) fn end(mut self) -> Stored {
         (0..self.places.len()).for_each(|place| self.give_up(place));
-        self.stored
+        Stored { copies: count_nodes(self.holders), ..self.stored }
+    }
+
+    fn count_refusal(&mut self, code: i64) {
+        *self.stored.refused.entry(code).or_default() += 1;
     }
 }

@@ -33,6 +33,19 @@ const STALE: Duration = Duration::from_secs(15 * 60);
 /// Who has not answered so many questions in a row is gone.
 const GONE: u8 = 2;
 
+/// The limit for nodes at one public address while the table has fewer than [`NEAR`] nodes. A small network may run on a few machines. In a
+/// larger table the limit is one, so that a single party cannot fill the table.
+const PER_ADDRESS: usize = 2 * K;
+
+/// A change of the set of nodes that answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    /// The node is new, or answers again.
+    Joined(Contact),
+    /// The node has stopped, or has another id.
+    Left(Contact),
+}
+
 /// Whole seconds of the machine's time: a table is mostly these and addresses.
 type Seconds = u32;
 
@@ -47,6 +60,8 @@ pub(super) struct Table {
     spare: Vec<Contact>,
     /// No node was heard before that.
     oldest: Seconds,
+    /// The changes since the last call of [`Self::take_changes`].
+    changes: Vec<Change>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -70,7 +85,7 @@ struct Node {
 impl Table {
     pub(super) fn new(own: Id) -> Self {
         let buckets = vec![Bucket { end: 0, asked: None }; 1 << WIDE];
-        Self { own, nodes: Vec::new(), buckets, spare: Vec::new(), oldest: 0 }
+        Self { own, nodes: Vec::new(), buckets, spare: Vec::new(), oldest: 0, changes: Vec::new() }
     }
 
     /// How many nodes there are.
@@ -80,6 +95,10 @@ impl Table {
 
     pub(super) fn contacts(&self) -> impl Iterator<Item = Contact> {
         self.nodes.iter().map(|node| node.contact)
+    }
+
+    pub(super) fn take_changes(&mut self) -> Vec<Change> {
+        std::mem::take(&mut self.changes)
     }
 
     /// The bucket of an id.
@@ -138,8 +157,7 @@ impl Table {
         self.buckets[place..].iter_mut().for_each(|bucket| bucket.end -= 1);
     }
 
-    /// Whether a node that nobody has asked yet could get in, if it answers. One id has one address, and, but for one's own
-    /// network, one address has one id.
+    /// Whether a node that nobody has asked yet could get in, if it answers.
     pub(super) fn has_room_for(&self, contact: Contact) -> bool {
         let place = self.place(contact.id);
         let has_room = || self.bucket(place).len() < self.room(place) || self.spare(place).is_none();
@@ -151,10 +169,17 @@ impl Table {
         self.spare.iter().position(|spare| self.place(spare.id) == place)
     }
 
+    /// Returns true if the table already has this id, or too many other nodes at this public address.
     fn clashes(&self, contact: Contact) -> bool {
-        let source = contact.at.source();
+        let limit = if self.len() < NEAR { PER_ADDRESS } else { 1 };
         self.bucket(self.place(contact.id)).iter().any(|node| node.contact.id == contact.id)
-            || !contact.at.is_local() && self.nodes.iter().any(|node| node.contact.at.source() == source)
+            || self.neighbours(contact.at).nth(limit - 1).is_some()
+    }
+
+    /// Returns the other nodes at the same public address.
+    fn neighbours(&self, at: Endpoint) -> impl Iterator<Item = Contact> {
+        let (source, nodes) = (at.source(), if at.is_local() { &[][..] } else { &self.nodes });
+        nodes.iter().map(|node| node.contact).filter(move |other| other.at != at && other.at.source() == source)
     }
 
     /// A node has answered a question.
@@ -163,8 +188,12 @@ impl Table {
         let round_trip = u16::try_from(round_trip.as_millis()).unwrap_or(u16::MAX);
         let node = Node { contact, heard, round_trip, silent: 0 };
         if let Some(at) = self.find(contact) {
-            self.nodes[at] = node;
-            return;
+            let was_silent = std::mem::replace(&mut self.nodes[at], node).silent > 0;
+            return self.changes.extend(was_silent.then_some(Change::Joined(contact)));
+        }
+        // A node that restarts without its state has a new id at its old address.
+        if let Some(at) = self.nodes.iter().position(|old| old.contact.at == contact.at) {
+            self.evict(at);
         }
         if contact.id == self.own || self.clashes(contact) {
             return;
@@ -174,14 +203,21 @@ impl Table {
             self.spare.swap_remove(before);
         }
         if self.bucket(place).len() < self.room(place) {
+            self.changes.push(Change::Joined(contact));
             return self.insert(place, node);
         }
         let is_gone = |node: &Node| node.silent > 0 || mutant!("dht_evicts_without_ping");
         // An id that its address does not give can be chosen beside anything that is stored (BEP 42): it gives way to one that cannot.
         let is_bound = |contact: Contact| contact.id.fits(contact.at.ip());
-        let gives_way = |node: &Node| is_gone(node) || is_bound(contact) && !is_bound(node.contact);
+        let shares_address = |contact: Contact| self.neighbours(contact.at).next().is_some();
+        let gives_way = |node: &Node| {
+            is_gone(node)
+                || is_bound(contact) && !is_bound(node.contact)
+                || shares_address(node.contact) && !shares_address(contact)
+        };
         if let Some(gone) = self.range(place..place + 1).find(|at| gives_way(&self.nodes[*at])) {
             self.nodes[gone] = node;
+            self.changes.push(Change::Joined(contact));
             return;
         }
         self.spare.push(contact);
@@ -199,11 +235,10 @@ impl Table {
         self.find(contact).is_some()
     }
 
-    /// It is there no more.
-    pub(super) fn forget(&mut self, contact: Contact) {
-        if let Some(at) = self.find(contact) {
-            self.remove(at);
-        }
+    /// Removes a node that has stopped.
+    fn evict(&mut self, at: usize) {
+        self.changes.push(Change::Left(self.nodes[at].contact));
+        self.remove(at);
     }
 
     /// A node has not answered a question. Who has a successor goes at once; of the others one lost datagram says little. Gives
@@ -216,7 +251,7 @@ impl Table {
         let place = self.place(contact.id);
         let successor = self.spare(place).map(|at| self.spare.swap_remove(at));
         if is_gone || successor.is_some() {
-            self.remove(at);
+            self.evict(at);
         }
         successor
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::ask::{Event, Search};
 use super::endpoint::{Endpoint, Family};
+use super::id::Id;
 use super::message::{Contact, Reply};
 use super::node::{Kademlia, Timer};
 use super::question::{Purpose, SearchId};
@@ -48,16 +49,16 @@ impl Kademlia {
             if self.entrances.iter().all(|at| at.family() != family) {
                 continue;
             }
-            // Who is looking for others already asks here, too.
-            let running = self.searches.keys().find(|id| matches!(id, SearchId::Join(of, _) if *of == family)).copied();
-            let entrances = self.entrances.iter().copied().filter(|at| at.family() == family);
-            match running.and_then(|id| Some((id, self.searches.get_mut(&id)?.lookups.get_mut(&family)?))) {
-                Some((id, lookup)) => {
-                    lookup.enter(entrances);
+            // Running searches also ask at these addresses, unless they know other nodes.
+            let is_alone = self.networks[&family].table.len() == 0;
+            let running = self.searches.keys().copied().filter(|id| is_alone || matches!(id, SearchId::Join(..)));
+            for id in running.collect::<Vec<_>>() {
+                if let Some(lookup) = self.searches.get_mut(&id).and_then(|search| search.lookups.get_mut(&family)) {
+                    lookup.enter(self.entrances.iter().copied().filter(|at| at.family() == family));
                     self.go_on(now, id, out);
                 }
-                None => self.join(now, family, out),
             }
+            self.join(now, family, out);
         }
     }
 
@@ -128,7 +129,50 @@ impl Kademlia {
         is_any
     }
 
+    /// Begins the handovers that are due.
+    pub(super) fn hand_over(&mut self, now: Time, out: &mut Effects<Self>) {
+        for family in [Family::V4, Family::V6] {
+            let Some(network) = self.networks.get_mut(&family) else { continue };
+            let offers = network.handovers.next_offers(now, network.id, &mut network.table, &network.items);
+            if let Some(at) = network.handovers.resume_at {
+                self.deadlines.set(now, at, out);
+            }
+            for (to, target) in offers {
+                self.ask(now, to.at, Some(to.id), Purpose::Offer { target, is_put: false, again: false }, out);
+            }
+        }
+    }
+
+    /// Continues an offer after an answer: sends the item if the other node lacks it.
+    pub(super) fn on_offer_answer(
+        &mut self,
+        now: Time,
+        to: Endpoint,
+        (target, is_put): (Id, bool),
+        reply: Option<&Reply>,
+        out: &mut Effects<Self>,
+    ) {
+        let Some(network) = self.networks.get_mut(&to.family()) else { return };
+        if !network.handovers.waits_for(to, target, is_put) {
+            return;
+        }
+        let lacks_item = |reply: &&Reply| match network.items.get(target) {
+            Some(item) if item.signed.is_some() => reply.seq < item.seq(),
+            Some(_) => reply.item.is_none(),
+            None => false,
+        };
+        match reply.filter(|_| !is_put).filter(lacks_item) {
+            Some(Reply { id, token: Some(token), .. }) => {
+                network.handovers.set_token(to, target, token.clone());
+                self.ask(now, to, Some(*id), Purpose::Offer { target, is_put: true, again: false }, out);
+            }
+            Some(_) | None => network.handovers.end_offer(to, target),
+        }
+    }
+
     pub(super) fn keep_up(&mut self, now: Time, out: &mut Effects<Self>) {
+        self.pace.prune(now);
+        self.absent.prune(now);
         let (mut asks, mut alone) = (Vec::new(), Vec::new());
         for (family, network) in &mut self.networks {
             network.tokens.turn(now, &mut self.rng);

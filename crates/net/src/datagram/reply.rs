@@ -11,8 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
-use nix::libc::{in_addr, in_pktinfo, in6_addr, in6_pktinfo};
-use nix::sys::socket::{ControlMessage, MsgFlags, SockaddrStorage, sendmsg};
+use nix::sys::socket::{MsgFlags, SockaddrStorage, sendmsg};
 use tokio::net::UdpSocket;
 
 use crate::net::receiver::{Datagram, Destination};
@@ -125,20 +124,14 @@ fn network(source: IpAddr) -> u128 {
 /// # Errors
 /// The kernel's; [`io::ErrorKind::WouldBlock`] when its buffer is full.
 pub fn send(socket: &UdpSocket, bytes: &[u8], to: SocketAddr, asked: Destination) -> io::Result<()> {
-    let (v4, v6);
-    let control = match asked.local {
-        IpAddr::V4(local) => {
-            let address = |ip: Ipv4Addr| in_addr { s_addr: u32::from_ne_bytes(ip.octets()) };
-            v4 = in_pktinfo { ipi_ifindex: 0, ipi_spec_dst: address(local), ipi_addr: address(Ipv4Addr::UNSPECIFIED) };
-            ControlMessage::Ipv4PacketInfo(&v4)
-        }
-        IpAddr::V6(local) => {
-            v6 = in6_pktinfo { ipi6_addr: in6_addr { s6_addr: local.octets() }, ipi6_ifindex: asked.interface };
-            ControlMessage::Ipv6PacketInfo(&v6)
-        }
-    };
-    let to = SockaddrStorage::from(to);
-    sendmsg(socket.as_raw_fd(), &[IoSlice::new(bytes)], &[control], MsgFlags::MSG_DONTWAIT, Some(&to))?;
+    let (source, to) = (asked.as_source(), SockaddrStorage::from(to));
+    sendmsg(
+        socket.as_raw_fd(),
+        &[IoSlice::new(bytes)],
+        &[source.control_message()],
+        MsgFlags::MSG_DONTWAIT,
+        Some(&to),
+    )?;
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use tokio::net::UdpSocket;
 
 use super::error::{Error, setup};
 use super::group::Group;
-use crate::net::receiver::{Details, ask_for_buffer};
+use crate::net::receiver::{Details, ask_for_buffer, ask_for_destinations};
 
 /// How to listen.
 #[derive(Clone, Debug)]
@@ -41,15 +41,9 @@ pub fn listen(addr: SocketAddr, options: &Listen) -> Result<UdpSocket, Error> {
         if options.details >= Details::Time {
             setsockopt(&socket, sockopt::ReceiveTimestampns, &true)?;
         }
-        // IPv4 that arrives at an IPv6 socket has its destination and the local address in IP_PKTINFO only.
         let takes_v4 = addr.is_ipv4() || wildcard_v6;
         if options.details >= Details::Destination {
-            if takes_v4 {
-                setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?;
-            }
-            if addr.is_ipv6() {
-                setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)?;
-            }
+            ask_for_destinations(&socket, addr)?;
         }
         if options.details >= Details::Header {
             if takes_v4 {

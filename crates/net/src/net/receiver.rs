@@ -8,8 +8,10 @@ use std::os::fd::AsRawFd;
 use std::time::Duration;
 
 use nix::cmsg_space;
-use nix::libc::{in_pktinfo, in6_pktinfo, timespec};
-use nix::sys::socket::{ControlMessageOwned, MsgFlags, MultiHeaders, RecvMsg, SockaddrStorage, recvmmsg};
+use nix::libc::{in_addr, in_pktinfo, in6_addr, in6_pktinfo, timespec};
+use nix::sys::socket::{
+    ControlMessage, ControlMessageOwned, MsgFlags, MultiHeaders, RecvMsg, SockaddrStorage, recvmmsg,
+};
 use nix::sys::socket::{setsockopt, sockopt};
 use socket2::Socket;
 use tokio::io::Interest;
@@ -68,6 +70,44 @@ pub struct Destination {
     pub local: IpAddr,
     /// The interface through which it came.
     pub interface: u32,
+}
+
+/// The source address of a datagram that is about to be sent, in the form of the kernel.
+pub(crate) enum Source {
+    V4(in_pktinfo),
+    V6(in6_pktinfo),
+}
+
+impl Destination {
+    /// Returns the source that an answer to this datagram must have.
+    pub(crate) fn as_source(self) -> Source {
+        let v4 = |ip: Ipv4Addr| in_addr { s_addr: u32::from_ne_bytes(ip.octets()) };
+        match self.local {
+            IpAddr::V4(ip) => {
+                Source::V4(in_pktinfo { ipi_ifindex: 0, ipi_spec_dst: v4(ip), ipi_addr: v4(Ipv4Addr::UNSPECIFIED) })
+            }
+            IpAddr::V6(ip) => {
+                Source::V6(in6_pktinfo { ipi6_addr: in6_addr { s6_addr: ip.octets() }, ipi6_ifindex: self.interface })
+            }
+        }
+    }
+}
+
+impl Source {
+    pub(crate) const fn control_message(&self) -> ControlMessage<'_> {
+        match self {
+            Self::V4(info) => ControlMessage::Ipv4PacketInfo(info),
+            Self::V6(info) => ControlMessage::Ipv6PacketInfo(info),
+        }
+    }
+
+    /// Returns a buffer of exactly the size of the control message. The kernel rejects a larger one.
+    pub(crate) fn control_space(&self) -> Vec<u8> {
+        match self {
+            Self::V4(_) => cmsg_space!(in_pktinfo),
+            Self::V6(_) => cmsg_space!(in6_pktinfo),
+        }
+    }
 }
 
 /// Takes datagrams from a socket, as many at a time as are there.
@@ -160,6 +200,18 @@ pub fn ask_for_buffer(socket: &Socket, bytes: usize) -> io::Result<()> {
     setsockopt(socket, sockopt::RcvBufForce, &bytes).or_else(|_| socket.set_recv_buffer_size(bytes))
 }
 
+/// Asks the kernel for the destination of each datagram that arrives at a socket with this address.
+pub(crate) fn ask_for_destinations(socket: &Socket, addr: SocketAddr) -> io::Result<()> {
+    // IPv4 that arrives at an IPv6 socket has its destination and the local address in IP_PKTINFO only.
+    if addr.is_ipv4() || addr.ip().is_unspecified() {
+        setsockopt(socket, sockopt::Ipv4PacketInfo, &true)?;
+    }
+    if addr.is_ipv6() {
+        setsockopt(socket, sockopt::Ipv6RecvPacketInfo, &true)?;
+    }
+    Ok(())
+}
+
 fn address(address: SockaddrStorage) -> Option<SocketAddr> {
     let v4 = address.as_sockaddr_in().map(|v4| SocketAddr::from(*v4));
     v4.or_else(|| address.as_sockaddr_in6().map(|v6| SocketAddr::from(*v6)))
@@ -172,7 +224,7 @@ fn with_details<'a>(message: &RecvMsg<'_, '_, SockaddrStorage>, mut datagram: Da
         match control {
             ControlMessageOwned::ScmTimestampns(time) => datagram.at = Some(Duration::from(time)),
             ControlMessageOwned::Ipv4PacketInfo(info) => {
-                let ip = |address: nix::libc::in_addr| IpAddr::V4(Ipv4Addr::from(address.s_addr.to_ne_bytes()));
+                let ip = |address: in_addr| IpAddr::V4(Ipv4Addr::from(address.s_addr.to_ne_bytes()));
                 v4 = Some(Destination {
                     ip: ip(info.ipi_addr),
                     local: ip(info.ipi_spec_dst),

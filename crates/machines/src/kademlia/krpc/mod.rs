@@ -18,8 +18,8 @@ const MAX_READ: usize = 1005;
 /// Bytes of a node in `nodes`, and in `nodes6`.
 const NODE: [usize; 2] = [26, 38];
 
-/// The least that a peer takes in `values`.
-const PEER: usize = 8;
+/// Bytes of a peer in `values`, for IPv4 and for IPv6.
+const PEER: [usize; 2] = [8, 21];
 
 impl Family {
     /// How many bytes a datagram may have that crosses this network whole: Ethernet's 1,500 and IPv6's least of 1,280, without headers.
@@ -65,31 +65,56 @@ impl Message {
         length.0
     }
 
-    /// Leaves out what an answer can do without until it fits into a datagram: the farthest nodes, those of IPv6 first, then peers, then
-    /// who speaks to whom; never the value. Returns how many bytes it has then.
+    /// Removes the optional parts of an answer until it fits into a datagram of this network. Returns the new size of the message.
     pub fn fit(&mut self, to: Family) -> usize {
+        self.shrink(to, to.room())
+    }
+
+    /// Removes the farthest nodes of an answer, first those of the other network, and then peers, until the answer has at most `limit` bytes.
+    /// The item always stays. `v` and `ip` stay unless the datagram would be fragmented. Returns the new size of the message.
+    pub(super) fn shrink(&mut self, to: Family, limit: usize) -> usize {
         let bytes = self.encoded_len();
         let Body::Reply(reply) = &mut self.body else { return bytes };
-        let mut over = bytes.saturating_sub(to.room());
+        let mut over = bytes.saturating_sub(limit);
         if over == 0 {
             return bytes;
         }
-        for family in [Family::V6, Family::V4] {
+        // A reply to `get_peers` keeps eight nodes, because it has only a sample of the peers anyway.
+        let keeps_nodes = if reply.peers.is_empty() { 0 } else { 8 };
+        for (family, least) in [(to.other(), 0), (to, keeps_nodes)] {
             let there = reply.nodes.iter().filter(|node| node.at.family() == family).count();
-            let gone = there.min(over.div_ceil(NODE[family as usize]));
-            over = over.saturating_sub(gone * NODE[family as usize]);
-            let mut stay = there - gone;
+            let removed = there.saturating_sub(least).min(over.div_ceil(NODE[family as usize]));
+            over = over.saturating_sub(removed * NODE[family as usize]);
+            let mut stay = there - removed;
             reply.nodes.retain(|node| {
                 let stays = node.at.family() != family || stay > 0;
                 stay -= usize::from(stays && node.at.family() == family);
                 stays
             });
         }
-        while over > 0 && reply.peers.pop().is_some() {
-            over = over.saturating_sub(PEER);
+        while over > 0
+            && let Some(peer) = reply.peers.pop()
+        {
+            over = over.saturating_sub(PEER[peer.family() as usize]);
         }
         if over > 0 {
+            reply.nodes.clear();
+        }
+        if self.encoded_len() > to.room() {
             (self.client, self.you_are) = (None, None);
+        }
+        self.encoded_len()
+    }
+
+    /// Removes the optional parts of an error if it has more than `limit` bytes. Returns the new size of the message.
+    pub(super) fn shrink_error(&mut self, limit: usize) -> usize {
+        if self.encoded_len() > limit {
+            (self.client, self.you_are) = (None, None);
+        }
+        if self.encoded_len() > limit
+            && let Body::Error(refusal) = &mut self.body
+        {
+            refusal.text.clear();
         }
         self.encoded_len()
     }
@@ -161,15 +186,10 @@ impl Method {
                 out.put(&info_hash.0);
             }
             Self::AnnouncePeer { info_hash, port, token } => {
-                if port.is_none() {
-                    out.put(b"12:implied_porti1e");
-                }
-                out.put(b"9:info_hash20:");
-                out.put(&info_hash.0);
-                out.put(b"4:port"); // there even if it does not count: others want to see it
-                put_integer(out, port.unwrap_or(0).into());
-                out.put(b"5:token");
-                put_string(out, token);
+                write_announcement(info_hash, port.unwrap_or(0), port.is_none(), token, out);
+            }
+            Self::AnnounceSourcePort { info_hash, port, token } => {
+                write_announcement(info_hash, *port, true, token, out);
             }
             Self::Get { target, seq } => {
                 if let Some(seq) = seq {
@@ -178,7 +198,7 @@ impl Method {
                 }
                 write_target(target, out);
             }
-            Self::Put { token, item, .. } => {
+            Self::Put { token, item, .. } | Self::HandOver { token, item, .. } => {
                 if let Some(signed) = &item.signed {
                     out.put(b"1:k32:");
                     out.put(&signed.key);
@@ -191,6 +211,10 @@ impl Method {
                 write_target(&item.target(), out); // `mainline` drops a put without
                 out.put(b"5:token");
                 put_string(out, token);
+                if let Self::HandOver { seconds, .. } = self {
+                    out.put(b"3:ttl");
+                    put_integer(out, (*seconds).into());
+                }
                 out.put(b"1:v");
                 out.put(&item.value);
             }
@@ -263,6 +287,18 @@ impl Reply {
     }
 }
 
+fn write_announcement(info_hash: &Id, port: u16, is_implied: bool, token: &[u8], out: &mut impl Sink) {
+    if is_implied {
+        out.put(b"12:implied_porti1e");
+    }
+    out.put(b"9:info_hash20:");
+    out.put(&info_hash.0);
+    out.put(b"4:port");
+    put_integer(out, port.into());
+    out.put(b"5:token");
+    put_string(out, token);
+}
+
 fn write_target(target: &Id, out: &mut impl Sink) {
     out.put(b"6:target20:");
     out.put(&target.0);
@@ -308,7 +344,9 @@ struct Arguments<'a> {
     salt: Option<&'a [u8]>,
     signature: Option<&'a [u8]>,
     seq: Option<i64>,
-    cas: Option<i64>,
+    /// The inner `None` means that the argument is not a number.
+    cas: Option<Option<i64>>,
+    ttl: Option<u32>,
     port: Option<i64>,
     implied_port: bool,
     want: Want,
@@ -353,7 +391,7 @@ impl<'a> Envelope<'a> {
                 token: arguments.token()?,
             },
             b"get" => Method::Get { target: self::id(arguments.target, "target")?, seq: arguments.seq },
-            b"put" => Method::Put { token: arguments.token()?, item: arguments.stored()?, cas: arguments.cas },
+            b"put" => arguments.put()?,
             _ => Method::Unknown { target: self::id(arguments.target.or(arguments.info_hash), "target").ok() },
         };
         Ok(Query { id, read_only: self.read_only, want: arguments.want, method })
@@ -376,7 +414,8 @@ impl<'a> Arguments<'a> {
                 b"salt" => self.salt = from.string()?,
                 b"sig" => self.signature = Some(from.string()?.unwrap_or_default()),
                 b"seq" => self.seq = from.integer()?,
-                b"cas" => self.cas = Some(from.integer()?.unwrap_or(-1)), // what is no number is that of no item
+                b"cas" => self.cas = Some(from.integer()?),
+                b"ttl" => self.ttl = from.integer()?.and_then(|seconds| seconds.try_into().ok()),
                 b"port" => self.port = from.integer()?,
                 b"implied_port" => self.implied_port = from.integer()?.is_some_and(|implied| implied != 0),
                 b"want" => self.want = read_want(from)?,
@@ -397,6 +436,15 @@ impl<'a> Arguments<'a> {
 
     fn token(&self) -> Result<Bytes, Refusal> {
         self.token.map(Bytes::copy_from_slice).ok_or_else(|| missing("token"))
+    }
+
+    fn put(&self) -> Result<Method, Refusal> {
+        let (token, item) = (self.token()?, self.stored()?);
+        Ok(match (self.cas, self.ttl) {
+            (Some(None), _) => return Err(missing("cas")),
+            (None, Some(seconds)) => Method::HandOver { token, item, seconds },
+            (cas, _) => Method::Put { token, item, cas: cas.flatten() },
+        })
     }
 
     /// The item of a put: what comes in here is given to others, and so it has to be right.

@@ -218,6 +218,11 @@ fn method() -> impl Strategy<Value = Method> {
         }),
         (id(), of(any::<i64>())).prop_map(|(target, seq)| Method::Get { target, seq }),
         (bytes(30), item(true), of(any::<i64>())).prop_map(|(token, item, cas)| Method::Put { token, item, cas }),
+        (bytes(30), item(true), any::<u32>()).prop_map(|(token, item, seconds)| Method::HandOver {
+            token,
+            item,
+            seconds
+        }),
         of(id()).prop_map(|target| Method::Unknown { target }),
     ]
 }
@@ -270,8 +275,8 @@ proptest! {
             prop_assert!(whole.peers.starts_with(&cut.peers));
             let has = |reply: &Reply, family| reply.nodes.iter().filter(|node| node.at.family() == family).count();
             let lost = |family| has(whole, family) > has(cut, family);
-            prop_assert!(!lost(Family::V4) || has(cut, Family::V6) == 0, "those of IPv6 go first");
-            prop_assert!(cut.peers.len() == whole.peers.len() || cut.nodes.is_empty(), "and peers last");
+            prop_assert!(!lost(to) || has(cut, to.other()) == 0, "nodes of the other network go first");
+            prop_assert!(cut.peers.len() == whole.peers.len() || cut.nodes.len() <= 8, "peers go before the last eight nodes");
         }
     }
 

@@ -1,6 +1,6 @@
 //! A lookup by hand, among liars.
 
-use crate::kademlia::lookup::{Lookup, Next};
+use crate::kademlia::lookup::{Answer, List, Lookup, Next};
 use crate::kademlia::{Contact, Endpoint, Id};
 
 const TARGET: Id = Id([0; 20]);
@@ -19,12 +19,12 @@ fn run(lookup: &mut Lookup, lives: impl Fn(Next) -> Option<Contact>, nodes: &[Co
         assert!(!asked.is_empty(), "it goes on: {lookup:?}");
         for next in asked {
             match lives(next) {
-                Some(who) => lookup.on_answer(next, true, who, nodes),
+                Some(from) => lookup.on_answer(next, true, &Answer { from, nodes, stores: true, list: List::Complete }),
                 None => lookup.on_silence(next),
             }
         }
     }
-    lookup.answered().map(|(contact, _)| contact).collect()
+    lookup.answered(8).map(|(contact, _)| contact).collect()
 }
 
 fn as_named(next: Next) -> Option<Contact> {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::host::{Host, Output};
 use crate::kademlia::{
-    Command, Config, Contact, Endpoint, Event, Family, Found, Item, Kademlia, Message, Place, RequestId, Search, Store,
-    Stored,
+    Body, Command, Config, Contact, Endpoint, Event, Family, Found, Item, Kademlia, Message, Place, Reply, RequestId,
+    Search, Store, Stored,
 };
 use crate::protocol::{Input, Time};
 
@@ -19,6 +19,10 @@ pub(super) struct Net {
     on_the_way: VecDeque<(Time, Endpoint, Endpoint, Message)>,
     /// They hear nothing and say nothing.
     pub(super) silent: BTreeSet<Endpoint>,
+    /// Their messages take a quarter of a second.
+    pub(super) slow: BTreeSet<Endpoint>,
+    /// Changes the answers of a node.
+    pub(super) tamper: fn(Endpoint, &mut Reply),
     pub(super) told: Vec<(Endpoint, Event)>,
     pub(super) sent: Vec<(Endpoint, Endpoint, Message)>,
     requests: u64,
@@ -41,6 +45,8 @@ impl Net {
             hosts: BTreeMap::new(),
             on_the_way: VecDeque::new(),
             silent: BTreeSet::new(),
+            slow: BTreeSet::new(),
+            tamper: |_, _| {},
             told: Vec::new(),
             sent: Vec::new(),
             requests: 0,
@@ -77,9 +83,14 @@ impl Net {
     fn carry_out(&mut self, at: Endpoint) {
         while let Some(output) = self.hosts.get_mut(&at).and_then(Host::next_output) {
             match output {
-                Output::Send { to, message } => {
+                Output::Send { to, mut message } => {
+                    if let Body::Reply(reply) = &mut message.body {
+                        (self.tamper)(at, reply);
+                    }
                     self.sent.push((at, to, message.clone()));
-                    self.on_the_way.push_back((self.now + WAY, at, to, message));
+                    let arrival = self.now + if self.slow.contains(&at) { 25 * WAY } else { WAY };
+                    let place = self.on_the_way.partition_point(|(other, ..)| *other <= arrival);
+                    self.on_the_way.insert(place, (arrival, at, to, message));
                 }
                 Output::Emit(event) => self.told.push((at, event)),
             }

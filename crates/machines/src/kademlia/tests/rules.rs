@@ -4,10 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::net::{at, config};
-use crate::kademlia::{Body, Contact, Endpoint, Id, Item, Kademlia, Message, Method, Query, Refusal, Reply, Want};
+use super::net::{Net, at, config};
+use crate::kademlia::{
+    Body, Contact, Endpoint, Id, Item, Kademlia, Message, Method, Query, Refusal, Reply, Search, Store, Want,
+};
 use crate::protocol::Input;
 use crate::protocol::testing::{Bench, Did};
+use crate::wire::Wire;
 
 fn node() -> Bench<Kademlia> {
     Bench::start(Kademlia::new(config(1)))
@@ -113,4 +116,55 @@ fn a_stranger_gets_no_more_than_his_share() {
     assert_eq!(answers(2), first, "others have theirs");
     node.pass(Duration::from_secs(1));
     assert!(ask(&mut node, stranger(1), Method::Ping).is_some());
+}
+
+#[test]
+fn repeated_put_with_a_wrong_cas_is_rejected() {
+    let mut node = node();
+    let item = Item::mutable(&ed25519_dalek::SigningKey::from_bytes(&[7; 32]), "".into(), 5, "1:a".into());
+    let token = token(&mut node, at(2), item.target());
+    let mut put = |cas| code(ask(&mut node, at(2), Method::Put { token: token.clone(), item: item.clone(), cas }));
+    assert_eq!([None, Some(4), Some(5)].map(&mut put), [None, Some(Refusal::CAS_MISMATCH), None]);
+}
+
+#[test]
+fn error_is_never_longer_than_its_query() {
+    let mut node = node();
+    let id = "2:id20:aaaaaaaaaaaaaaaaaaaa";
+    let queries = [
+        (format!("d1:ad{id}e1:q1:x1:t2:aa1:y1:qe"), Some(Refusal::UNKNOWN_METHOD)),
+        (format!("d1:ad{id}5:token0:1:v0:e1:q3:put1:t2:aa1:y1:qe"), Some(Refusal::PROTOCOL)),
+        (format!("d1:ad3:cas1:x{id}5:token0:1:v0:e1:q3:put1:t2:aa1:y1:qe"), Some(Refusal::PROTOCOL)),
+        ("d1:t2:aa1:y1:qe".to_owned(), None),
+    ];
+    for (query, expected) in queries {
+        let message = Message::decode(query.clone().into()).unwrap();
+        assert_eq!(query.contains("cas"), message.body == Body::Bad(Refusal::new(Refusal::PROTOCOL, "bad cas")));
+        let did = node.step(Input::Received { from: at(2), message });
+        assert_eq!(code(answer(&did, at(2))), expected, "{query}");
+        assert!(did.sent.first().is_none_or(|(_, error)| error.encoded_len() <= query.len()), "{query}");
+    }
+}
+
+#[test]
+fn only_an_item_makes_a_datagram_exceed_1024_bytes() {
+    let mut net = Net::of(30);
+    let key = ed25519_dalek::SigningKey::from_bytes(&[7; 32]);
+    for length in (0..=995).step_by(71) {
+        let item = Item::mutable(&key, "".into(), length as i64, crate::dht::string(&vec![0; length]));
+        assert!(net.put(at(1), &item).copies >= 8);
+    }
+    for port in 1..=150 {
+        let from = at(1 + (port % 30) as u8);
+        let places = net.search(from, Search::Peers(Id([9; 20]))).places;
+        net.store(from, Store::Peer { info_hash: Id([9; 20]), port: Some(port) }, places);
+    }
+    for (.., message) in net.sent.iter().filter(|(.., message)| message.encoded_len() > 1024) {
+        let has_only_an_item = match &message.body {
+            Body::Reply(reply) => reply.item.is_some() && reply.nodes.is_empty(),
+            Body::Query(query) => query.method.name() == "put",
+            Body::Error(_) | Body::Bad(_) => false,
+        };
+        assert!(has_only_an_item, "{message:?}");
+    }
 }

@@ -54,14 +54,9 @@ impl Crowd {
         let Body::Query(Query { method, .. }) = &message.body else { return None };
         let liar = self.find(node)?;
         let own = at.port().checked_sub(FIRST_PORT); // it was asked under a false id
-        let asked = match method {
-            Method::Ping | Method::Unknown { .. } => None,
-            Method::FindNode { target } | Method::Get { target, .. } => Some(*target),
-            Method::GetPeers { info_hash } | Method::AnnouncePeer { info_hash, .. } => Some(*info_hash),
-            Method::Put { item, .. } => Some(item.target()),
-        };
+        let asked = method.target();
         let place = asked.and_then(|target| self.places.get(&target).copied()).or(own)?;
-        let stores = matches!(method, Method::Put { .. } | Method::AnnouncePeer { .. });
+        let stores = matches!(method, Method::Put { .. } | Method::HandOver { .. } | Method::AnnouncePeer { .. });
         let names = if asked.is_none() || stores { 0 } else { NAMED };
         let id = own.map_or(liar.id, |_| beside(self.targets[usize::from(place)], node));
         let nodes = (0..names).map(|_| self.name(place)).collect();

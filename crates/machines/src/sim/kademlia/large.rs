@@ -233,7 +233,7 @@ impl Network {
     /// Stores each thing, as a search has found where.
     fn store(&mut self, things: &mut [Thing]) {
         let targets: Vec<_> = things.iter().map(|thing| thing.item.target()).collect();
-        let search = |target| Search::Item { target, salt: Bytes::new(), first: false };
+        let search = |target| Search::Places { target, count: COPIES };
         for outcome in self.search(targets.iter().copied().map(search)) {
             let item = things[outcome.thing].item.clone();
             let (id, what) = (RequestId(outcome.thing as u64), Store::Item { item, cas: None });

@@ -2,10 +2,11 @@
 //!
 //! - `large`: what a large network is put through, with `figures`; over `swarm`, a world of its own, with `address`, `chance` and
 //!   `crowd` (nodes that lie together);
-//! - `nodes`: the scenario of small ones, with `witness` (a node under watch) and `observe`;
+//! - `nodes`: the scenario of small ones, with `witness` (a node under watch), `aftermath` (growth and restarts) and `observe`;
 //! - `script`: a script's lines.
 
 pub mod address;
+mod aftermath;
 pub mod chance;
 pub mod crowd;
 pub mod figures;

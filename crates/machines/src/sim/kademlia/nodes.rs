@@ -6,6 +6,8 @@
 //! | a search names only nodes that are there | who was down all the while cannot have answered |
 //! | every search ends | those of before the healing, too |
 //! | what a living node has is found | after healing, where it is among the eight closest, and no older version of it |
+//! | items survive growth and restarts | in every third run, 4 to 24 nodes then join and each node restarts once ([`Aftermath`]); the closest nodes have the same items |
+//! | items expire | two hours after the last put, no node has an item, although nodes have handed the items over |
 //! | tables hold only who has answered, limits and budgets hold, read-only nodes neither answer nor are asked | at every step: [`Witness`] |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,9 +22,10 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 use serde::Serialize;
 
+use super::aftermath::Aftermath;
 use super::witness::{Manner, Witness};
 use crate::kademlia::{
-    Command, Config, Endpoint, Event, Family, Found, Id, Item, Limits, RequestId, Search, Store, Stored,
+    Command, Config, Endpoint, Event, Family, Found, Id, Item, LIFETIME, Limits, RequestId, Search, Store, Stored,
 };
 use crate::protocol::Time;
 use crate::sim::faults::{draw_within, pick};
@@ -31,6 +34,10 @@ use crate::sim::world::{Occurrence, Spawn, World};
 
 /// How soon after healing everything must be found: nodes look after the thin parts of their tables every quarter of an hour.
 pub const RECOVERY: Duration = Duration::from_secs(40 * 60);
+/// How long after the end of the faults all items must have expired. The last put may still be in flight at the end of the faults.
+const EXPIRY: Duration = LIFETIME.saturating_add(Duration::from_secs(25));
+/// A node looks for expired items within this time after a pause.
+const WAKE_UP: Duration = Duration::from_secs(1);
 /// After so long a request ends with what it has.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// A node that knows nobody is told addresses again after so long.
@@ -97,7 +104,26 @@ pub struct Nodes {
     alone: BTreeMap<Endpoint, Time>,
     /// Once all is healed: what has to be found yet.
     sought: Option<BTreeSet<Id>>,
+    phase: Phase,
+    healed_at: Time,
+    aftermath: Aftermath,
+    /// The version of each item that was found after the faults. It must still be found after the aftermath.
+    lasting: BTreeMap<Id, Option<i64>>,
+    /// The property that `act` has found to be broken.
+    violation: Option<String>,
     figures: Figures,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Faults,
+    /// Clients search for the items that have survived the faults.
+    Recovery,
+    Aftermath,
+    /// Clients search for the same items again.
+    Control,
+    Expiry,
+    Over,
 }
 
 struct Asked {
@@ -123,8 +149,8 @@ impl fmt::Display for Nodes {
         write!(
             f,
             "{liars} liars, {readers} read-only nodes, {addresses} addresses, at most {items} items per node and \
-             {replies_per_source} answers per second to one address, {}",
-            self.draws.faults
+             {replies_per_source} answers per second to one address, {}, {}",
+            self.aftermath, self.draws.faults
         )
     }
 }
@@ -135,8 +161,8 @@ impl Scenario for Nodes {
 
     const NODES: usize = 12;
     const MOST_NODES: usize = 100_000; // of a network that is measured
-    const RECOVERY: Duration = RECOVERY;
-    const RECOVERED: &'static str = "found every remaining item";
+    const RECOVERY: Duration = EXPIRY.saturating_add(RECOVERY);
+    const RECOVERED: &'static str = "kept every remaining item until it expired";
 
     fn draw(rng: &mut ChaCha8Rng, plan: &Plan) -> Self {
         let mut up_to = |most: u64| rng.next_u64() % (most + 1);
@@ -152,7 +178,8 @@ impl Scenario for Nodes {
             left if left <= liars + readers && node >= WELL_KNOWN => Manner::ReadOnly,
             _ => Manner::Honest,
         };
-        let nodes = (0..plan.nodes).map(|node| (Endpoint::new(address(node).into(), PORT), manner(node))).collect();
+        let nodes: BTreeMap<_, _> =
+            (0..plan.nodes).map(|node| (Endpoint::new(address(node).into(), PORT), manner(node))).collect();
         let mut limits = Limits::default();
         if is_small {
             (limits.items, limits.replies_per_source) = (1 + up_to(20) as usize, 2 + up_to(10) as u32);
@@ -160,6 +187,9 @@ impl Scenario for Nodes {
         let rest = Duration::from_millis(50 + up_to(1000));
         let mut draws = Draws::new(rng, plan);
         draws.faults.down_for = Duration::from_millis(100)..=Duration::from_secs(10);
+        let newcomer =
+            |node| Endpoint::new(if is_public { [60, 1 + node, 7, 1] } else { [10, 0, 1, 1 + node] }.into(), PORT);
+        let aftermath = Aftermath::draw(rng, &nodes.keys().copied().collect::<Vec<_>>(), newcomer);
         Self {
             draws,
             nodes,
@@ -173,6 +203,11 @@ impl Scenario for Nodes {
             down: BTreeMap::new(),
             alone: BTreeMap::new(),
             sought: None,
+            phase: Phase::Faults,
+            healed_at: Time::ZERO,
+            aftermath,
+            lasting: BTreeMap::new(),
+            violation: None,
             figures: Figures::default(),
         }
     }
@@ -187,10 +222,15 @@ impl Scenario for Nodes {
 
     fn spawn(&self) -> Spawn<Witness> {
         let (nodes, limits, well_known) = (self.nodes.clone(), self.limits, self.well_known());
+        let disks = self.aftermath.disks.clone();
         Box::new(move |at, seed, _| {
-            let (manner, contacts) = (nodes[&at], well_known.iter().copied().filter(|other| *other != at).collect());
-            let config = Config { contacts, read_only: manner == Manner::ReadOnly, limits, ..Config::new(seed) };
-            Witness::new(manner, config)
+            let manner = nodes.get(&at).copied().unwrap_or_default();
+            let contacts = well_known.iter().copied().filter(|other| *other != at).collect();
+            let (id, items) = disks.borrow_mut().remove(&at).unwrap_or_default();
+            let (networks, read_only) = (vec![(Family::V4, id)], manner == Manner::ReadOnly);
+            let mut node = Witness::new(manner, Config { networks, contacts, read_only, limits, ..Config::new(seed) });
+            items.iter().for_each(|stored| node.restore(stored));
+            node
         })
     }
 
@@ -204,7 +244,7 @@ impl Scenario for Nodes {
             let known = self.well_known().into_iter().filter(|other| *other != node).collect();
             world.request(node, Command::Bootstrap(known));
         }
-        if self.next_at > now {
+        if self.next_at > now || self.advance_phase(world) {
             return;
         }
         self.next_at = now + draw_within(world.rng(), &(Duration::ZERO..=self.rest));
@@ -260,11 +300,15 @@ impl Scenario for Nodes {
 
     fn on_healed(&mut self, world: &mut World<Witness>) {
         self.sought = Some(self.put.keys().copied().collect());
-        self.next_at = world.now();
+        (self.phase, self.healed_at, self.next_at) = (Phase::Recovery, world.now(), world.now());
     }
 
     fn has_recovered(&self, _world: &World<Witness>) -> bool {
-        self.asked.is_empty() && self.sought.as_ref().is_some_and(BTreeSet::is_empty)
+        self.phase == Phase::Over || self.violation.is_some()
+    }
+
+    fn check_end(&self, _world: &World<Witness>) -> Result<(), String> {
+        self.violation.clone().map_or(Ok(()), Err)
     }
 
     fn missing(&self, world: &World<Witness>) -> String {
@@ -287,6 +331,53 @@ impl Scenario for Nodes {
 impl Nodes {
     fn well_known(&self) -> Vec<Endpoint> {
         self.nodes.keys().copied().take(WELL_KNOWN).collect()
+    }
+
+    /// Does the next step of the phases after the faults. Returns false if a client must send a request instead.
+    fn advance_phase(&mut self, world: &mut World<Witness>) -> bool {
+        let now = world.now();
+        let has_found_all = self.asked.is_empty() && self.sought.as_ref().is_some_and(BTreeSet::is_empty);
+        match self.phase {
+            Phase::Faults => return false,
+            Phase::Recovery if has_found_all => {
+                // A small store may be too full for a handover.
+                if self.limits.items == Limits::default().items {
+                    let version = |target: &Id| Some((*target, self.expected(world, *target)?));
+                    self.lasting = self.put.keys().filter_map(version).collect();
+                }
+                self.phase = Phase::Aftermath;
+            }
+            Phase::Recovery if now > self.healed_at + RECOVERY => {
+                self.violation = Some(format!("liveness: {RECOVERY:?} after the last fault, {}", self.missing(world)));
+                self.next_at = now + RECOVERY;
+            }
+            Phase::Aftermath => match self.aftermath.step(world) {
+                Some(next_at) => self.next_at = next_at,
+                None => {
+                    let lost =
+                        self.lasting.iter().find(|(target, version)| self.expected(world, **target) < Some(**version));
+                    self.violation =
+                        lost.map(|(target, _)| format!("durability: none of the closest nodes has {target}"));
+                    (self.phase, self.sought) = (Phase::Control, Some(self.lasting.keys().copied().collect()));
+                }
+            },
+            Phase::Control if has_found_all => {
+                // The nodes pause, because two hours of their upkeep would take most of the time of a run.
+                let expiry = now.max(self.healed_at + EXPIRY);
+                for node in world.peers().to_vec() {
+                    world.pause(node, expiry.since(now));
+                }
+                (self.phase, self.next_at) = (Phase::Expiry, expiry + WAKE_UP);
+            }
+            Phase::Recovery | Phase::Control => return false,
+            Phase::Expiry | Phase::Over => {
+                let items: usize = world.machines().map(|node| node.machine().kept().0).sum();
+                self.violation =
+                    (items > 0).then(|| format!("expiry: nodes have {items} items {EXPIRY:?} after the last put"));
+                (self.phase, self.next_at) = (Phase::Over, now + RECOVERY);
+            }
+        }
+        true
     }
 
     /// A new item: an immutable one, or the next version of somebody's. Or an old one, which somebody has kept and puts again.
@@ -345,6 +436,7 @@ impl Nodes {
             | Event::Answered { .. }
             | Event::Queried { .. }
             | Event::Kept { .. }
+            | Event::Full { .. }
             | Event::Expired { .. }
             | Event::Renamed { .. } => {}
         }
@@ -367,7 +459,7 @@ impl Nodes {
         let what = match wish {
             Wish::Get(target) => {
                 self.figures.found += u64::from(found.item.is_some());
-                let expected = self.expected(world, target);
+                let expected = self.expected(world, target).max(self.lasting.get(&target).copied());
                 let is_enough = expected.is_none() || found.item.as_ref().map(Item::seq) >= expected;
                 if let Some(sought) = self.sought.as_mut().filter(|_| is_enough) {
                     sought.remove(&target);
@@ -394,7 +486,9 @@ impl Nodes {
 
     /// The newest version that one of the eight closest nodes has, if one has any: none of them lies.
     fn expected(&self, world: &World<Witness>, target: Id) -> Option<Option<i64>> {
-        let answers = self.nodes.iter().filter(|(_, manner)| **manner != Manner::ReadOnly);
+        let newcomers = self.aftermath.newcomers.iter().filter(|node| world.peers().contains(node));
+        let all = self.nodes.iter().chain(newcomers.map(|node| (node, &Manner::Honest)));
+        let answers = all.filter(|(_, manner)| **manner != Manner::ReadOnly);
         let mut closest: Vec<_> = answers
             .filter_map(|(at, manner)| {
                 let machine = world.machine(*at)?.machine();

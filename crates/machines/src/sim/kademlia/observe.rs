@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::witness::Witness;
-use crate::kademlia::{Body, Endpoint, Message, Method, Reply};
+use crate::kademlia::{Body, Endpoint, Message, Reply};
 use crate::sim::observe::{Label, Look, Observable, facts};
 
 impl Observable for Witness {
@@ -16,13 +16,7 @@ impl Observable for Witness {
     fn label(message: &Message) -> Label {
         match &message.body {
             Body::Query(query) => {
-                let target = match &query.method {
-                    Method::Ping => None,
-                    Method::FindNode { target } | Method::Get { target, .. } => Some(*target),
-                    Method::GetPeers { info_hash } | Method::AnnouncePeer { info_hash, .. } => Some(*info_hash),
-                    Method::Put { item, .. } => Some(item.target()),
-                    Method::Unknown { target } => *target,
-                };
+                let target = query.method.target();
                 Label::new(query.method.name(), facts(target.map(|target| ("target", json!(target.to_string())))))
             }
             // An answer does not say to which question.

@@ -221,6 +221,7 @@ impl Scripted for DhtScript {
             | Event::Answered { .. }
             | Event::Queried { .. }
             | Event::Kept { .. }
+            | Event::Full { .. }
             | Event::Expired { .. }
             | Event::Renamed { .. } => Ok(()),
         }

@@ -7,7 +7,8 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use crate::kademlia::{
-    Body, Command, Config, Contact, Endpoint, Event, Family, Id, Kademlia, Message, Method, Query, Reply, Timer,
+    Body, Command, Config, Contact, Endpoint, Event, Family, Id, Kademlia, Message, Method, Query, Reply, StoredItem,
+    Timer,
 };
 use crate::protocol::{Effect, Effects, Input, NoRecord, Protocol, Time};
 
@@ -50,6 +51,11 @@ impl Witness {
             heard: BTreeSet::new(),
             answered: (0, BTreeMap::new()),
         }
+    }
+
+    /// Gives the node an item from its disk.
+    pub fn restore(&mut self, stored: &StoredItem) {
+        assert!(self.machine.restore(stored), "a node has no room for an item that it had before its restart");
     }
 
     /// The machine itself.
@@ -134,7 +140,12 @@ impl Protocol for Witness {
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
         let put = match &input {
             Input::Received {
-                message: Message { body: Body::Query(Query { method: Method::Put { item, .. }, .. }), .. },
+                message:
+                    Message {
+                        body:
+                            Body::Query(Query { method: Method::Put { item, .. } | Method::HandOver { item, .. }, .. }),
+                        ..
+                    },
                 ..
             } => Some((item.target(), self.version(item.target()))),
             _ => None,
@@ -149,7 +160,7 @@ impl Protocol for Witness {
             Input::Requested(command) => Input::Requested(command),
             Input::Synced { took, more } => Input::Synced { took, more },
         };
-        let mut effects = Effects::new();
+        let (mut effects, items) = (Effects::new(), self.machine.kept().0);
         self.machine.step(now, input, &mut effects);
         for effect in effects.drain() {
             match effect {
@@ -166,6 +177,7 @@ impl Protocol for Witness {
             }
         }
         if let Some((target, before)) = put {
+            assert!(self.machine.kept().0 >= items, "a node drops other items to store {target}");
             let after = self.version(target);
             assert!(after.is_none() || after >= before, "{target} goes back from version {before:?} to {after:?}");
         }

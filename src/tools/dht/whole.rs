@@ -4,27 +4,30 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use super::each::each;
 use crate::cli::{Failure, Kind};
 use crate::defaults::DHT_CHUNK_TRIES;
 use crate::dht::large::{Damaged, Index};
 use crate::dht::unquoted;
-use crate::kademlia::{Id, Item, Search};
-use crate::tools::dht::client::Client;
-use crate::tools::dht::each::each;
+use crate::kademlia::{Found, Id, Item, Search};
 
 /// A large value.
-pub(super) struct Whole {
-    pub(super) value: Vec<u8>,
+pub(in crate::tools) struct Whole {
+    pub(in crate::tools) value: Vec<u8>,
     /// The items that it was made of.
-    pub(super) parts: Vec<Item>,
+    pub(in crate::tools) parts: Vec<Item>,
 }
 
-/// Fetches the parts that an index names; `live` draws a bar.
-pub(super) async fn get(client: &Client, index: &Index, live: bool) -> Result<Whole, Failure> {
+/// Fetches the parts that an index names, each with `search`. `live` draws a bar.
+pub(in crate::tools) async fn get<S, F>(search: S, index: &Index, live: bool) -> Result<Whole, Failure>
+where
+    S: Fn(Search) -> F + Clone + Send + 'static,
+    F: Future<Output = Result<Found, Failure>> + Send,
+{
     let damaged = |damaged: Damaged| Failure::new(Kind::Peer, damaged.to_string());
-    let lists = fetch(client, index.lists(), false).await?;
+    let lists = fetch(search.clone(), index.lists(), false).await?;
     let chunks = index.chunks(&strings(index.lists(), &lists)?).map_err(damaged)?;
-    let parts = fetch(client, &chunks, live).await?;
+    let parts = fetch(search, &chunks, live).await?;
     let value = index.join(&strings(&chunks, &parts)?).map_err(damaged)?;
     Ok(Whole { value, parts: parts.into_values().chain(lists.into_values()).collect() })
 }
@@ -37,14 +40,18 @@ fn strings(ids: &[Id], items: &BTreeMap<Id, Item>) -> Result<Vec<Bytes>, Failure
 }
 
 /// All items of these ids.
-async fn fetch(client: &Client, ids: &[Id], live: bool) -> Result<BTreeMap<Id, Item>, Failure> {
+async fn fetch<S, F>(search: S, ids: &[Id], live: bool) -> Result<BTreeMap<Id, Item>, Failure>
+where
+    S: Fn(Search) -> F + Clone + Send + 'static,
+    F: Future<Output = Result<Found, Failure>> + Send,
+{
     let ids: BTreeSet<_> = ids.iter().copied().collect();
-    let one = |target: Id| {
-        let client = client.clone();
+    let one = move |target: Id| {
+        let search = search.clone();
         async move {
             for _ in 0..DHT_CHUNK_TRIES {
-                let search = Search::Item { target, salt: Bytes::new(), first: true };
-                if let Some(item) = client.search(search, false).await?.item {
+                let found = search(Search::Item { target, salt: Bytes::new(), first: true });
+                if let Some(item) = found.await?.item {
                     return Ok(Some((target, item)));
                 }
             }

@@ -1,0 +1,118 @@
+//! Keeps each item on the nodes that are closest to it while nodes join and leave (Kademlia §2.5).
+//!
+//! After a change of the routing table, a pass goes through all items of this node. The pass offers an item to each node that has become one
+//! of the closest nodes of the item. An offer is a `get`, and then a `put` if the other node lacks the item. The `put` contains the remaining
+//! lifetime of the item, because otherwise an item would never expire in a network that keeps changing.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::endpoint::Endpoint;
+use super::id::Id;
+use super::items::Items;
+use super::message::{Contact, Method};
+use super::table::{Change, K, Table};
+use crate::mutant;
+use crate::protocol::Time;
+
+/// The limit for unfinished passes. Further changes are ignored, because the other holders of an item offer it, too.
+const MOST_PASSES: usize = 1024;
+/// The limits for offers in flight: in total, and to one node, so that a slow node does not delay the others.
+const MOST_OFFERS: usize = 32;
+const MOST_OFFERS_TO_ONE: usize = 4;
+/// The number of items that are examined before other work gets its turn, and the length of that turn.
+const ITEMS_AT_ONCE: usize = 1024;
+const PAUSE: Duration = Duration::from_millis(10);
+
+/// The handovers in one network.
+#[derive(Debug, Default)]
+pub(super) struct Handovers {
+    /// Each unfinished pass, with the last target that it has examined.
+    passes: VecDeque<(Change, Option<Id>)>,
+    /// The offers in flight. An offer has a token once the `get` was answered.
+    offers: BTreeMap<(Endpoint, Id), Option<Bytes>>,
+    /// When the passes continue after a pause.
+    pub(super) resume_at: Option<Time>,
+}
+
+impl Handovers {
+    /// Returns true if this offer waits for the answer to a `put` (`is_put`) or to a `get`.
+    pub(super) fn waits_for(&self, to: Endpoint, target: Id, is_put: bool) -> bool {
+        self.offers.get(&(to, target)).is_some_and(|token| token.is_some() == is_put)
+    }
+
+    pub(super) fn set_token(&mut self, to: Endpoint, target: Id, token: Bytes) {
+        self.offers.insert((to, target), Some(token));
+    }
+
+    pub(super) fn end_offer(&mut self, to: Endpoint, target: Id) {
+        self.offers.remove(&(to, target));
+    }
+
+    fn is_busy(&self, to: Endpoint) -> bool {
+        self.offers.range((to, Id([0; Id::LEN]))..=(to, Id([u8::MAX; Id::LEN]))).count() >= MOST_OFFERS_TO_ONE
+    }
+
+    /// Continues the passes in turn, and returns the offers to begin now.
+    pub(super) fn next_offers(&mut self, now: Time, own: Id, table: &mut Table, items: &Items) -> Vec<(Contact, Id)> {
+        for change in table.take_changes().into_iter().filter(|_| items.len() > 0 && !mutant!("dht_no_handover")) {
+            self.passes.retain(|(other, _)| *other != change);
+            if self.passes.len() < MOST_PASSES {
+                self.passes.push_back((change, None));
+            }
+        }
+        self.resume_at = None;
+        let (mut offers, mut blocked, mut examined) = (Vec::new(), 0, 0);
+        while self.offers.len() < MOST_OFFERS && blocked < self.passes.len() {
+            if examined == ITEMS_AT_ONCE {
+                self.resume_at = Some(now + PAUSE);
+                break;
+            }
+            examined += 1;
+            let Some((change, previous)) = self.passes.pop_front() else { break };
+            let Some(target) = items.target_after(previous) else { continue };
+            let recipients = recipients(change, target, own, table.closest(target, K));
+            if recipients.iter().any(|to| self.is_busy(to.at)) {
+                blocked += 1;
+                self.passes.push_back((change, previous));
+                continue;
+            }
+            blocked = 0;
+            self.passes.push_back((change, Some(target)));
+            for to in recipients {
+                self.offers.entry((to.at, target)).or_insert_with(|| {
+                    offers.push((to, target));
+                    None
+                });
+            }
+        }
+        offers
+    }
+
+    /// Returns the next query of an offer, or `None` if the offer has ended or the item has expired.
+    pub(super) fn method(&self, now: Time, items: &Items, to: Endpoint, target: Id) -> Option<Method> {
+        let stored = items.stored(target)?;
+        let seconds = u32::try_from(stored.expires.since(now).as_secs()).ok().filter(|seconds| *seconds > 0)?;
+        Some(match self.offers.get(&(to, target))?.clone() {
+            None => Method::Get { target, seq: stored.item.seq() },
+            Some(token) if mutant!("dht_handover_renews") => {
+                Method::Put { token, item: stored.item.clone(), cas: None }
+            }
+            Some(token) => Method::HandOver { token, item: stored.item.clone(), seconds },
+        })
+    }
+}
+
+/// Returns those of the closest nodes of a target that may lack its item because of this change.
+fn recipients(change: Change, target: Id, own: Id, mut closest: Vec<Contact>) -> Vec<Contact> {
+    if closest.len() == K && closest.last().is_some_and(|last| own.distance(target) < last.id.distance(target)) {
+        closest.pop(); // this node is one of the closest
+    }
+    closest.retain(|node| match change {
+        Change::Joined(newcomer) => *node == newcomer,
+        Change::Left(lost) => node.id.distance(target) > lost.id.distance(target),
+    });
+    closest
+}

@@ -1,0 +1,110 @@
+//! Limits how fast this node sends queries to one address.
+//!
+//! libtorrent bans an address that sends 50 datagrams within ten seconds, also on a private network. The program of a node is unknown until
+//! the node answers. Therefore each query is charged at the rate that libtorrent accepts, and an answer from netbelt refunds the charge.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use super::endpoint::{Endpoint, Source};
+use super::question::Transaction;
+use crate::mutant;
+use crate::protocol::Time;
+
+/// The charge for a query: four queries per second.
+const CHARGE: Duration = Duration::from_millis(250);
+/// The part of the charge that stays if netbelt answers from a public address, where it limits its answers (`Budget`).
+const PUBLIC_CHARGE: Duration = Duration::from_millis(32);
+/// A query may be sent while the unpaid charges are at most this high. This allows a burst of four queries.
+const CREDIT: Duration = Duration::from_millis(750);
+
+#[derive(Debug, Default)]
+pub(super) struct Pace {
+    accounts: BTreeMap<Source, Account>,
+}
+
+#[derive(Debug, Default)]
+struct Account {
+    /// Time pays the charges. This is when all of them are paid, counted from the epoch.
+    paid_at: Duration,
+    /// Queries that wait for their turn.
+    queue: VecDeque<Transaction>,
+}
+
+impl Pace {
+    /// Charges a query and returns true if it may be sent now.
+    pub(super) fn take_turn(&mut self, now: Time, to: Source) -> bool {
+        let (now, account) = (now.since_epoch(), self.accounts.entry(to).or_default());
+        let is_free = account.paid_at <= now + CREDIT || mutant!("dht_no_pace");
+        if is_free {
+            account.paid_at = account.paid_at.max(now) + CHARGE;
+        }
+        is_free
+    }
+
+    /// Refunds the charge for a query that a node of netbelt has answered.
+    pub(super) fn refund(&mut self, from: Endpoint) {
+        if let Some(account) = self.accounts.get_mut(&from.source()) {
+            let refund = if from.is_local() { CHARGE } else { CHARGE - PUBLIC_CHARGE };
+            account.paid_at = account.paid_at.saturating_sub(refund);
+        }
+    }
+
+    pub(super) fn enqueue(&mut self, to: Source, transaction: Transaction) {
+        self.accounts.entry(to).or_default().queue.push_back(transaction);
+    }
+
+    /// Returns the query that has waited longest for this address.
+    pub(super) fn first(&self, to: Source) -> Option<Transaction> {
+        self.accounts.get(&to)?.queue.front().copied()
+    }
+
+    pub(super) fn dequeue(&mut self, to: Source) {
+        self.accounts.get_mut(&to).and_then(|account| account.queue.pop_front());
+    }
+
+    /// Returns when the next query may be sent to this address.
+    pub(super) fn next_turn(&self, to: Source) -> Time {
+        Time::after_epoch(
+            self.accounts.get(&to).map_or(Duration::ZERO, |account| account.paid_at.saturating_sub(CREDIT)),
+        )
+    }
+
+    /// Returns the addresses for which queries wait.
+    pub(super) fn busy(&self) -> impl Iterator<Item = Source> {
+        self.accounts.iter().filter(|(_, account)| !account.queue.is_empty()).map(|(source, _)| *source)
+    }
+
+    /// Removes the accounts that have neither charges nor queries.
+    pub(super) fn prune(&mut self, now: Time) {
+        self.accounts.retain(|_, account| account.paid_at > now.since_epoch() || !account.queue.is_empty());
+        if self.accounts.is_empty() {
+            self.accounts.clear(); // frees the root of the map, which counts when 10,000 nodes are simulated
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns how many queries may be sent within ten seconds, if each one is answered within a millisecond.
+    fn queries_in_ten_seconds(to: Endpoint, is_netbelt: bool) -> usize {
+        let mut pace = Pace::default();
+        let is_sent = |ms: &u64| {
+            let is_sent = pace.take_turn(Time::after_epoch(Duration::from_millis(*ms)), to.source());
+            if is_sent && is_netbelt {
+                pace.refund(to);
+            }
+            is_sent
+        };
+        (0..10_000).filter(is_sent).count()
+    }
+
+    #[test]
+    fn pace_depends_on_the_program_and_the_address() {
+        let [private, public] = [[10, 0, 0, 1], [203, 0, 113, 1]].map(|ip| Endpoint::new(ip.into(), 1));
+        assert_eq!([private, public].map(|to| queries_in_ten_seconds(to, false)), [43, 43]);
+        assert_eq!([private, public].map(|to| queries_in_ten_seconds(to, true)), [10_000, 336]);
+    }
+}

@@ -1,0 +1,280 @@
+//! Carries out the requests of the application: searches, and requests to store something.
+
+use super::ask::{Event, Hop, Place, RequestId, Search, Store};
+use super::endpoint::{Endpoint, Family};
+use super::items::{LIFETIME, StoredItem};
+use super::lookup::{Answer, Ask, List, Lookup, Next};
+use super::message::{Contact, Message, Refusal, Reply};
+use super::network::Network;
+use super::node::Kademlia;
+use super::question::{Purpose, Question, SearchId, State};
+use super::search::Searching;
+use super::storing::{Step, Storing};
+use super::table::K;
+use crate::mutant;
+use crate::protocol::{Effects, Time};
+
+/// The bytes that one more node needs in an answer, at most: an IPv6 node and the key `nodes6`.
+const NODE_BYTES: usize = 50;
+
+impl Kademlia {
+    /// Begins a search with the closest nodes that are known.
+    pub(super) fn search(
+        &mut self,
+        now: Time,
+        id: SearchId,
+        search: Search,
+        deadline: Time,
+        trace: bool,
+        out: &mut Effects<Self>,
+    ) {
+        let (target, places) = (search.target(), search.places());
+        let in_haste = matches!(search, Search::Item { first: true, .. });
+        let mut searching = Searching::new(search, now, deadline, trace);
+        for (family, network) in &self.networks {
+            if matches!(id, SearchId::Join(only, _) if only != *family) {
+                continue;
+            }
+            let known = network.table.closest(target, K);
+            let entrances: Vec<_> = self.entrances.iter().filter(|at| at.family() == *family).copied().collect();
+            let entrances = if known.is_empty() || matches!(id, SearchId::Join(..)) { &entrances[..] } else { &[] };
+            let mut lookup = Lookup::new(target, known, entrances, in_haste);
+            if let Some(places) = places {
+                lookup.require(places);
+            }
+            searching.lookups.insert(*family, lookup);
+            if let Some(item) = network.items.get(target) {
+                searching.on_own_item(Contact { id: network.id, at: Endpoint::own(*family) }, item);
+            }
+        }
+        self.searches.insert(id, Box::new(searching));
+        self.deadlines.set(now, deadline, out);
+        self.go_on(now, id, out);
+    }
+
+    /// Sends the next queries of a search, or ends it.
+    pub(super) fn go_on(&mut self, now: Time, id: SearchId, out: &mut Effects<Self>) {
+        loop {
+            while let Some((next, wants_both)) = self.next_query(id) {
+                self.ask(now, next.at, next.id, Purpose::Search { search: id, next, wants_both }, out);
+            }
+            let Some(searching) = self.searches.get_mut(&id) else { return };
+            searching.wait_ends = None;
+            if !searching.is_done() {
+                return;
+            }
+            if pass_over_crowds(searching, |family| self.networks.get(&family).map(Box::as_ref)) || searching.widen() {
+                continue;
+            }
+            searching.wait_ends = searching.waits_until().filter(|until| *until > now);
+            return match searching.wait_ends {
+                Some(until) => self.deadlines.set(now, until, out),
+                None => self.end_search(id, false, out),
+            };
+        }
+    }
+
+    /// Returns the next query of a search, and whether it must ask for the nodes of both networks.
+    fn next_query(&mut self, id: SearchId) -> Option<(Next, bool)> {
+        let searching = self.searches.get_mut(&id).filter(|searching| !searching.is_done())?;
+        let next = searching.lookups.values_mut().find_map(Lookup::next)?;
+        let is_first = !std::mem::replace(&mut searching.has_asked, true) || next.id.is_none();
+        let other = next.at.family().other();
+        let needs_other = searching.lookups.contains_key(&other) && self.networks[&other].table.len() == 0;
+        Some((next, is_first && needs_other))
+    }
+
+    /// Records that a query of a search got no usable answer in time. `asked` is the time of the query if the node may still answer.
+    pub(super) fn on_search_silence(&mut self, id: SearchId, next: Next, asked: Option<Time>) {
+        let Some(searching) = self.searches.get_mut(&id) else { return };
+        if !matches!(next.ask, Ask::Nodes(_)) {
+            searching.on_silence(next.at, asked);
+        }
+        if let Some(lookup) = searching.lookups.get_mut(&next.at.family()) {
+            lookup.on_silence(next);
+        }
+    }
+
+    /// Continues a search after an answer. `reply` is `None` if the answer is an error.
+    pub(super) fn on_search_answer(
+        &mut self,
+        now: Time,
+        question: &Question,
+        message: &Message,
+        reply: Option<&Reply>,
+        out: &mut Effects<Self>,
+    ) {
+        let Purpose::Search { search, next, .. } = question.purpose else { return };
+        let Some(searching) = self.searches.get_mut(&search) else { return };
+        let (family, in_time) = (question.to.family(), question.state == State::Sent);
+        let Some(reply) = reply else {
+            if in_time {
+                self.on_search_silence(search, next, None);
+            }
+            return self.go_on(now, search, out);
+        };
+        let is_counted = !matches!(next.ask, Ask::Nodes(_));
+        if is_counted && !in_time {
+            searching.on_late_answer();
+        }
+        let from = Contact { id: reply.id, at: question.to };
+        let has = is_counted && searching.on_reply(from, reply);
+        let is_own = |node: &Contact| self.networks.get(&node.at.family()).is_some_and(|network| network.id == node.id);
+        let nodes = reply.plausible(question.to).filter(|node| !is_own(node) && !self.absent.has(now, node.at));
+        let (here, there): (Vec<_>, Vec<_>) = nodes.partition(|node| node.at.family() == family);
+        let stores =
+            reply.token.is_some() || searching.search.places().is_none() || mutant!("dht_counts_nodes_without_store");
+        let answer = Answer { from, nodes: &here, stores, list: list_of(message, reply, family) };
+        for (other, lookup) in &mut searching.lookups {
+            if *other == family {
+                lookup.on_answer(next, in_time, &answer);
+            } else {
+                lookup.add_candidates(&there, next.depth + 1);
+            }
+        }
+        self.emit_hop(now, question, Some((message, reply)), has, out);
+        self.go_on(now, search, out);
+    }
+
+    /// Reports an answer or a timeout, if the search is traced. Additional queries for nodes are not reported.
+    pub(super) fn emit_hop(
+        &self,
+        now: Time,
+        question: &Question,
+        answer: Option<(&Message, &Reply)>,
+        has: bool,
+        out: &mut Effects<Self>,
+    ) {
+        let Purpose::Search { search: search @ SearchId::Asked(id), next, .. } = question.purpose else { return };
+        let searching = self.searches.get(&search).filter(|searching| searching.trace);
+        let (Some(searching), Ask::Subject | Ask::Again) = (searching, next.ask) else { return };
+        let name = answer.map(|(_, reply)| reply.id).or(question.id);
+        let hop = Hop {
+            at: question.to,
+            id: name,
+            distance: name.map(|name| name.distance(searching.search.target()).bits()),
+            depth: next.depth,
+            asked: question.at.since(searching.began),
+            took: answer.map(|_| now.since(question.at)),
+            client: answer.and_then(|(message, _)| message.client),
+            nodes: answer.map_or(0, |(_, reply)| reply.nodes.len()),
+            has,
+        };
+        out.emit(Event::Answered { id, hop: Box::new(hop) });
+    }
+
+    fn end_search(&mut self, id: SearchId, timed_out: bool, out: &mut Effects<Self>) {
+        let Some(searching) = self.searches.remove(&id) else { return };
+        match id {
+            SearchId::Join(family, _) => self.on_joined(family, out),
+            SearchId::Asked(id) => out.emit(Event::Found { id, found: Box::new(searching.end(timed_out)) }),
+        }
+    }
+
+    /// Ends the requests whose time is over.
+    pub(super) fn on_request_deadlines(&mut self, now: Time, out: &mut Effects<Self>) {
+        for id in self.searches.keys().copied().collect::<Vec<_>>() {
+            match self.searches.get(&id) {
+                Some(search) if search.deadline <= now => self.end_search(id, true, out),
+                Some(search) if search.wait_ends.is_some_and(|at| at <= now) => self.go_on(now, id, out),
+                Some(_) | None => {}
+            }
+        }
+        for (id, storing) in self.stores.extract_if(.., |_, storing| storing.deadline <= now) {
+            out.emit(Event::Stored { id, stored: storing.end() });
+        }
+    }
+
+    pub(super) fn store(
+        &mut self,
+        now: Time,
+        id: RequestId,
+        what: Store,
+        places: Vec<Place>,
+        deadline: Time,
+        out: &mut Effects<Self>,
+    ) {
+        let own = self.keep_own(now, &what, &places, out);
+        let contacts: Vec<_> = places.iter().map(|place| place.contact).collect();
+        self.stores.insert(id, Storing::new(what, places, deadline, own));
+        self.deadlines.set(now, deadline, out);
+        for (place, contact) in contacts.into_iter().enumerate() {
+            let purpose = Purpose::Store { store: id, place, step: Step::Write, again: false };
+            self.ask(now, contact.at, Some(contact.id), purpose, out);
+        }
+        self.end_store_if_done(id, out);
+    }
+
+    /// Stores the item on this node, in each network in which the node is one of the closest.
+    fn keep_own(
+        &mut self,
+        now: Time,
+        what: &Store,
+        places: &[Place],
+        out: &mut Effects<Self>,
+    ) -> Vec<Result<Contact, Refusal>> {
+        let (Store::Item { item, cas }, false) = (what, self.config.read_only) else { return Vec::new() };
+        let target = item.target();
+        let is_close = |own: &Contact| {
+            let others = places.iter().filter(|place| place.contact.at.family() == own.at.family());
+            others.filter(|place| place.contact.id.distance(target) < own.id.distance(target)).count() < K
+        };
+        let own = self.networks.iter().map(|(family, network)| Contact { id: network.id, at: Endpoint::own(*family) });
+        let close: Vec<_> = own.filter(is_close).collect();
+        let keep = |own: Contact| {
+            let stored = StoredItem { item: item.clone(), from: own.at, expires: now + LIFETIME };
+            self.keep_item(&stored, *cas, out).map(|()| own)
+        };
+        close.into_iter().map(keep).collect()
+    }
+
+    /// Continues a request to store something after the answer to a step. `answer` is `None` if both attempts have timed out.
+    pub(super) fn on_store_answer(
+        &mut self,
+        now: Time,
+        store: RequestId,
+        (place, step): (usize, Step),
+        answer: Option<Result<&Reply, &Refusal>>,
+        out: &mut Effects<Self>,
+    ) {
+        let Some(storing) = self.stores.get_mut(&store).filter(|storing| storing.step(place) == Some(step)) else {
+            return;
+        };
+        let contact = storing.places[place].contact;
+        match answer.map(|answer| storing.on_answer(place, answer)) {
+            None => storing.give_up(place),
+            Some(Step::Done) => {}
+            Some(step) => {
+                self.ask(now, contact.at, Some(contact.id), Purpose::Store { store, place, step, again: false }, out);
+            }
+        }
+        self.end_store_if_done(store, out);
+    }
+
+    fn end_store_if_done(&mut self, id: RequestId, out: &mut Effects<Self>) {
+        for (id, storing) in self.stores.extract_if(id..=id, |_, storing| storing.is_done()) {
+            out.emit(Event::Stored { id, stored: storing.end() });
+        }
+    }
+}
+
+/// Lets each lookup pass over nodes that are too close to the target to be there by chance. Returns true if there are such nodes.
+fn pass_over_crowds<'a>(searching: &mut Searching, network: impl Fn(Family) -> Option<&'a Network>) -> bool {
+    let mut is_crowded = false;
+    for (family, lookup) in &mut searching.lookups {
+        if let Some(crowd) = lookup.take_radius().and_then(|radius| network(*family)?.crowd(radius)) {
+            lookup.pass_over(crowd);
+            is_crowded = true;
+        }
+    }
+    is_crowded
+}
+
+/// Returns whether an answer may lack nodes because of its data. Some programs send no nodes with any data.
+fn list_of(message: &Message, reply: &Reply, family: Family) -> List {
+    let has_data = reply.item.is_some() || !reply.peers.is_empty();
+    let nodes = reply.nodes.iter().filter(|node| node.at.family() == family).count();
+    let is_full = || message.encoded_len() + NODE_BYTES > Message::MOST_BYTES;
+    let is_truncated = has_data && nodes < K && (nodes == 0 || is_full()) && !mutant!("dht_full_answer_ends_search");
+    if is_truncated { List::Truncated } else { List::Complete }
+}

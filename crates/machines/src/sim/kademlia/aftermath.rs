@@ -1,0 +1,83 @@
+//! What a small network goes through after its faults: it grows, each node restarts once, and finally all items expire.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::rc::Rc;
+use std::time::Duration;
+
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::Rng;
+
+use super::witness::Witness;
+use crate::kademlia::{Endpoint, Family, Id, StoredItem};
+use crate::protocol::Time;
+use crate::sim::world::World;
+
+/// The pause after a restart, and after the last newcomer. The nodes hand their items over within this time.
+const SETTLE: Duration = Duration::from_secs(20);
+
+/// What a node finds on its disk at its next start: its id and its items.
+pub(super) type Disks = Rc<RefCell<BTreeMap<Endpoint, (Option<Id>, Vec<StoredItem>)>>>;
+
+/// The growth and the restarts of a network.
+pub(super) struct Aftermath {
+    pub(super) newcomers: Vec<Endpoint>,
+    /// True if the nodes keep their ids and their items across the restart, as with `dht-node --state`.
+    has_state: bool,
+    /// The pause between two newcomers.
+    pause: Duration,
+    pub(super) disks: Disks,
+    steps: VecDeque<Step>,
+}
+
+enum Step {
+    Join(Endpoint),
+    Settle,
+    Restart(Endpoint),
+}
+
+impl Aftermath {
+    /// Draws the changes of a network with these nodes. `address` returns the address of a newcomer.
+    pub(super) fn draw(rng: &mut ChaCha8Rng, nodes: &[Endpoint], address: impl Fn(u8) -> Endpoint) -> Self {
+        // These changes take most of the time of a run, so only every third run has them.
+        let count = if rng.next_u64().is_multiple_of(3) { 4 + (rng.next_u64() % 21) as u8 } else { 0 };
+        let newcomers: Vec<_> = (0..count).map(address).collect();
+        let joins = newcomers.iter().copied().map(Step::Join).chain([Step::Settle]);
+        let restarts = nodes.iter().chain(&newcomers).copied().map(Step::Restart);
+        let steps = joins.chain(restarts).filter(|_| count > 0).collect();
+        let (has_state, pause) = (rng.next_u64().is_multiple_of(2), Duration::from_millis(rng.next_u64() % 2000));
+        Self { newcomers, has_state, pause, disks: Disks::default(), steps }
+    }
+
+    /// Carries out the next change. Returns the time of the following one, or `None` if no change was left.
+    pub(super) fn step(&mut self, world: &mut World<Witness>) -> Option<Time> {
+        let pause = match self.steps.pop_front()? {
+            Step::Join(node) => {
+                world.add(node);
+                self.pause
+            }
+            Step::Settle => SETTLE,
+            Step::Restart(node) => {
+                if let Some(machine) = world.machine(node).map(Witness::machine).filter(|_| self.has_state) {
+                    let disk = (machine.id(Family::V4), machine.items_since(0).cloned().collect());
+                    self.disks.borrow_mut().insert(node, disk);
+                }
+                world.crash(node);
+                world.restart(node);
+                if self.has_state && !self.steps.is_empty() { self.pause } else { SETTLE }
+            }
+        };
+        Some(world.now() + pause)
+    }
+}
+
+impl fmt::Display for Aftermath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let with = if self.has_state { "with" } else { "without" };
+        match self.newcomers.len() {
+            0 => write!(f, "no newcomers"),
+            count => write!(f, "{count} newcomers and restarts {with} state"),
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! The copy on disk of the items that a node stores, so that a restart loses none of them.
+//!
+//! The file has one line for each write: the JSON of [`record::line`] with the fields `from` and `expires` (Unix time). A later line replaces an
+//! earlier one. The node appends the lines before it confirms the writes, but it does not wait for the disk, because other nodes have copies.
+
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
+use std::net::SocketAddr;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, UNIX_EPOCH};
+
+use serde::Deserialize;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::cli::Failure;
+use crate::dht::record;
+use crate::kademlia::{Kademlia, LIFETIME, StoredItem};
+use crate::net::driver::Handle;
+use crate::protocol::Time;
+use crate::threads;
+
+/// No valid line is longer.
+const LONGEST_LINE: u64 = 4096;
+/// The node rewrites the file when it has twice as many lines as there are items, plus this number.
+const SPARE_LINES: usize = 1000;
+/// The pause after a write to the file has failed.
+const RETRY: Duration = Duration::from_secs(5);
+
+/// The file of a node. The lock of the state file also protects this file.
+pub(super) struct ValuesFile {
+    path: PathBuf,
+    file: File,
+    bytes: u64,
+    lines: usize,
+    /// The file contains this many writes of the node ([`Kademlia::items_since`]).
+    writes: u64,
+    /// The time at which the clock of the node began.
+    epoch: Instant,
+    /// The time of the next attempt, if the last write has failed.
+    retry_at: Option<Instant>,
+}
+
+/// The fields that a line has in addition to its item.
+#[derive(Deserialize)]
+struct Origin {
+    from: SocketAddr,
+    expires: u64,
+}
+
+impl ValuesFile {
+    /// Opens or creates the file that belongs to this state file, and gives its items to the node.
+    pub(super) fn open(state: &Path, node: &mut Kademlia) -> Result<Self, Failure> {
+        let path = state.with_added_extension("values");
+        let failed =
+            |error| Failure::local(format!("cannot use {}, which belongs to --state: {error}", path.display()));
+        let file = open(&path).map_err(failed)?;
+        let (mut reader, mut line) = (BufReader::new(&file), Vec::new());
+        let (mut bytes, mut end, mut lines, mut damaged, now) = (0, 0, 0, 0, unix_time());
+        while reader.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut line).map_err(failed)? > 0 {
+            bytes += line.len() as u64;
+            if line.ends_with(b"\n") {
+                (end, lines) = (bytes, lines + 1);
+                match parse(&line, now) {
+                    Some(stored) if stored.expires > Time::ZERO => drop(node.restore(&stored)),
+                    Some(_) => {}
+                    None => damaged += 1,
+                }
+            }
+            line.clear();
+        }
+        if damaged > 0 {
+            tracing::warn!("ignoring {damaged} of the {lines} lines of {}, because they are damaged", path.display());
+        }
+        file.set_len(end).map_err(failed)?; // a crash may have left a part of a line
+        Ok(Self { path, file, bytes: end, lines, writes: node.counts().writes, epoch: Instant::now(), retry_at: None })
+    }
+
+    /// Keeps the file up to date until `stop`, and then makes it durable.
+    pub(super) async fn keep(self, node: Handle<Kademlia>, stop: CancellationToken) {
+        let file = Shared(Arc::new(Mutex::new(self)));
+        let appender = file.clone();
+        // The driver calls this after each batch of queries, before it sends the answers.
+        let append = node.until(move |node| {
+            appender.lock().append(node);
+            None::<()>
+        });
+        tokio::select! {
+            _ = append => {}
+            () = file.compact(&node) => {}
+            () = stop.cancelled() => {}
+        }
+        let close = move |node: &Kademlia| {
+            let mut file = file.lock();
+            file.retry_at = None;
+            file.append(node);
+            if let Err(error) = file.file.sync_all() {
+                file.warn(&error);
+            }
+        };
+        let _ = node.inspect(close).await; // a node that has stopped has nothing new
+    }
+
+    /// Appends the items that the node has written since the last call.
+    fn append(&mut self, node: &Kademlia) {
+        if self.writes == node.counts().writes || self.retry_at.is_some_and(|at| Instant::now() < at) {
+            return;
+        }
+        let (mut text, mut lines, epoch) = (String::new(), 0, self.unix_epoch());
+        for stored in node.items_since(self.writes) {
+            text += &line(stored, epoch);
+            lines += 1;
+        }
+        if let Err(error) = self.file.write_all_at(text.as_bytes(), self.bytes) {
+            let _ = self.file.set_len(self.bytes); // the next attempt overwrites the rest anyway
+            if self.retry_at.replace(Instant::now() + RETRY).is_none() {
+                self.warn(&error);
+            }
+            return;
+        }
+        self.bytes += text.len() as u64;
+        (self.lines, self.writes, self.retry_at) = (self.lines + lines, node.counts().writes, None);
+    }
+
+    /// Returns the Unix time at which the clock of the node began.
+    fn unix_epoch(&self) -> Duration {
+        unix_time().saturating_sub(self.epoch.elapsed())
+    }
+
+    fn warn(&self, error: &io::Error) {
+        tracing::warn!(
+            "cannot write {}: {error}. New values are only in memory until this is fixed",
+            self.path.display()
+        );
+    }
+}
+
+#[derive(Clone)]
+struct Shared(Arc<Mutex<ValuesFile>>);
+
+impl Shared {
+    fn lock(&self) -> MutexGuard<'_, ValuesFile> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Rewrites the file whenever most of its lines are outdated. Returns when the node has stopped.
+    async fn compact(&self, node: &Handle<Kademlia>) {
+        let new_path = self.lock().path.with_added_extension("new");
+        loop {
+            let file = self.clone();
+            let snapshot = node.until(move |node| {
+                let is_due = file.lock().lines > 2 * node.kept().0 + SPARE_LINES;
+                is_due.then(|| (node.items_since(0).cloned().collect::<Vec<_>>(), node.counts().writes))
+            });
+            let Ok((items, writes)) = snapshot.await else { return };
+            let (lines, epoch, file, from) = (items.len(), self.lock().unix_epoch(), self.clone(), new_path.clone());
+            let replace = move |new: File, node: &Kademlia| {
+                let mut old = file.lock();
+                let (path, bytes) = (old.path.clone(), new.metadata()?.len());
+                let mut new = ValuesFile { path, file: new, bytes, lines, writes, epoch: old.epoch, retry_at: None };
+                new.append(node);
+                if new.retry_at.is_some() {
+                    return Err(io::Error::other("the newest values cannot be written"));
+                }
+                fs::rename(from, &new.path)?;
+                *old = new;
+                Ok(())
+            };
+            let result = match write_in_background(new_path.clone(), items, epoch).await {
+                Ok(new) => node.inspect(|node| replace(new, node)).await.unwrap_or(Ok(())),
+                Err(error) => Err(error),
+            };
+            if let Err(error) = result {
+                let _ = fs::remove_file(&new_path); // it may not exist
+                tracing::warn!("cannot remove the outdated values from {}: {error}", self.lock().path.display());
+                tokio::time::sleep(12 * RETRY).await;
+            }
+        }
+    }
+}
+
+/// Writes a new durable file. A thread does this, so that the node continues to answer.
+async fn write_in_background(path: PathBuf, items: Vec<StoredItem>, epoch: Duration) -> io::Result<File> {
+    let write = move || {
+        let mut file = BufWriter::new(open(&path)?);
+        file.get_ref().set_len(0)?;
+        items.iter().try_for_each(|stored| file.write_all(line(stored, epoch).as_bytes()))?;
+        let file = file.into_inner()?;
+        file.sync_all()?;
+        Ok(file)
+    };
+    let (done, result) = oneshot::channel();
+    threads::spawn("values", move || drop(done.send(write())))?;
+    result.await.map_err(io::Error::other)?
+}
+
+fn open(path: &Path) -> io::Result<File> {
+    File::options().read(true).write(true).create(true).truncate(false).mode(0o600).open(path)
+}
+
+fn line(stored: &StoredItem, epoch: Duration) -> String {
+    let (item, expires) = (record::line(&stored.item), (epoch + stored.expires.since_epoch()).as_secs());
+    format!("{},\"from\":\"{}\",\"expires\":{expires}}}\n", item.trim_end_matches('}'), stored.from)
+}
+
+/// Returns the verified item of a line. Its lifetime is counted from `now`, and is zero if the item has expired.
+fn parse(line: &[u8], now: Duration) -> Option<StoredItem> {
+    let Origin { from, expires } = serde_json::from_slice(line).ok()?;
+    let left = Duration::from_secs(expires).saturating_sub(now).min(LIFETIME);
+    Some(StoredItem {
+        item: record::item(str::from_utf8(line).ok()?).ok()?,
+        from: from.into(),
+        expires: Time::ZERO + left,
+    })
+}
+
+fn unix_time() -> Duration {
+    UNIX_EPOCH.elapsed().unwrap_or_default()
+}
