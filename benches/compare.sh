@@ -1,7 +1,8 @@
 #!/bin/sh
 # Compares builds of netbelt with each other. The first build is the reference, and its tools generate the load for all builds.
 # Usage: benches/compare.sh DIR DIR...     (each DIR contains the tools of one build; name the first DIR twice to see the noise)
-# Environment: ROUNDS (15); LOADS (raft replica echo pool netsim); BENCH_DIR, a directory on a disk (default: target)
+# Environment: ROUNDS (15); LOADS (raft replica echo pool netsim); BENCH_DIR, the directory for the data (default: target).
+# With a directory in memory, the writes vary less and depend more on the build.
 set -eu
 
 name=compare.sh
@@ -22,6 +23,7 @@ stop_servers() {
     [ -z "$pids" ] || { kill $pids && wait $pids; } 2>/dev/null || true
     pids=''
     rm -rf "$dir/data"
+    sync -f "$dir"
 }
 clean() {
     stop_servers
@@ -84,13 +86,13 @@ measure_echo() {
     done
 }
 measure_pool() { record "worker-pool" "$(seq 2000 | per_second 2000 "$bin/worker-pool" -j 2 -- true)"; }
+# This compares speeds only if the builds simulate about the same number of events for a seed.
 measure_netsim() { record "netsim raft" "$(per_second 50 "$bin/netsim" raft --seeds 0..50)"; }
 
 for round in $(seq "${ROUNDS:-15}"); do
     for measure in $loads; do
-        # Each round begins with another build, so that no build always follows the same one.
-        for turn in $(seq $#); do
-            build=$(((turn + round) % $# + 1))
+        # The order is random, because a build may disturb the next one.
+        for build in $(seq $# | shuf); do
             bin=$(printf '%s\n' "$@" | sed -n "${build}p")
             "measure_$measure"
             stop_servers
@@ -102,7 +104,7 @@ echo "Speed divided by that of $reference in the same round: median (lower quart
 shift
 echo "Columns: $*"
 jq -rRn '[inputs | split("\t") | {load: .[0], build: (.[1] | tonumber), round: .[2], rate: (.[3] | tonumber)}]
-    | def at(part): .[(length - 1) * part | round] * 100 | round / 100;
+    | def at(part): .[(length - 1) * part | round] * 1000 | round / 1000;
       group_by(.load)[] | (map(select(.build == 1) | {(.round): .rate}) | add) as $reference
     | [(.[0].load + " " * 40)[:36]]
       + (group_by(.build)[1:] | map(map(.rate / $reference[.round]) | sort | "\(at(0.5)) (\(at(0.25))..\(at(0.75)))"))

@@ -88,7 +88,7 @@ down() {
     for id in $(ids); do if running "$id"; then kill -TERM "$(cat "$dir/$id.pid")"; fi; done
     for id in $(ids); do
         within 80 gone "$id" || kill -KILL "$(cat "$dir/$id.pid")"
-        for kind in pid ready json events log; do rm -f "$dir/$id.$kind"; done
+        for kind in pid ready json json.values json.values.new events log; do rm -f "$dir/$id.$kind"; done
     done
     rm -f "$dir/cluster"
     rmdir "$dir" 2>/dev/null || true

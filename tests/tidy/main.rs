@@ -194,10 +194,12 @@ fn binaries_only_parse_and_call_the_library() {
 /// Every user downloads each file, and git keeps it for ever.
 #[test]
 fn repository_has_no_large_file() {
-    let listed = std::process::Command::new("git").args(["ls-files", "-z"]).current_dir(root()).output();
-    let Some(listed) = listed.ok().filter(|listed| listed.status.success()) else {
+    if !root().join(".git").exists() {
         return eprintln!("skipped: this is not a git repository");
-    };
+    }
+    let mut git = std::process::Command::new("git");
+    let listed = git.args(["-c", "safe.directory=*", "ls-files", "-z"]).current_dir(root()).output().unwrap();
+    assert!(listed.status.success(), "{}", String::from_utf8_lossy(&listed.stderr));
     let is_large = |name: &&str| root().join(name).metadata().is_ok_and(|file| file.len() > 256 << 10);
     let names = String::from_utf8_lossy(&listed.stdout);
     assert_eq!(names.split('\0').filter(is_large).collect::<Vec<_>>(), [""; 0]);

@@ -92,6 +92,7 @@ pub const NAMES: &[&str] = &[
     "dht_full_answer_ends_search",
     "dht_counts_nodes_without_store",
     "dht_no_pace",
+    "dht_full_store_evicts",
     // Synchronised directories: what follows from the events.
     "merge_copy_of_copy",
     "merge_delete_beats_edit",

@@ -103,7 +103,7 @@ impl Client {
                 "{trouble}. This command used nodes that earlier commands found through the same --bootstrap"
             );
         }
-        remembered::add(&self.names, contacts.into_iter().map(Into::into).collect());
+        remembered::add(&self.names, &contacts.into_iter().map(Into::into).collect::<Vec<_>>());
     }
 
     /// Searches. While nobody answers it tries on, and fails in the end; that time was up before the end stands in [`Found::is_late`].

@@ -10,9 +10,9 @@ use crate::cli::Failure;
 use crate::defaults::DHT_CHUNKS_AT_ONCE;
 
 /// The number of requests at a time in the beginning, and the lowest number.
-const FEWEST: usize = 4;
+const FEWEST: usize = 2;
 /// A request that takes longer has waited in the queue for a node that accepts few queries. More requests at a time would only time out there.
-const SLOW: Duration = Duration::from_secs(2);
+const SLOW: Duration = Duration::from_secs(4);
 
 /// Does `work` for each of these, and gives what comes of it, in order. `live` draws a bar on stderr. At the first failure it ends,
 /// and tells how many were done by then.

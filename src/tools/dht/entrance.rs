@@ -57,7 +57,7 @@ pub(in crate::tools) fn families(addr: SocketAddr, names: &[String]) -> Vec<Fami
 /// Shows the node the way whenever it knows nobody, or nobody any more in one of its networks, for ever: asks for the addresses of the names again each time, in longer and
 /// longer pauses. `is_own` tells the node's own address, which a list for all nodes may have, too.
 ///
-/// If the first attempt fails, the node also asks the `remembered` nodes.
+/// If no node answers the first two attempts, the node also asks the `remembered` nodes.
 pub(in crate::tools) async fn keep_in(
     node: Node,
     names: Vec<String>,
@@ -106,7 +106,8 @@ pub(in crate::tools) async fn keep_in(
             pause = *DHT_ENTRANCE_PAUSES.start();
             continue;
         }
-        if !remembered.is_empty() {
+        let knows_none = || node.handle.inspect(|node| node.contacts().next().is_none());
+        if !remembered.is_empty() && pause > *DHT_ENTRANCE_PAUSES.start() && knows_none().await.unwrap_or(false) {
             let all = entrances.iter().copied().chain(remembered.iter().copied().map(Endpoint::from)).collect();
             if node.handle.request(Command::Bootstrap(all)).await.is_err() {
                 return;

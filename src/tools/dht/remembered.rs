@@ -15,32 +15,31 @@ use super::{files, owner};
 
 /// The limit for the networks in the file, and for the nodes of each network.
 const MOST: usize = 16;
-/// After this time, the addresses of an entry may belong to other machines.
+/// After this time, the address of a node may belong to another machine.
 const LIFETIME: Duration = Duration::from_secs(7 * 24 * 3600);
 
 #[derive(Serialize, Deserialize)]
 struct Network {
     bootstrap: BTreeSet<String>,
-    /// Unix time.
-    expires: u64,
-    nodes: Vec<SocketAddr>,
+    /// Each node with the Unix time of its last answer, the latest first.
+    nodes: Vec<(SocketAddr, u64)>,
 }
 
 /// Returns the nodes of the network with these bootstrap nodes.
 pub(super) fn nodes(bootstrap: &[String]) -> Vec<SocketAddr> {
     let bootstrap = bootstrap.iter().cloned().collect();
-    read().into_iter().find(|network| network.bootstrap == bootstrap).map(|network| network.nodes).unwrap_or_default()
+    let network = read().into_iter().find(|network| network.bootstrap == bootstrap);
+    network.into_iter().flat_map(|network| network.nodes).map(|(node, _)| node).collect()
 }
 
 /// Adds nodes that have answered to the network with these bootstrap nodes.
-pub(super) fn add(bootstrap: &[String], mut nodes: Vec<SocketAddr>) {
+pub(super) fn add(bootstrap: &[String], new: &[SocketAddr]) {
     let (mut all, bootstrap) = (read(), bootstrap.iter().cloned().collect());
     // A search for an immutable value may end after the first answer, so the earlier nodes stay.
     let earlier = all.extract_if(.., |network| network.bootstrap == bootstrap).flat_map(|network| network.nodes);
-    let earlier: Vec<_> = earlier.filter(|node| !nodes.contains(node)).collect();
-    nodes.extend(earlier);
-    nodes.truncate(MOST);
-    all.insert(0, Network { bootstrap, expires: now() + LIFETIME.as_secs(), nodes });
+    let earlier: Vec<_> = earlier.filter(|(node, _)| !new.contains(node)).collect();
+    let nodes = new.iter().map(|node| (*node, now())).chain(earlier).take(MOST).collect();
+    all.insert(0, Network { bootstrap, nodes });
     all.truncate(MOST);
     if let Err(error) = write(&all) {
         tracing::debug!("cannot remember the nodes of this network: {error}");
@@ -53,8 +52,11 @@ fn path() -> Option<PathBuf> {
 
 fn read() -> Vec<Network> {
     let text = path().and_then(|path| std::fs::read(path).ok()).unwrap_or_default();
-    let all: Vec<Network> = serde_json::from_slice(&text).unwrap_or_default();
-    all.into_iter().filter(|network| network.expires > now()).collect()
+    let mut all: Vec<Network> = serde_json::from_slice(&text).unwrap_or_default();
+    for network in &mut all {
+        network.nodes.retain(|(_, answered)| now().saturating_sub(*answered) < LIFETIME.as_secs());
+    }
+    all
 }
 
 fn write(all: &[Network]) -> io::Result<()> {

@@ -83,31 +83,35 @@ pub(super) enum What {
 }
 
 impl Args {
-    /// Returns what to search for. A magnet link or a key in z-base-32 is also a valid name. In this case, the first result is the user's own
-    /// value with this name, which has priority.
-    pub(super) fn what(&self) -> Result<(Option<What>, What), Failure> {
+    /// Returns the user's own value whose name is the argument, if the argument is a link. Links are valid names, and the name has priority.
+    pub(super) fn own_value(&self) -> Option<What> {
+        let wanted = self.wanted.as_deref().filter(|_| !self.public)?;
+        (link::is_magnet(wanted) || Link::parse(wanted).is_some()).then(|| self.value(wanted).ok())?
+    }
+
+    /// Returns what to search for.
+    pub(super) fn what(&self) -> Result<What, Failure> {
         let wanted = match (self.peers, &self.wanted) {
-            (Some(info_hash), _) => return Ok((None, What::Peers(info_hash))),
+            (Some(info_hash), _) => return Ok(What::Peers(info_hash)),
             (None, wanted) => wanted.as_deref().unwrap_or_default(),
         };
-        let Some(link) = Link::parse(wanted).filter(|_| !self.public) else { return Ok((None, self.value(wanted)?)) };
-        let own_name = self.value(wanted).ok();
-        let what = match link {
-            Link::Key { salt: Some(_), .. } if self.salt.is_some() => {
-                return Err(Failure::usage("this magnet link has its own salt: leave out --salt"));
+        match Link::parse(wanted).filter(|_| !self.public) {
+            None if link::is_magnet(wanted) && !self.public => {
+                Err(Failure::usage("this magnet link has neither a valid xt=urn:btih: nor a valid xs=urn:btpk:"))
             }
-            Link::Key { key, salt } => {
+            None => self.value(wanted),
+            Some(Link::Key { salt: Some(_), .. }) if self.salt.is_some() => {
+                Err(Failure::usage("this address has its own salt: leave out --salt"))
+            }
+            Some(Link::Key { key, salt }) => {
                 let salt = salt.or_else(|| self.salt.clone()).unwrap_or_default();
-                What::Item { target: mutable_target(&key, &salt), salt: Some(salt) }
+                Ok(What::Item { target: mutable_target(&key, &salt), salt: Some(salt) })
             }
-            Link::Torrent(_) if self.salt.is_some() || self.out.is_some() || self.save.is_some() => {
-                let needs_value =
-                    || Failure::usage("--salt, --out and --save need a value, but this link names a torrent");
-                return Ok((None, own_name.ok_or_else(needs_value)?));
+            Some(Link::Torrent(_)) if self.salt.is_some() || self.out.is_some() || self.save.is_some() => {
+                Err(Failure::usage("--salt, --out and --save need a value, but this link names a torrent"))
             }
-            Link::Torrent(info_hash) => What::Peers(info_hash),
-        };
-        Ok((own_name, what))
+            Some(Link::Torrent(info_hash)) => Ok(What::Peers(info_hash)),
+        }
     }
 
     fn value(&self, wanted: &str) -> Result<What, Failure> {

@@ -28,19 +28,16 @@ impl Tool for Args {
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
         self.reach.check()?;
-        let (own_name, what) = self.what()?;
+        let (first, second) = match self.own_value() {
+            Some(own) => (own, Some(self.what())),
+            None => (self.what()?, None),
+        };
         signals::interruptible(async {
             let client = Client::start(&self.reach, output).await?;
-            let mut result = Err(Failure::new(Kind::No, "not found"));
-            for what in own_name.into_iter().chain([what]) {
-                result = match what {
-                    What::Peers(info_hash) => self.peers(&client, info_hash, output).await,
-                    What::Item { target, salt } => self.item(&client, target, salt, output).await,
-                };
-                if !result.as_ref().is_err_and(|failure| failure.kind == Kind::No) {
-                    break;
-                }
-            }
+            let result = match (self.find(&client, first, output).await, second) {
+                (Err(failure), Some(second)) if failure.kind == Kind::No => self.find(&client, second?, output).await,
+                (result, _) => result,
+            };
             client.finish().await;
             result
         })
@@ -79,6 +76,13 @@ fn item_of(client: &Client, found: &Found, is_bare: bool) -> Result<Item, Failur
 }
 
 impl Args {
+    async fn find(&self, client: &Client, what: What, output: &Output) -> Result<(), Failure> {
+        match what {
+            What::Peers(info_hash) => self.peers(client, info_hash, output).await,
+            What::Item { target, salt } => self.item(client, target, salt, output).await,
+        }
+    }
+
     /// Finds and prints a value. Without a salt, only the id of the value is known.
     async fn item(&self, client: &Client, target: Id, salt: Option<Bytes>, output: &Output) -> Result<(), Failure> {
         let is_bare = salt.is_none();

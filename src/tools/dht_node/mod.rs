@@ -52,16 +52,17 @@ impl Tool for Args {
         let is_first = names.is_empty() && state.contacts.is_empty();
         let config = Config {
             networks,
-            contacts: state.contacts,
+            contacts: state.contacts.clone(),
             read_only: self.read_only,
             port: addr.port(),
             ..Config::new(entropy()?)
         };
         let mut machine = Kademlia::new(config);
         let id = machine.id(Family::V4).or(machine.id(Family::V6)).expect("it is in one of them");
-        let state = State::of(&machine);
-        if let Some(file) = &mut file {
-            file.write(&state)?; // a file that cannot be written fails the start, and not the end
+        // A new file that cannot be written fails the start. An unchanged file is not written, so that the node starts on a full disk.
+        let (old_state, state) = (state, State::of(&machine));
+        if let Some(file) = file.as_mut().filter(|_| state != old_state) {
+            file.write(&state)?;
         }
         let values = self.state.as_deref().map(|path| ValuesFile::open(path, &mut machine)).transpose()?;
 

@@ -59,13 +59,14 @@ impl ValuesFile {
             |error| Failure::local(format!("cannot use {}, which belongs to --state: {error}", path.display()));
         let file = open(&path).map_err(failed)?;
         let (mut reader, mut line) = (BufReader::new(&file), Vec::new());
-        let (mut bytes, mut end, mut lines, mut damaged, now) = (0, 0, 0, 0, unix_time());
+        let (mut bytes, mut end, now) = (0, 0, unix_time());
+        let (mut lines, mut damaged, mut unrestored) = (0, 0, 0);
         while reader.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut line).map_err(failed)? > 0 {
             bytes += line.len() as u64;
             if line.ends_with(b"\n") {
                 (end, lines) = (bytes, lines + 1);
                 match parse(&line, now) {
-                    Some(stored) if stored.expires > Time::ZERO => drop(node.restore(&stored)),
+                    Some(stored) if stored.expires > Time::ZERO => unrestored += usize::from(!node.restore(&stored)),
                     Some(_) => {}
                     None => damaged += 1,
                 }
@@ -74,6 +75,12 @@ impl ValuesFile {
         }
         if damaged > 0 {
             tracing::warn!("ignoring {damaged} of the {lines} lines of {}, because they are damaged", path.display());
+        }
+        if unrestored > 0 {
+            tracing::warn!(
+                "ignoring {unrestored} of the {lines} lines of {}, because the store is full",
+                path.display()
+            );
         }
         file.set_len(end).map_err(failed)?; // a crash may have left a part of a line
         Ok(Self { path, file, bytes: end, lines, writes: node.counts().writes, epoch: Instant::now(), retry_at: None })
@@ -120,6 +127,9 @@ impl ValuesFile {
                 self.warn(&error);
             }
             return;
+        }
+        if self.retry_at.is_some() {
+            tracing::info!("{} has all values again", self.path.display());
         }
         self.bytes += text.len() as u64;
         (self.lines, self.writes, self.retry_at) = (self.lines + lines, node.counts().writes, None);

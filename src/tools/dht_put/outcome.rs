@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use crate::kademlia::{Refusal, Stored};
 use crate::tools::counted;
 
-/// How many nodes said what: `stored`, the code of a refusal, `missing` or `silent`.
+/// Returns the number of nodes for each outcome: `stored`, the code of a refusal, `missing` or `silent`.
 pub(super) fn outcomes(stored: &Stored) -> Value {
     let refused = stored.refused.iter().map(|(code, count)| (code.to_string(), *count));
     let all = [("stored".to_owned(), stored.copies)]

@@ -40,7 +40,9 @@ async fn store(
     min_copies: Option<usize>,
 ) -> Result<Put, Failure> {
     let mut stored = client.store(Store::Item { item: item.clone(), cas }, found.places.clone()).await?;
-    let has_conflict = cas.is_some() || stored.refused.contains_key(&Refusal::SEQ_TOO_OLD);
+    // If all of the closest nodes keep an older version, a search would end there and never find this one.
+    let is_hidden = stored.copies == 0 && found.places.iter().any(|place| place.has.is_some());
+    let has_conflict = is_hidden || cas.is_some() || stored.refused.contains_key(&Refusal::SEQ_TOO_OLD);
     if stored.copies < enough(min_copies, &found.places) && found.places.len() >= COPIES && !has_conflict {
         let more = client.search(Search::Places { target: item.target(), count: 3 * COPIES }, false).await?.places;
         if more.len() > found.places.len() {

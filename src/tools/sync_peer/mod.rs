@@ -226,7 +226,7 @@ async fn they_cannot(home: &Home, peers: &[String]) -> Value {
     loop {
         tokio::time::sleep(ASK).await;
         let now = synchronise::ask_now(home, &Question::Status).await.ok().flatten().and_then(Result::ok);
-        // While users change files, the wait does not end, although it cannot succeed.
+        // Skipped files make the wait fail only after all changes have stopped. Users may keep changing files, so warn early.
         if let Some(Err(skipped)) = now.as_ref().map(standing::skipped)
             && warn_at.take_if(|at| *at <= Instant::now()).is_some()
         {

@@ -133,6 +133,7 @@ fn magnet_links_and_z_base_32_keys_are_understood() {
     let z_base_32 = "47pjoycnsrfmxikm95jh13y88e8qnhzu5kungjpxyepgt7a8krpy";
     let link = format!("magnet:?xs=urn:btpk:{}&s=6869", key.trim());
     assert_eq!([z_base_32, &link].map(|wanted| network.get(&[wanted]).expect(0).stdout), ["plain", "salted"]);
+    network.get(&["magnet:?xt=urn:btih:12"]).expect(2).says(&["neither a valid"]);
     network.put(&[z_base_32, "a name"]).expect(0);
     assert_eq!(network.get(&[z_base_32]).expect(0).stdout, "a name", "such a name was always valid");
     run(at(dht_get(), network.addr(), network.home.path(), &["--peers", "magnet:?dn=x"]))

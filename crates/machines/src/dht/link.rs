@@ -24,12 +24,16 @@ pub enum Link {
 }
 
 impl Link {
-    /// Reads a magnet link, or a key in z-base-32 with or without `pk:`. Returns `None` for any other text.
+    /// Reads a magnet link, or a key in z-base-32 with an optional `pk:` and `/NAME`. Returns `None` for any other text.
     pub fn parse(text: &str) -> Option<Self> {
         let Some(query) = strip_prefix(text, "magnet:?") else {
-            let digits = strip_prefix(text, "pk:").unwrap_or(text);
+            let text = strip_prefix(text, "pk:").unwrap_or(text);
+            let (digits, salt) = match text.split_once('/') {
+                Some((digits, name)) => (digits, Some(name.parse::<name::Name>().ok()?.salt())),
+                None => (text, None),
+            };
             let encoding = Specification { symbols: Z_BASE_32.to_owned(), ..Specification::new() }.encoding().ok()?;
-            return Some(Self::Key { key: encoding.decode(digits.as_bytes()).ok()?.try_into().ok()?, salt: None });
+            return Some(Self::Key { key: encoding.decode(digits.as_bytes()).ok()?.try_into().ok()?, salt });
         };
         // Some programs write the colons of a URN as %3A.
         let query = query.replace("%3A", ":").replace("%3a", ":");
@@ -40,6 +44,11 @@ impl Link {
         }
         hash(field("xt=urn:btih:")?).map(Self::Torrent)
     }
+}
+
+/// Returns true if the text begins like a magnet link.
+pub fn is_magnet(text: &str) -> bool {
+    strip_prefix(text, "magnet:?").is_some()
 }
 
 /// Reads an info hash: 40 hexadecimal digits, 32 digits in base 32, or a magnet link.
@@ -105,10 +114,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_link_with_a_torrent_gives_its_info_hash(text in "(magnet:\\?|pk:)?(xt=urn:btih:|xs=urn:btpk:|&s=|%3A|[a-f0-9]{8}|\\PC){0,12}") {
-            if let Some(Link::Torrent(hash)) = Link::parse(&text) {
-                prop_assert_eq!(info_hash(&text), Ok(hash));
-            }
+        fn torrent_is_found_between_any_other_fields(hash: [u8; 20], before in "[^xX]{0,20}", after in "[^xX]{0,20}") {
+            let link = format!("magnet:?{before}&xt=urn:btih:{}&{after}", BASE32_NOPAD.encode(&hash));
+            prop_assert_eq!(info_hash(&link), Ok(Id(hash)));
         }
     }
 }

@@ -22,7 +22,7 @@ const STORE_PATIENCE: Duration = Duration::from_secs(1);
 impl Kademlia {
     /// Sends a query, or queues it until the pace allows it.
     pub(super) fn ask(&mut self, now: Time, to: Endpoint, id: Option<Id>, purpose: Purpose, out: &mut Effects<Self>) {
-        let question = Question { to, id, purpose, at: now, state: State::Waits };
+        let question = Question { to, id, purpose, at: now, state: State::Waits, is_charged: !self.pace.is_exempt(to) };
         if self.questions.len() >= MOST_QUESTIONS {
             return self.abandon(&question);
         }
@@ -34,7 +34,7 @@ impl Kademlia {
             }
         };
         let Some(method) = self.method(now, &question) else { return self.abandon(&question) };
-        if self.pace.first(to.source()).is_none() && self.pace.take_turn(now, to.source()) {
+        if !question.is_charged || self.pace.first(to.source()).is_none() && self.pace.take_turn(now, to.source()) {
             return self.send(now, transaction, question, method, out);
         }
         self.questions.insert(transaction, question);
@@ -83,7 +83,7 @@ impl Kademlia {
         }
     }
 
-    /// Releases what a query has reserved that gets no answer. Searches and stores need nothing, because they have deadlines.
+    /// Releases the reservations of an unanswered query. Searches and stores need nothing, because they have deadlines.
     fn abandon(&mut self, question: &Question) {
         self.newcomers.on_end(question.to);
         if let Purpose::Offer { target, is_put, .. } = question.purpose
@@ -196,7 +196,7 @@ impl Kademlia {
         let must_answer = match question.purpose {
             Purpose::Check | Purpose::Fill(_) => true,
             Purpose::Search { search, next, .. } => {
-                next.ask != Ask::Subject
+                matches!(next.ask, Ask::Again | Ask::Nodes(_))
                     || self.searches.get(&search).is_some_and(|one| matches!(one.search, Search::Nodes(_)))
             }
             Purpose::Store { .. } | Purpose::Offer { .. } => false,
@@ -228,7 +228,7 @@ impl Kademlia {
         self.round_trips.on_answer(took);
         self.absent.on_answer(from);
         self.newcomers.on_end(from);
-        if message.is_from_netbelt() {
+        if question.is_charged && message.is_from_netbelt() {
             self.pace.refund(from);
         }
         if let Ok(reply) = answer {

@@ -74,7 +74,8 @@ impl Handovers {
             let Some((change, previous)) = self.passes.pop_front() else { break };
             let Some(target) = items.target_after(previous) else { continue };
             let recipients = recipients(change, target, own, table.closest(target, K));
-            if recipients.iter().any(|to| self.is_busy(to.at)) {
+            let waits_for_newcomer = matches!(change, Change::Joined(newcomer) if table.is_silent(newcomer));
+            if waits_for_newcomer || recipients.iter().any(|to| self.is_busy(to.at)) {
                 blocked += 1;
                 self.passes.push_back((change, previous));
                 continue;

@@ -88,17 +88,27 @@ impl Items {
                 return refusal(Refusal::SEQ_TOO_OLD);
             }
         }
+        let of_source = self.by_source.get(&new.from.source()).copied().unwrap_or_default();
+        if old.is_none() && !new.from.is_local() && of_source >= self.limits.items_per_source {
+            return Err(Refusal::new(Refusal::SERVER, "too many items from this address"));
+        }
+        if mutant!("dht_full_store_evicts") && old.is_none() && self.len() >= self.limits.items {
+            self.target_after(None).and_then(|first| self.remove(first));
+        }
         self.insert(target, new, change)
     }
 
-    /// Stores a verified item if the limits allow this. Returns true if the target is new.
-    pub(super) fn insert(&mut self, target: Id, new: &StoredItem, change: u64) -> Result<bool, Refusal> {
+    /// Stores a verified item from an earlier run, unless the store has a newer version. The limit for one address does not apply, because
+    /// renewals may have brought an address above it. Returns false if the store is full.
+    pub(super) fn restore(&mut self, stored: &StoredItem, change: u64) -> bool {
+        let target = stored.item.target();
+        self.get(target).is_some_and(|old| old.seq() > stored.item.seq()) || self.insert(target, stored, change).is_ok()
+    }
+
+    /// Stores a verified item if the store has room. Returns true if the target is new.
+    fn insert(&mut self, target: Id, new: &StoredItem, change: u64) -> Result<bool, Refusal> {
         let old = self.stored(target);
         let is_new = old.is_none();
-        let of_source = self.by_source.get(&new.from.source()).copied().unwrap_or_default();
-        if is_new && !new.from.is_local() && of_source >= self.limits.items_per_source {
-            return Err(Refusal::new(Refusal::SERVER, "too many items from this address"));
-        }
         let bytes = self.bytes + cost(&new.item) - old.map_or(0, |old| cost(&old.item));
         if bytes > self.limits.item_bytes || is_new && self.len() >= self.limits.items {
             return Err(Refusal::new(Refusal::SERVER, "the store is full"));

@@ -12,6 +12,8 @@ use super::table::K;
 
 /// The number of queries in flight: Kademlia's alpha, and one more.
 const ALPHA: usize = 4;
+/// The number of first queries of a lookup in haste. If half of all nodes have stopped, one of five nodes answers in 97 % of the lookups.
+const IN_HASTE: usize = 5;
 /// The number of candidates that a lookup remembers. It is high, so that a crowd of false nodes does not displace all others.
 const MEMORY: usize = 256;
 /// The number of nodes that a lookup takes from one answer.
@@ -109,6 +111,8 @@ pub(super) enum Ask {
     Subject,
     /// Only nodes, because the first query has timed out. Some programs ignore `get`.
     Again,
+    /// The subject once more, while the search waits for a close node. The lookup does not count this query as in flight.
+    Repeat,
     /// The nodes near this id, from a node that has already answered.
     Nodes(Id),
 }
@@ -132,7 +136,7 @@ impl Lookup {
             entrances: entrances.map(|at| (*at, (State::Known, None))).collect(),
             in_flight: 0,
             is_closing: false,
-            parallel: if in_haste { ALPHA } else { 1 },
+            parallel: if in_haste { IN_HASTE } else { 1 },
             width: K,
             crowd: 0,
             is_measured: false,
@@ -286,7 +290,7 @@ impl Lookup {
             }
             return self.add_candidates(answer.nodes, asked.depth + 1);
         }
-        self.in_flight -= usize::from(in_time);
+        self.in_flight -= usize::from(in_time && asked.ask != Ask::Repeat);
         self.parallel = ALPHA;
         let state = State::Answered { stores: answer.stores, list: answer.list };
         match asked.id {
@@ -356,14 +360,14 @@ impl Lookup {
             && self.query_for_nodes().is_none()
     }
 
-    /// Returns the addresses of the nodes that have timed out, and would otherwise be among the closest eight.
-    pub(super) fn silent_among_closest(&self) -> impl Iterator<Item = Endpoint> {
+    /// Returns the addresses of the nodes that would be among the closest eight, but have timed out or returned no token.
+    pub(super) fn passed_over(&self) -> impl Iterator<Item = Endpoint> {
         let last = self.window(K).last().filter(|_| !self.is_short_of(K));
         let radius = last.map(|last| last.contact.id.distance(self.target));
         let entrances =
             self.entrances.iter().filter_map(|(at, (state, id))| Some((Contact { id: (*id)?, at: *at }, *state)));
         let all = self.by_distance.values().map(|node| (node.contact, node.state)).chain(entrances);
-        all.filter(|(_, state)| matches!(state, State::Silent { .. }))
+        all.filter(|(_, state)| matches!(state, State::Silent { .. } | State::Answered { stores: false, .. }))
             .filter(move |(node, _)| radius.is_none_or(|radius| node.id.distance(self.target) < radius))
             .map(|(node, _)| node.at)
     }

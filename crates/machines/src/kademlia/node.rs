@@ -133,16 +133,13 @@ impl Kademlia {
         self.networks.values().flat_map(move |network| network.items.changed_after(writes))
     }
 
-    /// Stores an item from an earlier run, which the caller has verified. It replaces any version that was restored before. Returns false if the
-    /// limits do not allow this.
+    /// Stores an item from an earlier run, which the caller has verified. Returns false if the store is full.
     pub fn restore(&mut self, stored: &StoredItem) -> bool {
         // The node may have left the network in which it received the item.
         let family = stored.from.family();
         let family = if self.networks.contains_key(&family) { family } else { family.other() };
         self.counts.writes += 1;
-        let insert =
-            |network: &mut Box<Network>| network.items.insert(stored.item.target(), stored, self.counts.writes);
-        self.networks.get_mut(&family).map(insert).is_some_and(|result| result.is_ok())
+        self.networks.get_mut(&family).is_some_and(|network| network.items.restore(stored, self.counts.writes))
     }
 
     pub(super) fn random_id(&mut self) -> Id {

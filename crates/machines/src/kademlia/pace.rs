@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::endpoint::{Endpoint, Source};
-use super::question::Transaction;
+use super::question::{Transaction, free_if_empty};
 use crate::mutant;
 use crate::protocol::Time;
 
@@ -25,10 +25,12 @@ pub(super) struct Pace {
 
 #[derive(Debug, Default)]
 struct Account {
-    /// Time pays the charges. This is when all of them are paid, counted from the epoch.
+    /// The time at which the balance is zero again, counted from the epoch.
     paid_at: Duration,
     /// Queries that wait for their turn.
     queue: VecDeque<Transaction>,
+    /// On a private address, the port from which netbelt answered last. Queries to this port are not charged.
+    exempt_port: Option<u16>,
 }
 
 impl Pace {
@@ -47,7 +49,12 @@ impl Pace {
         if let Some(account) = self.accounts.get_mut(&from.source()) {
             let refund = if from.is_local() { CHARGE } else { CHARGE - PUBLIC_CHARGE };
             account.paid_at = account.paid_at.saturating_sub(refund);
+            account.exempt_port = from.is_local().then_some(from.port());
         }
+    }
+
+    pub(super) fn is_exempt(&self, to: Endpoint) -> bool {
+        self.accounts.get(&to.source()).is_some_and(|account| account.exempt_port == Some(to.port()))
     }
 
     pub(super) fn enqueue(&mut self, to: Source, transaction: Transaction) {
@@ -78,9 +85,7 @@ impl Pace {
     /// Removes the accounts that have neither charges nor queries.
     pub(super) fn prune(&mut self, now: Time) {
         self.accounts.retain(|_, account| account.paid_at > now.since_epoch() || !account.queue.is_empty());
-        if self.accounts.is_empty() {
-            self.accounts.clear(); // frees the root of the map, which counts when 10,000 nodes are simulated
-        }
+        free_if_empty(&mut self.accounts);
     }
 }
 

@@ -49,6 +49,8 @@ pub(super) struct Question {
     /// When it was sent.
     pub(super) at: Time,
     pub(super) state: State,
+    /// False if the query is exempt from `Pace`.
+    pub(super) is_charged: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,6 +60,13 @@ pub(super) enum State {
     Sent,
     /// Nobody waits for the answer any more, but it is taken.
     Late,
+}
+
+/// Frees the root node that an empty map keeps. These few bytes count when 10,000 nodes are simulated.
+pub(super) fn free_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
+    if map.is_empty() {
+        *map = BTreeMap::new();
+    }
 }
 
 /// Addresses at which several questions in a row were not answered, and when the last of them was.
@@ -82,6 +91,7 @@ impl Absent {
     /// Removes the addresses whose last timeout is old.
     pub(super) fn prune(&mut self, now: Time) {
         self.0.retain(|_, (last, _)| now.since(*last) < Self::SPELL);
+        free_if_empty(&mut self.0);
     }
 
     pub(super) fn on_answer(&mut self, at: Endpoint) {

@@ -14,6 +14,8 @@ use super::table::K;
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
+/// The number of known nodes with which a search begins. It needs more than the closest eight, because all of these may have stopped.
+const FIRST_CANDIDATES: usize = 3 * K;
 /// The bytes that one more node needs in an answer, at most: an IPv6 node and the key `nodes6`.
 const NODE_BYTES: usize = 50;
 
@@ -35,7 +37,7 @@ impl Kademlia {
             if matches!(id, SearchId::Join(only, _) if only != *family) {
                 continue;
             }
-            let known = network.table.closest(target, K);
+            let known = network.table.closest(target, FIRST_CANDIDATES);
             let entrances: Vec<_> = self.entrances.iter().filter(|at| at.family() == *family).copied().collect();
             let entrances = if known.is_empty() || matches!(id, SearchId::Join(..)) { &entrances[..] } else { &[] };
             let mut lookup = Lookup::new(target, known, entrances, in_haste);
@@ -67,10 +69,11 @@ impl Kademlia {
                 continue;
             }
             searching.wait_ends = searching.waits_until().filter(|until| *until > now);
-            return match searching.wait_ends {
-                Some(until) => self.deadlines.set(now, until, out),
-                None => self.end_search(id, false, out),
-            };
+            let Some(until) = searching.wait_ends else { return self.end_search(id, false, out) };
+            for next in searching.take_repeats() {
+                self.ask(now, next.at, next.id, Purpose::Search { search: id, next, wants_both: false }, out);
+            }
+            return self.deadlines.set(now, until, out);
         }
     }
 
@@ -86,9 +89,9 @@ impl Kademlia {
 
     /// Records that a query of a search got no usable answer in time. `asked` is the time of the query if the node may still answer.
     pub(super) fn on_search_silence(&mut self, id: SearchId, next: Next, asked: Option<Time>) {
-        let Some(searching) = self.searches.get_mut(&id) else { return };
+        let Some(searching) = self.searches.get_mut(&id).filter(|_| next.ask != Ask::Repeat) else { return };
         if !matches!(next.ask, Ask::Nodes(_)) {
-            searching.on_silence(next.at, asked);
+            searching.on_silence(next, asked);
         }
         if let Some(lookup) = searching.lookups.get_mut(&next.at.family()) {
             lookup.on_silence(next);
@@ -114,11 +117,11 @@ impl Kademlia {
             return self.go_on(now, search, out);
         };
         let is_counted = !matches!(next.ask, Ask::Nodes(_));
-        if is_counted && !in_time {
+        if is_counted && (!in_time || next.ask == Ask::Repeat) {
             searching.on_late_answer();
         }
         let from = Contact { id: reply.id, at: question.to };
-        let has = is_counted && searching.on_reply(from, reply);
+        let has = is_counted && searching.on_reply(from, next.ask, reply);
         let is_own = |node: &Contact| self.networks.get(&node.at.family()).is_some_and(|network| network.id == node.id);
         let nodes = reply.plausible(question.to).filter(|node| !is_own(node) && !self.absent.has(now, node.at));
         let (here, there): (Vec<_>, Vec<_>) = nodes.partition(|node| node.at.family() == family);
@@ -147,7 +150,8 @@ impl Kademlia {
     ) {
         let Purpose::Search { search: search @ SearchId::Asked(id), next, .. } = question.purpose else { return };
         let searching = self.searches.get(&search).filter(|searching| searching.trace);
-        let (Some(searching), Ask::Subject | Ask::Again) = (searching, next.ask) else { return };
+        let is_hop = matches!((next.ask, answer), (Ask::Subject | Ask::Again, _) | (Ask::Repeat, Some(_)));
+        let Some(searching) = searching.filter(|_| is_hop) else { return };
         let name = answer.map(|(_, reply)| reply.id).or(question.id);
         let hop = Hop {
             at: question.to,

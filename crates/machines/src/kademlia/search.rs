@@ -1,13 +1,13 @@
 //! A search as its application sees it: one lookup in each network, and their common result.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::ask::{Found, Place, Search, count_nodes};
 use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 use super::item::Item;
-use super::lookup::{Ask, Lookup};
+use super::lookup::{Ask, Lookup, Next};
 use super::message::{Contact, Method, Reply};
 use super::table::K;
 use crate::mutant;
@@ -35,9 +35,16 @@ pub(super) struct Searching {
     places: BTreeMap<Contact, Place>,
     /// The nodes that have returned the newest item.
     holders: Vec<Contact>,
-    /// The nodes that have not answered at all, each with the time of its first query.
-    overdue: BTreeMap<Endpoint, Time>,
+    overdue: BTreeMap<Endpoint, Overdue>,
     found: Found,
+}
+
+/// A query for the subject of the search that has timed out.
+#[derive(Debug)]
+struct Overdue {
+    query: Next,
+    sent: Time,
+    is_repeated: bool,
 }
 
 impl Search {
@@ -49,7 +56,7 @@ impl Search {
         }
     }
 
-    /// Returns how many nodes that store data the result contains, or `None` if all nodes count.
+    /// Returns the required number of nodes that store data, or `None` if all nodes count.
     pub(super) fn places(&self) -> Option<usize> {
         match self {
             Self::Nodes(_) => None,
@@ -63,8 +70,8 @@ impl Search {
         match (self, ask) {
             (_, Ask::Nodes(target)) => Method::FindNode { target },
             (Self::Nodes(_), _) | (_, Ask::Again) => Method::FindNode { target },
-            (Self::Item { .. } | Self::Places { .. }, Ask::Subject) => Method::Get { target, seq: None },
-            (Self::Peers(_), Ask::Subject) => Method::GetPeers { info_hash: target },
+            (Self::Item { .. } | Self::Places { .. }, Ask::Subject | Ask::Repeat) => Method::Get { target, seq: None },
+            (Self::Peers(_), Ask::Subject | Ask::Repeat) => Method::GetPeers { info_hash: target },
         }
     }
 }
@@ -93,9 +100,11 @@ impl Searching {
     }
 
     /// Records an answer. Returns true if it contains the subject of the search.
-    pub(super) fn on_reply(&mut self, from: Contact, reply: &Reply) -> bool {
+    pub(super) fn on_reply(&mut self, from: Contact, ask: Ask, reply: &Reply) -> bool {
         self.found.answered += 1;
-        self.overdue.remove(&from.at);
+        if ask != Ask::Again {
+            self.overdue.remove(&from.at);
+        }
         let peers = self.found.peers.len();
         for peer in &reply.peers {
             if !self.found.peers.contains(peer) {
@@ -134,12 +143,11 @@ impl Searching {
         Some(item)
     }
 
-    /// Records that a node gave no usable answer in time. `asked` is the time of the query if the node may still answer.
-    pub(super) fn on_silence(&mut self, node: Endpoint, asked: Option<Time>) {
+    /// Records that a query got no usable answer in time. `sent` is the time of the query if the node may still answer.
+    pub(super) fn on_silence(&mut self, query: Next, sent: Option<Time>) {
         self.found.silent += 1;
-        match asked {
-            Some(asked) => drop(self.overdue.entry(node).or_insert(asked)),
-            None => drop(self.overdue.remove(&node)),
+        if let (Ask::Subject, Some(sent)) = (query.ask, sent) {
+            self.overdue.insert(query.at, Overdue { query, sent, is_repeated: false });
         }
     }
 
@@ -168,16 +176,29 @@ impl Searching {
         widens
     }
 
-    /// Returns when each close node was asked that has not answered, and that may have the item or a newer version of it.
-    fn silent_holders(&self) -> impl Iterator<Item = Time> {
+    /// Returns the close nodes that have not answered, and that may have the item or a newer version of it.
+    fn silent_holders(&self) -> BTreeSet<Endpoint> {
         let may_change = matches!(self.search, Search::Item { .. }) && !self.has_immutable_item();
-        let silent = self.lookups.values().filter(move |_| may_change).flat_map(Lookup::silent_among_closest);
-        silent.filter_map(|node| self.overdue.get(&node).copied())
+        let close = self.lookups.values().filter(|_| may_change).flat_map(Lookup::passed_over);
+        close.filter(|node| self.overdue.contains_key(node)).collect()
     }
 
     /// Returns until when the search must wait for slow nodes.
     pub(super) fn waits_until(&self) -> Option<Time> {
-        self.silent_holders().max().map(|asked| asked + SLOWEST_HOLDER).filter(|_| !mutant!("dht_slow_holder_ignored"))
+        let latest = self.silent_holders().iter().map(|node| self.overdue[node].sent).max();
+        latest.map(|sent| sent + SLOWEST_HOLDER).filter(|_| !mutant!("dht_slow_holder_ignored"))
+    }
+
+    /// Returns a second query for each slow node, because the first query or its answer may be lost.
+    pub(super) fn take_repeats(&mut self) -> Vec<Next> {
+        let silent = self.silent_holders();
+        let due =
+            self.overdue.values_mut().filter(|overdue| !overdue.is_repeated && silent.contains(&overdue.query.at));
+        let repeat = |overdue: &mut Overdue| {
+            overdue.is_repeated = true;
+            Next { ask: Ask::Repeat, ..overdue.query }
+        };
+        due.map(repeat).collect()
     }
 
     /// Returns the result. `timed_out` is true if the deadline has ended the search.
@@ -185,7 +206,7 @@ impl Searching {
         let width = self.search.places().unwrap_or(K);
         let mut closest: Vec<_> = self.lookups.values().flat_map(|lookup| lookup.answered(width)).collect();
         closest.sort_by_key(|(contact, _)| contact.id.distance(self.search.target()));
-        self.found.silent_closest = self.silent_holders().count();
+        self.found.silent_closest = self.silent_holders().len();
         self.found.is_late = timed_out && !self.is_wide && !self.is_done();
         self.found.copies = count_nodes(self.holders);
         self.found.hops = closest.first().map_or(0, |(_, depth)| *depth);

@@ -34,7 +34,16 @@ impl Kademlia {
             Err(refusal) => Body::Error(refusal),
         };
         self.answer(now, from, message, body, out);
-        self.meet(now, Contact { id: query.id, at: from }, query.read_only, out);
+        let contact = Contact { id: query.id, at: from };
+        self.meet(now, contact, query.read_only, out);
+        // netbelt searches for its own id only when it joins. It may have missed items while it was down.
+        if matches!(query.method, Method::FindNode { target } if target == query.id)
+            && message.is_from_netbelt()
+            && let Some(network) = self.networks.get_mut(&from.family())
+        {
+            network.table.on_restart(contact);
+            self.hand_over(now, out);
+        }
     }
 
     /// A query that is none: who asked learns why, if that is no longer than what he sent.

@@ -37,10 +37,13 @@ const GONE: u8 = 2;
 /// larger table the limit is one, so that a single party cannot fill the table.
 const PER_ADDRESS: usize = 2 * K;
 
+/// With this unit, a round trip of up to two seconds fits into one byte, and a node into 44 bytes.
+const ROUND_TRIP_UNIT: Duration = Duration::from_millis(8);
+
 /// A change of the set of nodes that answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
-    /// The node is new, or answers again.
+    /// The node is new, or has restarted.
     Joined(Contact),
     /// The node has stopped, or has another id.
     Left(Contact),
@@ -76,8 +79,8 @@ struct Bucket {
 struct Node {
     contact: Contact,
     heard: Seconds,
-    /// Its last, in milliseconds.
-    round_trip: u16,
+    /// The last round trip, in units of [`ROUND_TRIP_UNIT`].
+    round_trip: u8,
     /// Questions that it has not answered since.
     silent: u8,
 }
@@ -137,10 +140,11 @@ impl Table {
     fn insert(&mut self, place: usize, node: Node) {
         let end = self.len();
         if place >= self.buckets.len() {
+            self.buckets.reserve_exact(place + 1 - self.buckets.len());
             self.buckets.resize(place + 1, Bucket { end, asked: None });
         }
-        if end == 0 {
-            self.nodes.reserve_exact(USUAL);
+        if end == self.nodes.capacity() {
+            self.nodes.reserve_exact(if end == 0 { USUAL } else { K }); // doubling would waste half of the memory
         }
         self.nodes.insert(self.buckets[place].end, node);
         self.buckets[place..].iter_mut().for_each(|bucket| bucket.end += 1);
@@ -185,11 +189,11 @@ impl Table {
     /// A node has answered a question.
     pub(super) fn on_answer(&mut self, now: Time, contact: Contact, round_trip: Duration) {
         let heard = seconds(now);
-        let round_trip = u16::try_from(round_trip.as_millis()).unwrap_or(u16::MAX);
+        let round_trip = u8::try_from(round_trip.as_millis().div_ceil(ROUND_TRIP_UNIT.as_millis())).unwrap_or(u8::MAX);
         let node = Node { contact, heard, round_trip, silent: 0 };
         if let Some(at) = self.find(contact) {
-            let was_silent = std::mem::replace(&mut self.nodes[at], node).silent > 0;
-            return self.changes.extend(was_silent.then_some(Change::Joined(contact)));
+            self.nodes[at] = node;
+            return;
         }
         // A node that restarts without its state has a new id at its old address.
         if let Some(at) = self.nodes.iter().position(|old| old.contact.at == contact.at) {
@@ -220,6 +224,9 @@ impl Table {
             self.changes.push(Change::Joined(contact));
             return;
         }
+        if self.spare.len() == self.spare.capacity() {
+            self.spare.reserve_exact(if self.spare.is_empty() { 1 << WIDE } else { 4 });
+        }
         self.spare.push(contact);
     }
 
@@ -228,6 +235,16 @@ impl Table {
     pub(super) fn on_question(&mut self, now: Time, contact: Contact) -> bool {
         let node = self.find(contact).map(|at| &mut self.nodes[at]).filter(|node| node.silent == 0);
         node.map(|node| node.heard = seconds(now)).is_some()
+    }
+
+    /// Records that a node of the table has restarted with the same id.
+    pub(super) fn on_restart(&mut self, contact: Contact) {
+        self.changes.extend(self.knows(contact).then_some(Change::Joined(contact)));
+    }
+
+    /// Returns true if the node is in the table, and has not answered its last query.
+    pub(super) fn is_silent(&self, contact: Contact) -> bool {
+        self.find(contact).is_some_and(|at| self.nodes[at].silent > 0)
     }
 
     /// Whether this very node is in the table.
@@ -259,7 +276,7 @@ impl Table {
     /// How long this node took to answer last.
     pub(super) fn round_trip(&self, at: Endpoint, id: Id) -> Option<Duration> {
         let node = &self.nodes[self.find(Contact { id, at })?];
-        Some(Duration::from_millis(node.round_trip.into()))
+        Some(ROUND_TRIP_UNIT * node.round_trip.into())
     }
 
     /// The nodes closest to an id, closest first, without those that did not answer last.

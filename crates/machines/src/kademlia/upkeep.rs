@@ -8,7 +8,7 @@ use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 use super::message::{Contact, Reply};
 use super::node::{Kademlia, Timer};
-use super::question::{Purpose, SearchId};
+use super::question::{Purpose, SearchId, free_if_empty};
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
@@ -173,6 +173,8 @@ impl Kademlia {
     pub(super) fn keep_up(&mut self, now: Time, out: &mut Effects<Self>) {
         self.pace.prune(now);
         self.absent.prune(now);
+        free_if_empty(&mut self.questions);
+        free_if_empty(&mut self.searches);
         let (mut asks, mut alone) = (Vec::new(), Vec::new());
         for (family, network) in &mut self.networks {
             network.tokens.turn(now, &mut self.rng);

@@ -4,7 +4,7 @@
 //! what was expected, somebody has written it a moment ago; the exchange is undone, and that is a change of the user's like any other. What was
 //! replaced or deleted goes to the store.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
@@ -34,6 +34,8 @@ pub(super) struct Installer {
     /// Replaced or deleted files that could not be moved to the store yet: where each file is, where it was, what it is, and the content that
     /// replaced it.
     asides: Vec<(RelPath, RelPath, Known, Option<ContentId>)>,
+    /// Directories whose names this disk changes. Each further attempt would wake the watcher, and would so cause the next attempt at once.
+    unstorable: BTreeSet<RelPath>,
     /// When each file was renamed to its place. The system reports these renames like changes by the user.
     pub(super) put: BTreeMap<RelPath, Time>,
     /// The time of the last change that a power failure may undo.
@@ -126,16 +128,12 @@ impl Installer {
                         temp
                     }
                     Entry::Directory { mode } if instead_of.is_none() => {
-                        if let Err(error) = self.within(shared, path, |disk| disk.make_directory(path, *mode)) {
-                            let is_taken = error.kind() == io::ErrorKind::AlreadyExists;
-                            return if is_taken { self.taken(shared, path) } else { Err(error) };
-                        }
-                        // A scan would publish the changed name as a new directory, and the files below could never be installed.
-                        if shared.disk.find(path)?.is_none() && shared.disk.stat(path).is_ok() {
-                            self.within(shared, path, |disk| disk.remove_directory(path))?;
-                            return Err(io::Error::other("this disk cannot store its name: rename it on a peer"));
-                        }
-                        return self.have_installed(shared, path, entry, heads, None);
+                        let is_created = self.create_directory(shared, path, *mode)?;
+                        return if is_created {
+                            self.have_installed(shared, path, entry, heads, None)
+                        } else {
+                            self.taken(shared, path)
+                        };
                     }
                     Entry::Directory { mode } => {
                         let temp = shared.new_temp();
@@ -158,6 +156,23 @@ impl Installer {
             }
             Step::Remove { path, was } => self.remove(shared, path, was),
         }
+    }
+
+    /// Creates a directory. Returns false if the path is taken.
+    fn create_directory<F: FileSystem>(&mut self, shared: &Shared<F>, path: &RelPath, mode: u32) -> io::Result<bool> {
+        if !self.unstorable.contains(path) {
+            match self.within(shared, path, |disk| disk.make_directory(path, mode)) {
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(false),
+                result => result?,
+            }
+            if shared.disk.find(path)?.is_some() || shared.disk.stat(path).is_err() {
+                return Ok(true);
+            }
+            // The disk has stored the directory under another name. A scan would publish that name as a new, empty directory.
+            self.within(shared, path, |disk| disk.remove_directory(path))?;
+            self.unstorable.insert(path.clone());
+        }
+        Err(io::Error::other("this disk cannot store the name of this directory: rename the directory on another peer"))
     }
 
     /// Gives something that is ready its place, and looks at what was there.
@@ -414,6 +429,18 @@ impl Installer {
         was: Known,
         successor: Option<ContentId>,
     ) {
+        shared.index.record_origin(&shared.history, path, &was);
+        self.move_to_store(shared, path, aside, was, successor);
+    }
+
+    fn move_to_store<F: FileSystem>(
+        &mut self,
+        shared: &mut Shared<F>,
+        path: &RelPath,
+        aside: RelPath,
+        was: Known,
+        successor: Option<ContentId>,
+    ) {
         let Entry::File { content, .. } = was.is.entry else {
             if let Err(error) = self.remove_unneeded(shared, &aside, &was.is.entry) {
                 shared.trouble(RelPath::private("tmp"), &error); // the next start sweeps it
@@ -421,7 +448,6 @@ impl Installer {
             return;
         };
         let stamp = was.stamp.expect("it was looked at");
-        shared.index.record_origin(path, &was);
         match shared.store.keep(&shared.disk, &aside, content, successor, (stamp.size, stamp.mtime)) {
             Ok(is_written) => {
                 if is_written && !mutant!("sync_no_look_after_exchange") {
@@ -440,7 +466,7 @@ impl Installer {
     /// Tries again what the disk did not let it do.
     pub(super) fn keep_asides<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
         for (aside, path, was, successor) in std::mem::take(&mut self.asides) {
-            self.keep_old(shared, &path, aside, was, successor);
+            self.move_to_store(shared, &path, aside, was, successor);
         }
     }
 

@@ -87,7 +87,7 @@ pub(super) fn remember<F: FileSystem>(shared: &mut Shared<F>) {
             }
             // The peer has taken it away. Whatever the user has done there since, he has not done it to that.
             shared.index.take_away(path);
-            shared.index.record_origin(path, &known);
+            shared.index.record_origin(&shared.history, path, &known);
             shared.todo.wanted.insert(path.clone());
             // No listing tells what is gone from a directory that is not known.
             shared.with_all_below(path).into_iter().for_each(|below| shared.look_again(below));

@@ -7,8 +7,10 @@ use ed25519_dalek::SigningKey;
 use super::net::{Net, at, config};
 use crate::dht::string;
 use crate::kademlia::{
-    Body, Command, Config, Endpoint, Event, Family, Item, LIFETIME, Limits, Method, Query, Search, Store, Want,
+    Body, Command, Config, Endpoint, Event, Family, Item, Kademlia, LIFETIME, Limits, Method, Query, Search, Store,
+    StoredItem, Want,
 };
+use crate::protocol::Time;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -194,4 +196,36 @@ fn only_the_first_query_wants_nodes_of_both_networks() {
     net.put(at(99), &item(0));
     let wants = |body: &Body| matches!(body, Body::Query(query) if query.want != Want::default());
     assert_eq!(net.sent.iter().filter(|(from, _, message)| *from == at(99) && wants(&message.body)).count(), 1);
+}
+
+#[test]
+fn search_repeats_a_lost_query_to_a_close_node() {
+    let mut net = Net::of(1);
+    net.put(at(1), &version(1, b"a"));
+    let asker = client(&mut net, at(1));
+    net.run(MINUTE);
+    net.loses_next = Some(asker);
+    assert_eq!(net.get(asker, &version(1, b"")).item, Some(version(1, b"a")));
+}
+
+#[test]
+fn restarted_node_gets_the_items_that_it_has_missed() {
+    let mut net = Net::of(3);
+    net.silent.insert(at(3));
+    net.put(at(1), &item(0));
+    net.silent.clear();
+    let id = net.contact(3).id;
+    join(&mut net, 3, Config { networks: vec![(Family::V4, Some(id))], ..config(103) });
+    net.run(Duration::from_secs(2));
+    assert!(has(&net, at(3), &item(0)));
+}
+
+#[test]
+fn restore_keeps_the_newest_version_and_all_of_one_address() {
+    let limits = Limits { items_per_source: 1, ..Limits::default() };
+    let (mut node, from) = (Kademlia::new(Config { limits, ..config(1) }), Endpoint::new([203, 0, 113, 1].into(), 1));
+    for item in [item(0), version(2, b"b"), version(1, b"a")] {
+        assert!(node.restore(&StoredItem { item, from, expires: Time::ZERO + MINUTE }));
+    }
+    assert_eq!(node.items_since(0).map(|stored| stored.item.clone()).collect::<Vec<_>>(), [item(0), version(2, b"b")]);
 }

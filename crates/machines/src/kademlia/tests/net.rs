@@ -23,6 +23,8 @@ pub(super) struct Net {
     pub(super) slow: BTreeSet<Endpoint>,
     /// Changes the answers of a node.
     pub(super) tamper: fn(Endpoint, &mut Reply),
+    /// The next message of this node is lost.
+    pub(super) loses_next: Option<Endpoint>,
     pub(super) told: Vec<(Endpoint, Event)>,
     pub(super) sent: Vec<(Endpoint, Endpoint, Message)>,
     requests: u64,
@@ -47,6 +49,7 @@ impl Net {
             silent: BTreeSet::new(),
             slow: BTreeSet::new(),
             tamper: |_, _| {},
+            loses_next: None,
             told: Vec::new(),
             sent: Vec::new(),
             requests: 0,
@@ -83,6 +86,7 @@ impl Net {
     fn carry_out(&mut self, at: Endpoint) {
         while let Some(output) = self.hosts.get_mut(&at).and_then(Host::next_output) {
             match output {
+                Output::Send { .. } if self.loses_next.take_if(|node| *node == at).is_some() => {}
                 Output::Send { to, mut message } => {
                     if let Body::Reply(reply) = &mut message.body {
                         (self.tamper)(at, reply);

@@ -160,7 +160,10 @@ impl Protocol for Witness {
             Input::Requested(command) => Input::Requested(command),
             Input::Synced { took, more } => Input::Synced { took, more },
         };
-        let (mut effects, items) = (Effects::new(), self.machine.kept().0);
+        let is_full = put.is_some() && self.machine.kept().0 == self.machine.config().limits.items;
+        let targets: Vec<_> =
+            self.machine.items_since(0).take_while(|_| is_full).map(|stored| stored.item.target()).collect();
+        let mut effects = Effects::new();
         self.machine.step(now, input, &mut effects);
         for effect in effects.drain() {
             match effect {
@@ -177,7 +180,8 @@ impl Protocol for Witness {
             }
         }
         if let Some((target, before)) = put {
-            assert!(self.machine.kept().0 >= items, "a node drops other items to store {target}");
+            let has_all = targets.iter().all(|other| self.machine.item(Family::V4, *other).is_some());
+            assert!(has_all, "a node drops other items to store {target}");
             let after = self.version(target);
             assert!(after.is_none() || after >= before, "{target} goes back from version {before:?} to {after:?}");
         }

@@ -15,7 +15,7 @@ use std::ops::Bound;
 use bytes::{Buf, Bytes, BytesMut};
 
 use crate::folder::FileSystem;
-use crate::merge::{ContentId, Disk, OnDisk, RelPath};
+use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath};
 pub(super) use record::{Known, Placement, Stamp};
 use record::{Origin, Record, next_frame, put_frame, put_origin, put_placement, put_record, put_state, take_record};
 
@@ -248,8 +248,12 @@ impl<F: FileSystem> Index<F> {
     }
 
     /// Records that the engine has replaced or deleted the file `was` at this path.
-    pub(super) fn record_origin(&mut self, path: &RelPath, was: &Known) {
-        if let (Some(stamp), Some(event), Some(_)) = (was.stamp, was.is.base.first(), was.content()) {
+    pub(super) fn record_origin(&mut self, history: &History, path: &RelPath, was: &Known) {
+        // The base may also contain a deletion that lost a conflict.
+        let has_content = |event: &&EventId| {
+            history.get(event).and_then(|event| event.change.entry).is_some_and(|entry| entry.is_alike(&was.is.entry))
+        };
+        if let (Some(stamp), Some(_), Some(event)) = (was.stamp, was.content(), was.is.base.iter().find(has_content)) {
             let origin = Origin { inode: stamp.inode, event: *event, path: path.clone() };
             put_origin(&mut self.news, &origin);
             self.push_origin(origin);

@@ -321,6 +321,10 @@ fn three_files_with_one_text() -> (Net, [String; 3]) {
     ["a", "one", "two"].iter().for_each(|name| net.save(0, name, "template"));
     net.run(WHILE);
     net.save(1, "a", "winner");
+    // A deletion that loses against the other peer's file is a second head of `one`.
+    net.save(1, "one", "brief");
+    net.run(WHILE);
+    net.remove(1, "one");
     net.run(WHILE);
     net.connect(0, 1);
     net.run(WHILE);
@@ -328,7 +332,7 @@ fn three_files_with_one_text() -> (Net, [String; 3]) {
     (net, [copy, "one".to_owned(), "two".to_owned()])
 }
 
-/// After a restart, the text went to another file with the same content.
+/// Regression: after a restart, the text went to another file with the same content.
 #[test]
 fn late_write_after_a_restart_changes_only_the_open_file() {
     for (written, in_order) in (0..3).flat_map(|written| [(written, true), (written, false)]) {

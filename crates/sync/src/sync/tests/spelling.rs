@@ -87,7 +87,7 @@ fn name_that_a_disk_normalises_changes_everywhere() {
     assert_eq!(net.agreed(), files(&[("a\u{308}", "changed")]));
 }
 
-/// All peers got an empty directory with the changed name.
+/// Regression: all peers got an empty directory with the changed name.
 #[test]
 fn directory_name_that_a_disk_changes_is_only_reported() {
     let mut net = beside(Quirks { normalises: true, ..Quirks::default() });
@@ -97,7 +97,7 @@ fn directory_name_that_a_disk_changes_is_only_reported() {
     assert_eq!(net.tree(0), files(&[("\u{e4}", "/"), ("\u{e4}/1", "one"), ("other", "text")]));
     assert_eq!(net.tree(1), files(&[("other", "text")]));
     let troubles = net.troubles();
-    assert!(troubles.iter().any(|(why, _)| why.contains("cannot store its name")), "{troubles:?}");
+    assert!(troubles.iter().any(|(why, _)| why.contains("cannot store the name")), "{troubles:?}");
     net.rename(0, "\u{e4}", "ae");
     net.run(LONG);
     assert_eq!(net.agreed(), files(&[("ae", "/"), ("ae/1", "one"), ("other", "text")]));
