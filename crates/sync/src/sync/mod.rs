@@ -375,8 +375,7 @@ impl<F: FileSystem> Engine<F> {
             self.installer.put.retain(|_, at| now < *at + scan::TOLD);
         }
         if !self.shared.recovers && self.installer.unsettled.is_some_and(|since| now >= since + SETTLE) {
-            self.shared.disk.sync_all()?;
-            self.shared.index.settle();
+            self.shared.settle()?;
             self.installer.unsettled = None;
         }
         self.shared.save_index_if_due();
@@ -501,8 +500,7 @@ impl<F: FileSystem> Engine<F> {
     /// Those of the disk. Then the next life looks at everything.
     pub fn close(mut self) -> io::Result<()> {
         if self.installer.unsettled.is_some() && !self.shared.recovers {
-            self.shared.disk.sync_all()?;
-            self.shared.index.settle();
+            self.shared.settle()?;
         }
         self.shared.index.save(&self.shared.disk, self.shared.noted(), !self.shared.recovers) // else the next life has to look at everything, too
     }

@@ -291,6 +291,15 @@ impl<F: FileSystem> Shared<F> {
         }
     }
 
+    /// Makes all files durable, and records this in the index.
+    pub(super) fn settle(&mut self) -> io::Result<()> {
+        self.disk.sync_all()?;
+        while !self.index.settle_some() {
+            self.save_index();
+        }
+        Ok(())
+    }
+
     pub(super) fn save_index_if_due(&mut self) {
         if self.clock.now >= self.save_at && self.index.has_news() {
             self.save_index();

@@ -73,9 +73,9 @@ const fn place(timer: Timer) -> usize {
     }
 }
 
-#[expect(clippy::large_enum_variant, reason = "nearly all are messages")]
+/// A message is in a box, so that tables can use its memory after a burst of messages.
 enum Happens {
-    Arrives { from: Endpoint, to: Endpoint, message: Message },
+    Arrives { from: Endpoint, to: Endpoint, message: Box<Message> },
     Wakes(Node),
 }
 
@@ -166,7 +166,7 @@ impl Swarm {
         self.now = Time::after_epoch(Duration::from_nanos(at));
         self.free.push(slot);
         match self.events[slot as usize].take().expect("it was scheduled") {
-            Happens::Arrives { from, to, message } => self.arrive(from, to, message),
+            Happens::Arrives { from, to, message } => self.arrive(from, to, *message),
             Happens::Wakes(node) => self.wake(node),
         }
         true
@@ -265,7 +265,7 @@ impl Swarm {
         }
         let (Some(a), Some(b)) = (node_at(from), node_at(to)) else { return };
         let way = self.trips.between(a, b) / 2;
-        self.schedule(self.now + way, Happens::Arrives { from, to, message });
+        self.schedule(self.now + way, Happens::Arrives { from, to, message: Box::new(message) });
     }
 }
 

@@ -324,15 +324,21 @@ impl<F: FileSystem> Index<F> {
         Some(known)
     }
 
-    /// The disk has taken everything for good.
-    pub(super) fn settle(&mut self) {
+    /// Records that the files are durable. Returns false if the index must be saved before the next call continues with the remaining files.
+    /// Otherwise, the records of all files would be in memory at once.
+    pub(super) fn settle_some(&mut self) -> bool {
+        let limit = self.news.len() + FRAME;
         let is_elsewhere = |known: &Known| known.stamp.is_some_and(|stamp| stamp.device != self.device);
         for (path, known) in self.paths.iter_mut().filter(|(_, known)| known.is_unsure && !is_elsewhere(known)) {
             known.is_unsure = false;
             put_record(&mut self.news, path, Some(known));
             self.begun.remove(path);
             self.version += 1;
+            if self.news.len() > limit {
+                return false;
+            }
         }
+        true
     }
 
     /// Whether there is something to write.
@@ -427,12 +433,20 @@ impl<F: FileSystem> Index<F> {
     }
 
     fn rewrite(&mut self, disk: &F, noted: Option<usize>, ends: bool) -> io::Result<()> {
-        let (new, mut frames, mut frame) = (RelPath::private("index.new"), BytesMut::from(&MAGIC[..]), BytesMut::new());
+        let new = RelPath::private("index.new");
+        if disk.find(&new)?.is_some() {
+            disk.remove_file(&new)?;
+        }
+        let (file, mut len) = (disk.create(&new)?, 0);
+        let (mut frames, mut frame) = (BytesMut::from(&MAGIC[..]), BytesMut::new());
         for (path, known) in &self.paths {
             put_record(&mut frame, path, Some(known));
             if frame.len() > FRAME {
                 put_frame(&mut frames, &frame);
+                disk.write_at(&file, &frames, len)?;
+                len += frames.len() as u64;
                 frame.clear();
+                frames.clear();
             }
         }
         self.origins.iter().for_each(|origin| put_origin(&mut frame, origin));
@@ -441,14 +455,10 @@ impl<F: FileSystem> Index<F> {
         if ends {
             put_frame(&mut frames, END);
         }
-        if disk.find(&new)?.is_some() {
-            disk.remove_file(&new)?;
-        }
-        let file = disk.create(&new)?;
-        disk.write_at(&file, &frames, 0)?;
+        disk.write_at(&file, &frames, len)?;
         disk.sync(&file)?;
         disk.rename_over(&new, &self::file())?;
-        (self.file, self.len) = (file, frames.len() as u64);
+        (self.file, self.len) = (file, len + frames.len() as u64);
         self.has_written(noted);
         Ok(())
     }
@@ -463,4 +473,31 @@ pub(super) fn git_of(path: &RelPath) -> Option<RelPath> {
 
 fn file() -> RelPath {
     RelPath::private("index")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::merge::{Entry, WallTime};
+    use crate::sim::disk::{Quirks, SimDisk};
+
+    #[test]
+    fn index_of_several_frames_survives_a_rewrite() {
+        let disk = SimDisk::new(Quirks::default());
+        disk.make_directory(&RelPath::private("tmp").parent().unwrap(), 0o700).unwrap();
+        drop(disk.create(&RelPath::private("events.jsonl")).unwrap());
+        let mut index = Index::open(&disk).unwrap();
+        let entry = Entry::File { content: ContentId([1; 32]), size: 1, mode: 0o644, mtime: WallTime(1) };
+        let is = OnDisk { entry, base: vec![EventId([2; 32])] };
+        let known = Known { is, stamp: None, is_fresh: false, is_unsure: true, is_held: false };
+        let path = |number: u64| RelPath::new(format!("{number:0200}")).unwrap();
+        (0..9000).for_each(|number| index.put(path(number), known.clone()));
+        (0..=MOST_ORIGINS as u64)
+            .for_each(|inode| index.push_origin(Origin { inode, event: EventId([2; 32]), path: path(inode) }));
+        assert_eq!([(); 3].map(|()| index.settle_some()), [false, false, true]);
+        index.rewrite(&disk, Some(0), true).unwrap();
+        let index = Index::open(&disk).unwrap();
+        assert!(index.was_closed && index.len() == 9000 && index.paths.values().all(|known| !known.is_unsure));
+        assert_eq!([0, 1].map(|inode| index.origin(inode).map(|origin| origin.path.clone())), [None, Some(path(1))]);
+    }
 }
