@@ -17,6 +17,8 @@ use crate::threads;
 const QUEUE: usize = 64 << 10;
 /// The number of events that share one write. Together they usually fit into the 4,096 bytes that a pipe does not mix with other writers.
 const TOGETHER: usize = 16;
+/// The longest time that an event waits for the next ones.
+const PAUSE: Duration = Duration::from_millis(1);
 
 /// Where events go. Cloned for each who has some.
 #[derive(Clone, Debug)]
@@ -49,7 +51,14 @@ impl Events {
         let (queue, items) = sync_channel(QUEUE);
         threads::spawn("events", move || {
             let mut text = String::new();
-            while let Ok(first) = items.recv() {
+            // After a write, the thread pauses before it waits, because a wake-up for each event would cost more than the event.
+            let next = || {
+                items.try_recv().or_else(|_| {
+                    std::thread::park_timeout(PAUSE);
+                    items.recv()
+                })
+            };
+            while let Ok(first) = next() {
                 // Lines that are already queued share one write.
                 let mut marks = Vec::new();
                 for item in [first].into_iter().chain(items.try_iter().take(TOGETHER)) {
