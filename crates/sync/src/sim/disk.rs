@@ -136,6 +136,11 @@ impl SimDisk {
         self.spelled(path) != *path
     }
 
+    /// Returns true if this disk would store the last name of the path in another form.
+    pub(super) fn changes_name(&self, path: &RelPath) -> bool {
+        *self.state.borrow().names_of(path.name()).1 != *path.name()
+    }
+
     /// What is in a file, whoever may read it. Nothing, if there is none.
     pub fn contents(&self, path: &RelPath) -> Vec<u8> {
         let state = self.state.borrow();

@@ -56,7 +56,7 @@ pub(super) enum Rename {
 
 impl State {
     /// Under which name a file is found, and how the name is listed.
-    fn names_of(&self, name: &[u8]) -> (Box<[u8]>, Box<[u8]>) {
+    pub(super) fn names_of(&self, name: &[u8]) -> (Box<[u8]>, Box<[u8]>) {
         let mut listed = name.to_vec();
         if self.quirks.normalises {
             listed = String::from_utf8_lossy(name).replace('ä', "a\u{308}").into_bytes();

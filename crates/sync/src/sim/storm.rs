@@ -560,8 +560,15 @@ impl Storm {
         // A file system that is mounted at one peer takes nothing from others, who have something for it only after a restore.
         let is_mounted = |path: &str| has_been(RESTORE) && path.starts_with("m/");
         let may_wait = has_been(POWER) || has_been(RESTORE);
-        // Where the disk ignores case, only one of two files has room.
-        let is_taken = |number: usize, at: &str| self.net.peers[number - 1].disk.is_taken(&path(at));
+        // Where the disk ignores case, only one of two files has room. A disk also lacks a directory whose name it would change.
+        let is_taken = |number: usize, at: &str| {
+            let (Peer { disk, engine, .. }, at) = (&self.net.peers[number - 1], path(at));
+            let is_directory = |at: &RelPath| {
+                engine.iter().filter_map(|engine| engine.history().tree().at(at)).any(|node| node.entry.is_directory())
+            };
+            disk.is_taken(&at)
+                || at.ancestors().chain([at.clone()]).any(|at| disk.changes_name(&at) && is_directory(&at))
+        };
         for (number, path) in
             (1..).zip(&waiting).flat_map(|(number, paths)| paths.iter().map(move |path| (number, path)))
         {

@@ -27,3 +27,9 @@ fn copy_of_a_changed_file_does_not_postpone_the_look_at_it() {
 fn new_file_in_a_deleted_directory_survives_a_power_failure() {
     storm(1031, 3);
 }
+
+/// A user renames a directory to a name that the disk of another peer would change.
+#[test]
+fn directory_that_a_disk_cannot_store_harms_no_other_file() {
+    storm(1432, 3);
+}
