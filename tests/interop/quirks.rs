@@ -46,7 +46,7 @@ fn bittorrent_dht_takes_a_value_of_several_items() {
 #[test]
 fn libtorrent_does_not_ban_a_large_put() {
     let Some(node) = Foreign::strict_libtorrent() else { return };
-    let value: String = (0..4000).map(|number| format!("{number} ")).collect();
+    let value: String = (0..6000).map(|number| format!("{number} ")).collect();
     let tools = Netbelt::guest(node.addr());
     assert_eq!(tools.call("dht-put", &["large", &value]).unwrap()["copies"], 1);
 }

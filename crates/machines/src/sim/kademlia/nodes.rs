@@ -6,7 +6,7 @@
 //! | a search names only nodes that are there | who was down all the while cannot have answered |
 //! | every search ends | those of before the healing, too |
 //! | what a living node has is found | after healing, where it is among the eight closest, and no older version of it |
-//! | items survive growth and restarts | in every third run, 4 to 24 nodes then join and each node restarts once ([`Aftermath`]); the closest nodes have the same items |
+//! | items survive growth and restarts | in every third run, 4 to 24 nodes then join and each node restarts once (`aftermath`); the closest nodes have the same items |
 //! | items expire | two hours after the last put, no node has an item, although nodes have handed the items over |
 //! | tables hold only who has answered, limits and budgets hold, read-only nodes neither answer nor are asked | at every step: [`Witness`] |
 
