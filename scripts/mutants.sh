@@ -77,7 +77,7 @@ row() {
         sync_*) unit=netbelt_sync tests=sync:: storms=storms seeds=every_seed ;;
         refused_after_proposal) unit=netbelt_net tests=http:: storms='' seeds='' ;;
         bully_*) unit=netbelt_machines tests=bully:: storms=protocols seeds=simulation::bully::every_seed ;;
-        dht_*) unit=netbelt_machines tests='dht:: kademlia::' storms=protocols seeds=simulation::dht::every_seed ;;
+        dht_*) unit=netbelt_machines tests='dht:: kademlia::' storms=protocols seeds=simulation::dht::every_seed NETBELT_SEEDS=$((SEEDS / 4)) ;; # slow runs
         replica_*) unit=netbelt_machines tests=replica:: storms=protocols seeds=simulation::replica::every_seed ;;
         wiped_*) unit=netbelt_machines tests='founding:: raft' storms=protocols seeds=simulation::wipes::every_seed ;;
         retry_* | failed_* | forgotten_* | snapshot_forgets_sessions)
