@@ -38,7 +38,7 @@ pub(super) struct Lookup {
     parallel: usize,
     /// The number of closest nodes that must answer.
     width: usize,
-    /// Nodes closer than this ([`Distance::high`]) belong to a crowd, and do not count for `width`. 0 if there is no crowd.
+    /// The radius of a crowd ([`Distance::high`]), or 0 if there is none. Nodes within this radius do not count for `width`.
     crowd: u64,
     is_measured: bool,
     probes: Probes,

@@ -46,7 +46,7 @@ pub struct Kademlia {
     pub(super) counts: Counts,
 }
 
-/// What has happened since the start of a node.
+/// The counters of a node, which begin at its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Valid queries that the node has received.
@@ -123,7 +123,7 @@ impl Kademlia {
             .fold((0, 0), |(items, peers), network| (items + network.items.len(), peers + network.peers.len()))
     }
 
-    /// Returns what has happened since the start.
+    /// Returns the counters of this node.
     pub const fn counts(&self) -> Counts {
         self.counts
     }

@@ -17,7 +17,7 @@ pub(super) enum Record {
     Begun,
     /// Something was about to get its place there.
     Placement(Placement),
-    /// So many events of the log are noted.
+    /// The number of log events whose changes are in the index.
     Noted(u64),
     /// The log has this inode. A restored or copied directory has another one.
     Home(u64),
