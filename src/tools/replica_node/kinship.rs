@@ -1,5 +1,7 @@
-//! Of which cluster a node is: the first one that leads draws a number, and who follows takes its leader's. With votes and without,
-//! as the two may be changed for each other.
+//! Determines the cluster of a node: the leader that gets the first write draws the id, and each follower adopts the id of its leader.
+//!
+//! A node without data never draws an id. Otherwise a wiped node that leads for a moment could pass a new id to a follower that has the
+//! data of the old cluster but has not stored its id yet. The other nodes of the old cluster would then reject both.
 
 use std::sync::Arc;
 
@@ -8,79 +10,77 @@ use tokio::sync::Notify;
 use crate::defaults::ASK_PAUSE;
 use crate::http::replica::ReplicaSpeech;
 use crate::http::roster::Roster;
-use crate::net::driver::Handle;
+use crate::net::driver::{Handle, Stopped};
 use crate::net::identity::cluster::Cluster;
 use crate::net::identity::random_id::RandomId;
 use crate::net::place::Place;
 use crate::node_id::NodeId;
 use crate::replica::{Replica, RoleName};
 
-/// What it takes to find out.
+/// The task that stores the id of the cluster.
 pub(super) struct Kinship {
     pub(super) cluster: Arc<Cluster>,
     pub(super) roster: Arc<Roster<ReplicaSpeech>>,
     pub(super) handle: Handle<Replica>,
     pub(super) place: Place,
-    /// The number to draw.
+    /// The id to use if this node creates the cluster.
     pub(super) drawn: RandomId,
-    /// Whether nobody can have another one for the data that is here.
+    /// True if this node has never followed a leader, so that no other node can have an id for its data.
     pub(super) is_first: bool,
-    /// Told when the node has another role or leader.
+    /// Notified when the role or the leader of the node changes.
     pub(super) news: Arc<Notify>,
 }
 
-/// How the node stands.
+/// The parts of the node's state that determine its cluster.
 struct Seen {
     leads: bool,
     leader: Option<NodeId>,
-    has_data: bool,
     hears_all: bool,
 }
 
 impl Kinship {
-    /// Keeps it up to date until the node has stopped.
-    pub(super) async fn run(mut self) {
+    /// Keeps the id up to date until the node stops.
+    pub(super) async fn run(mut self) -> Result<(), Stopped> {
+        if !self.cluster.has_data() {
+            self.wait_for_data().await?;
+        }
         loop {
-            let is_known = match self.handle.inspect(Seen::of).await {
-                Ok(seen) => self.learn(&seen).await,
-                Err(_) => return, // it has stopped
-            };
-            let news = self.news.notified();
-            if is_known && self.cluster.has_data() {
-                news.await;
+            let seen = self.handle.inspect(Seen::of).await?;
+            if self.learn(&seen).await {
+                self.news.notified().await;
             } else {
-                let _ = tokio::time::timeout(ASK_PAUSE, news).await; // looks again
+                let _ = tokio::time::timeout(ASK_PAUSE, self.news.notified()).await;
             }
         }
     }
 
-    /// Whether there is nothing more to learn before there is news.
+    async fn wait_for_data(&mut self) -> Result<(), Stopped> {
+        let mut is_first = self.is_first;
+        let with_data = self.handle.until(move |machine| {
+            is_first &= machine.role() == RoleName::Leader || machine.leader().is_none();
+            (!machine.store().is_empty()).then_some(is_first)
+        });
+        self.is_first = with_data.await?;
+        self.cluster.gets_data();
+        Ok(())
+    }
+
+    /// Stores the id that the node must have. Returns false if the caller must try again.
     async fn learn(&mut self, seen: &Seen) -> bool {
-        if seen.has_data {
-            self.cluster.gets_data();
-        }
-        let known = self.cluster.word().map(|word| word.id);
         let found = match seen.leader {
             None => return true,
-            // Who has followed somebody, and does not know of which cluster, draws none of its own before all can hear of it.
-            Some(_) if seen.leads && known.is_none() => {
+            Some(_) if seen.leads && self.cluster.word().is_some() => return true,
+            // An earlier leader may have drawn an id. This node would have adopted it from any connected peer that knows it.
+            Some(_) if seen.leads => {
                 let hears_all = seen.hears_all && self.roster.unnamed().is_empty();
                 Some(self.drawn).filter(|_| self.is_first || hears_all)
             }
-            Some(_) if seen.leads => known,
             Some(leader) => {
                 self.is_first = false;
-                self.roster.cluster_of(leader, &self.place).await.map(|word| word.id)
+                self.roster.cluster_of(leader, &self.place).await.filter(|word| word.has_data).map(|word| word.id)
             }
         };
-        let Some(found) = found else { return false };
-        match self.cluster.is_of(found) {
-            Ok(()) => true,
-            Err(error) => {
-                tracing::debug!("{error}");
-                false
-            }
-        }
+        found.is_some_and(|id| self.cluster.is_of(id).inspect_err(|error| tracing::debug!("{error}")).is_ok())
     }
 }
 
@@ -89,7 +89,6 @@ impl Seen {
         Self {
             leads: machine.role() == RoleName::Leader,
             leader: machine.leader(),
-            has_data: !machine.store().is_empty(),
             hears_all: machine.peers().all(|(_, alive)| alive),
         }
     }

@@ -163,19 +163,34 @@ fn last_acknowledged_while_cut_off() -> Duration {
 /// The id that leads comes back empty, and first: those that have something are not emptied.
 #[test]
 fn a_wiped_node_that_would_lead_and_is_there_first_takes_nothing_from_the_others() {
+    restart_with_a_wiped_leader(|_| {});
+}
+
+/// A follower that is killed soon after the first write has the data, but not yet the id of the cluster.
+#[test]
+fn wiped_leader_gives_no_new_cluster_id_to_a_follower() {
+    restart_with_a_wiped_leader(|replicas| drop(fs::remove_file(replicas.data_dir(1).join("cluster.json"))));
+}
+
+fn restart_with_a_wiped_leader(while_down: impl FnOnce(&Replicas)) {
     let mut replicas = Replicas::of_three(&[]);
     for number in 0..10 {
         replicas.put(0, &format!("k{number}"), "1");
     }
     replicas.wait_same();
+    eventually("the id of the cluster", || {
+        fs::read(replicas.data_dir(2).join("cluster.json")).map_err(|e| e.to_string())
+    });
     (0..3).for_each(|number| replicas.kill(number));
     fs::remove_dir_all(replicas.data_dir(0)).unwrap();
+    while_down(&replicas);
     replicas.start(0);
     eventually("that it leads alone", || {
         let answer = replicas.get(0, "/leader");
         if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
     });
     replicas.start(1);
+    replicas.wait_for(0, "k9", Some("1"));
     replicas.start(2);
     for number in 0..3 {
         for key in 0..10 {

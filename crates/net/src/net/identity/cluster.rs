@@ -5,9 +5,9 @@
 //! DIR/cluster.json   {"format":1,"cluster":"5e.."}
 //! ```
 //!
-//! The first node that leads draws the number. A node that has none takes that of the first peer that it meets, or of the leader
-//! that it follows. Nodes that started apart may each have drawn one: as long as there is nothing to lose at one of them, that one
-//! takes the other's. Two that both have data and not the same number do not speak to each other.
+//! The leader that gets the first write draws the id. A node without an id or without data adopts the id of the first peer with data
+//! that it meets. Two nodes that both have data and different ids reject each other. A node of an earlier release can have an id and no
+//! data; no other node adopts such an id.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -103,9 +103,9 @@ impl Cluster {
     /// When the disk refuses: then nothing has changed.
     pub fn meets(&self, theirs: Word) -> Result<(), DataDirError> {
         let State { id, has_data } = *self.is();
-        if id.is_none() || (theirs.has_data && !has_data) {
+        if theirs.has_data && (id.is_none() || !has_data) {
             self.is_of(theirs.id)?;
-            self.is().has_data |= theirs.has_data; // which it will get
+            self.gets_data();
         }
         Ok(())
     }
@@ -158,8 +158,8 @@ mod tests {
         let cluster = Cluster::open(dir.path(), false).unwrap();
         assert!(cluster.word().is_none() && cluster.check("n1", "n2", Some(word(7, true))).is_ok());
         cluster.meets(word(7, false)).unwrap();
-        cluster.meets(word(8, false)).unwrap();
-        assert_eq!(cluster.word(), Some(word(7, false)), "of two without data the leader decides");
+        assert_eq!(cluster.word(), None, "the id of a peer without data is not adopted");
+        cluster.is_of(RandomId(8)).unwrap();
         assert!(cluster.check("n1", "n2", Some(word(9, true))).is_ok());
         cluster.meets(word(9, true)).unwrap();
         assert!(cluster.has_data(), "it gets what the other has");
