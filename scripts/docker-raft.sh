@@ -84,7 +84,7 @@ check "after 'down -v' a new cluster starts" within 300 leader_at node1
 is_missing() { [ "$(curl -s --max-time 5 -o /dev/null -w '%{http_code}' "$(url "$1")/kv/$2")" = 404 ]; }
 check "and it is empty" within 300 is_missing node1 colour
 
-step "The lesson's own compose file"
+step "The compose file of the Raft lesson"
 use tests/data/lessons/raft.yml
 compose_up
 check "it takes a write" within 300 set_at node1 colour green

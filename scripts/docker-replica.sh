@@ -56,6 +56,6 @@ check "after 'down -v' new nodes start" within 300 all_follow node-1
 is_missing() { [ "$(curl -s --max-time 5 -o /dev/null -w '%{http_code}' "$(url "$1")/key/$2")" = 404 ]; }
 check "and they are empty" is_missing node1 name
 
-step "The lesson's own compose file"
+step "The compose file of the lesson on replicas"
 exercise tests/data/lessons/replica.yml
 verdict

@@ -1,5 +1,5 @@
 #!/bin/sh
-# The first exercise with replicas: the lesson's three nodes, started as the lesson starts them, and its curl lines. Ends with a
+# The first exercise with replicas: three nodes that are configured by variables, and requests with curl. Ends with a
 # verdict. Each line is shown as it is run; only the ports are this run's own.
 set -eu
 name=replica-basics
@@ -45,7 +45,7 @@ start "NODE_ID=node-1 PORT=$one PEERS=http://localhost:$two,http://localhost:$th
 first=${pids# }
 start "NODE_ID=node-2 PORT=$two PEERS=http://localhost:$one,http://localhost:$three replica-node"
 start "NODE_ID=node-3 PORT=$three PEERS=http://localhost:$one,http://localhost:$two replica-node"
-# The lesson's time-out is 6 s, and longer by up to a quarter: a node that starts late enough to be missed is waited for.
+# The default time-out is 6 s, and longer by up to a quarter: a node that starts late enough to be missed is waited for.
 leads_at() { curl -sf -o "$work/leader" "http://localhost:$1/leader" && [ "$(jq -r .leaderId "$work/leader")" = "$2" ]; }
 within 200 leads_at "$one" node-1 || { tail -n 3 "$work/log" >&2; fail "node-1 does not lead"; }
 pass "node-1 is the leader"

@@ -39,7 +39,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 dir=${REPLICA_DIR:-.replica-cluster}
 first_port=${REPLICA_PORT:-4001}
 asked_port=${REPLICA_PORT:-}
-# The lesson's time-out may pass twice before somebody leads.
+# The default time-out may pass twice before somebody leads.
 patience=200
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"

@@ -22,7 +22,7 @@ end_replicas() {
 }
 
 replicas() { "$root/scripts/replica-cluster.sh" "$@"; }
-# fresh NAME RULE MODE TIMEOUT [FLAGS]: three nodes without a past, after those of before have ended. The lesson's times are for
+# fresh NAME RULE MODE TIMEOUT [FLAGS]: three nodes without a past, after those of before have ended. The default times are for
 # people who watch: a heartbeat is a quarter of the time-out here.
 fresh() {
     if [ -n "$REPLICA_DIR" ]; then

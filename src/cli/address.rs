@@ -2,9 +2,6 @@
 
 use std::net::Ipv6Addr;
 
-use clap::builder::StyledStr;
-use clap::error::{ContextKind, ContextValue};
-
 /// `HOST:PORT`: a name, an IPv4 address, or an IPv6 address in brackets, which may name its interface
 /// (`[fe80::1%eth0]:7000`). Blanks around it are left out.
 ///
@@ -69,20 +66,6 @@ pub fn node_address(text: &str) -> Result<String, String> {
     match rest.split_once('/') {
         None | Some((_, "")) => address(rest.trim_end_matches('/')),
         Some((host, _)) => Err(format!("'{text}' has a path: write http://{host}")),
-    }
-}
-
-/// `--listen HOST PORT`: the parser blames the port, which belongs to the word before it.
-pub(super) fn amend(error: &mut clap::Error) {
-    let Some(ContextValue::String(blamed)) = error.get(ContextKind::InvalidArg) else { return };
-    let words: Vec<_> = std::env::args_os().skip(1).filter_map(|word| word.into_string().ok()).collect();
-    let together = words.windows(2).find(|pair| pair[1] == *blamed).map(|pair| format!("{}:{}", pair[0], pair[1]));
-    if let Some(together) = together
-        && error.kind() == clap::error::ErrorKind::UnknownArgument
-        && address(&together).is_ok()
-    {
-        let tip = StyledStr::from(format!("an address is one word: {together}"));
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
     }
 }
 

@@ -5,6 +5,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use indicatif::ProgressBar;
 
+use super::stdio;
+
 static SHOWN: Mutex<Option<ProgressBar>> = Mutex::new(None);
 
 /// From now on this bar is shown on stderr; or none.
@@ -22,10 +24,11 @@ pub(super) struct Log;
 impl Write for Log {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let bar = shown().clone();
-        bar.map_or_else(|| io::stderr().write(bytes), |bar| bar.suspend(|| io::stderr().write(bytes)))
+        let write = || stdio::stderr().write_all(bytes).map(|()| bytes.len());
+        bar.map_or_else(write, |bar| bar.suspend(write))
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
+        stdio::stderr().flush()
     }
 }

@@ -11,6 +11,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::output::Stream;
+use super::stdio;
 use crate::threads;
 
 /// Events that may wait for a slow reader.
@@ -111,10 +112,10 @@ impl Events {
 fn write(stream: Stream, text: &str) -> io::Result<()> {
     match stream {
         Stream::Stdout => {
-            let mut stdout = io::stdout().lock();
+            let mut stdout = stdio::stdout();
             stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush())
         }
-        Stream::Stderr => io::stderr().write_all(text.as_bytes()),
+        Stream::Stderr => stdio::stderr().write_all(text.as_bytes()),
         Stream::Nowhere => Ok(()),
     }
 }

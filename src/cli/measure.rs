@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::signals::{Signal, Signals};
+use super::stdio;
 use super::{Failure, Output, args};
 
 /// How long to measure.
@@ -139,7 +140,7 @@ struct Live(bool);
 impl Live {
     fn show(&self, text: &str) {
         if self.0 {
-            let _ = write!(std::io::stderr(), "\r\x1b[K{text}"); // a terminal that went away is no failure
+            let _ = write!(stdio::stderr(), "\r\x1b[K{text}"); // a terminal that went away is no failure
         }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! - [`failure`]: how a tool ends;
 //! - [`output`]: results on stdout, as text or JSON lines;
+//! - [`stdio`]: the standard streams;
 //! - [`closed`]: whether anybody still reads them;
 //! - [`events`]: the same from a server, which must not wait for who reads them;
 //! - [`ready`]: the ready line of a server;
@@ -13,12 +14,14 @@
 //! - [`origin`]: whether a value came from an option or a variable.
 
 use std::ffi::OsString;
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write};
+use std::os::fd::AsFd;
 use std::panic::resume_unwind;
 use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{ColorChoice, Parser};
+use rustix::fs::{OFlags, fcntl_getfl};
 
 pub mod address;
 pub mod args;
@@ -28,12 +31,14 @@ pub mod escape;
 pub mod events;
 pub mod failure;
 mod generate;
+mod hints;
 mod manual;
 pub mod measure;
 pub mod origin;
 pub mod output;
 pub mod ready;
 pub mod signals;
+pub mod stdio;
 
 pub use failure::{Failure, Kind};
 pub use output::Output;
@@ -121,7 +126,7 @@ pub fn main<T: Tool + 'static>() -> ExitCode {
         Err(error) => {
             let mut error = with_tip::<T>(error);
             origin::amend(&mut error, T::command());
-            address::amend(&mut error);
+            hints::amend(&mut error, T::command());
             return usage(&error);
         }
     };
@@ -180,7 +185,7 @@ fn with_tip<T: Tool>(mut error: clap::Error) -> clap::Error {
 
 /// Help and version go to stdout and are no failure; a mistake goes to stderr, and for programs to stdout.
 fn usage(error: &clap::Error) -> ExitCode {
-    drop(error.print()); // a closed pipe ends quietly
+    drop(print_usage(error)); // a closed pipe ends quietly
     if error.use_stderr() && std::env::args_os().any(|argument| argument == "--json") {
         let message = error.render().to_string();
         // What comes before the usage, in one line: a missing argument is named in the second.
@@ -189,6 +194,17 @@ fn usage(error: &clap::Error) -> ExitCode {
         Output::new(true).error(Kind::Usage, &words.join(" "));
     }
     ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
+}
+
+/// clap chooses the colours, but does not wait for a non-blocking pipe.
+fn print_usage(error: &clap::Error) -> std::io::Result<()> {
+    fn print<T: AsFd + Write>(error: &clap::Error, mut to: stdio::Blocking<T>) -> std::io::Result<()> {
+        if to.0.as_fd().is_terminal() || !fcntl_getfl(&to.0)?.contains(OFlags::NONBLOCK) {
+            return error.print();
+        }
+        write!(to, "{}", error.render()).and_then(|()| to.flush())
+    }
+    if error.use_stderr() { print(error, stdio::stderr()) } else { print(error, stdio::stdout()) }
 }
 
 /// Logs go to stderr. RUST_LOG rules over -v and -q.

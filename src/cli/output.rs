@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 
+use super::stdio;
 use super::{Failure, Kind, escape};
 
 /// So many bytes of results are printed at a time, where there are many.
@@ -98,7 +99,7 @@ impl Output {
         match self.stream {
             Stream::Stdout => self.bytes(format!("{line}\n").as_bytes()),
             Stream::Stderr => {
-                let _ = io::stderr().write_all(format!("{line}\n").as_bytes()); // there is nobody to tell
+                let _ = stdio::stderr().write_all(format!("{line}\n").as_bytes()); // there is nobody to tell
                 Ok(())
             }
             Stream::Nowhere => Ok(()),
@@ -110,15 +111,18 @@ impl Output {
     /// # Errors
     /// When stdout is closed or cannot be written.
     pub fn bytes(&self, bytes: &[u8]) -> Result<(), Failure> {
-        self.raw(|stdout| stdout.write_all(bytes))
+        self.write_with(|stdout| stdout.write_all(bytes))
     }
 
     /// Prints what `write` writes, in one piece, as it is.
     ///
     /// # Errors
     /// When stdout is closed or cannot be written.
-    pub fn raw(&self, write: impl FnOnce(&mut StdoutLock<'_>) -> io::Result<()>) -> Result<(), Failure> {
-        let mut stdout = io::stdout().lock();
+    pub fn write_with(
+        &self,
+        write: impl FnOnce(&mut stdio::Blocking<StdoutLock<'_>>) -> io::Result<()>,
+    ) -> Result<(), Failure> {
+        let mut stdout = stdio::stdout();
         let written = write(&mut stdout).and_then(|()| stdout.flush());
         written.map_err(|error| match error.kind() {
             ErrorKind::BrokenPipe => Failure::new(Kind::ClosedPipe, ""),
@@ -126,11 +130,20 @@ impl Output {
         })
     }
 
+    /// The same with a stdout that does not wait.
+    ///
+    /// # Errors
+    /// When stdout is closed or cannot be written, or is non-blocking and full.
+    #[deprecated = "use `write_with`, which also waits for a non-blocking stdout"]
+    pub fn raw(&self, write: impl FnOnce(&mut StdoutLock<'_>) -> io::Result<()>) -> Result<(), Failure> {
+        self.write_with(|stdout| write(&mut stdout.0))
+    }
+
     /// Says on stderr, and to programs on stdout, what `tool` failed in; gives the exit code.
     pub(super) fn failure(&self, tool: &str, Failure { kind, message }: &Failure) -> ExitCode {
         if *kind != Kind::ClosedPipe && !message.is_empty() {
             // With stderr closed there is nobody to tell.
-            let _ = writeln!(io::stderr(), "{tool}: {}", escape::harmless(message));
+            let _ = writeln!(stdio::stderr(), "{tool}: {}", escape::harmless(message));
             self.error(*kind, message);
         }
         ExitCode::from(kind.code())

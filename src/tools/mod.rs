@@ -1,5 +1,6 @@
 //! One file or folder a tool: its arguments, and what it does with the rest of the library.
 
+mod append;
 mod backup_target;
 pub mod bully_elect;
 mod dht;

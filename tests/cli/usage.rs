@@ -217,3 +217,32 @@ fn options_of_raft_ctl_may_stand_before_or_after_the_command() {
         ctl(&arguments).expect(3).says(&["127.0.0.1:1"]);
     }
 }
+
+#[test]
+fn port_written_as_for_other_tools_gets_the_right_tip() {
+    let cases: [(fn() -> _, &[_], _); 10] = [
+        (tcp_echo, &["serve", "7000"], "write --listen 127.0.0.1:7000"),
+        (tcp_echo, &["serve", "0.0.0.0", "7005"], "write --listen 0.0.0.0:7005"),
+        (tcp_echo, &["serve", "--max-conns", "5", "7005"], "write --listen 127.0.0.1:7005"),
+        (tcp_echo, &["serve", "-p", "7005"], "address: --listen 127.0.0.1:7005"),
+        (tcp_echo, &["--port=7005"], "address: --listen 127.0.0.1:7005"),
+        (tcp_echo, &["send", "--port", "7005"], "address: 127.0.0.1:7005"),
+        (udp_listen, &["9005"], "write --listen 127.0.0.1:9005"),
+        (udp_listen, &["-p9005"], "address: --listen 127.0.0.1:9005"),
+        (dht_node, &["--port", "7005"], "address: --listen 127.0.0.1:7005"),
+        (raft_ctl, &["get", "-p", "7005", "a"], "address: --nodes 127.0.0.1:7005"),
+    ];
+    for (tool, arguments, tip) in cases {
+        let mut command = tool();
+        command.args(arguments);
+        run(command).expect(2).says(&[tip]);
+    }
+}
+
+#[test]
+fn raft_ctl_put_sets_a_key_as_in_etcdctl() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::alone(dir.path());
+    ctl(&["--nodes", &node.addr.to_string(), "put", "a", "1"]).expect(0);
+    assert_eq!(node.value("a").as_deref(), Some("1"));
+}

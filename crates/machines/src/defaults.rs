@@ -72,9 +72,9 @@ pub const BULLY_TIMEOUT: Duration = Duration::from_millis(1500);
 /// time-out.
 pub const BULLY_GRACE: Duration = Duration::from_millis(500);
 
-/// How often a node of replica-node says that it is there: the lesson's.
+/// How often a node of replica-node sends a heartbeat.
 pub const REPLICA_HEARTBEAT: Duration = Duration::from_secs(2);
-/// After so long without a word a leader of replica-node is taken for dead: the lesson's three heartbeats, and up to a quarter
+/// After so long without a word a leader of replica-node is taken for dead: three heartbeats, and up to a quarter
 /// more, so that not all followers find out at once.
 pub const REPLICA_ELECTION_TIMEOUT: RangeInclusive<Duration> = Duration::from_secs(6)..=Duration::from_millis(7500);
 /// Bytes of the log that replica-node keeps for followers that come back: a quarter of a million writes of 256 bytes.

@@ -8,6 +8,7 @@ use serde_json::json;
 use crate::cli::Output;
 use crate::cli::escape::escaped;
 use crate::cli::measure::{microseconds, time};
+use crate::cli::stdio;
 use crate::kademlia::Hop;
 
 /// Tells of a node: to programs on stdout, to people on stderr, where the value does not go.
@@ -43,7 +44,7 @@ pub(super) fn tell(hop: &Hop, output: &Output) {
         client.as_deref().map_or("-".into(), escaped),
         hop.at,
     );
-    let _ = std::io::stderr().write_all(line.as_bytes()); // with stderr closed there is nobody to tell
+    let _ = stdio::stderr().write_all(line.as_bytes()); // with stderr closed there is nobody to tell
 }
 
 fn nanoseconds(time: Duration) -> u64 {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use clap::Parser;
 use ed25519_dalek::SigningKey;
 
+use crate::cli::stdio;
 use crate::cli::{Common, Failure, args};
 use crate::defaults::DHT_POLITE_BYTES;
 use crate::dht::large::MAX_VALUE;
@@ -205,7 +206,7 @@ fn read(value: Option<&str>) -> Result<Vec<u8>, Failure> {
             return Err(Failure::usage("the value is missing: add VALUE, @FILE, or - for stdin"));
         }
         None => {
-            let bytes = all("stdin", &mut std::io::stdin())?;
+            let bytes = all("stdin", &mut stdio::stdin())?;
             if bytes.is_empty() {
                 return Err(Failure::usage(
                     "the value is missing, and stdin is empty: to store an empty value, write ''",
@@ -213,7 +214,7 @@ fn read(value: Option<&str>) -> Result<Vec<u8>, Failure> {
             }
             bytes
         }
-        Some("-") => all("stdin", &mut std::io::stdin())?,
+        Some("-") => all("stdin", &mut stdio::stdin())?,
         Some(value) => match value.strip_prefix('@') {
             Some(path) => {
                 let hint = "To store a value that begins with @, pass it on stdin";

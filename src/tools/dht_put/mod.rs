@@ -4,6 +4,7 @@ use std::io::{IsTerminal, Write};
 
 use serde_json::json;
 
+use crate::cli::stdio;
 use crate::cli::{Common, Failure, Output, Tool, signals};
 use crate::dht::large;
 use crate::kademlia::{Id, Item, Search, Store};
@@ -95,7 +96,7 @@ impl Args {
         if output.is_json() {
             output.line(&result.to_string())?;
         } else if !self.common.quiet {
-            let _ = writeln!(std::io::stderr(), "{}, {ms} ms", outcome::text(stored)); // with stderr closed there is nobody to tell
+            let _ = writeln!(stdio::stderr(), "{}, {ms} ms", outcome::text(stored)); // with stderr closed there is nobody to tell
         }
         verdict::check(client, &put, self.min_copies, self.cas).await?;
         if let Some(file) = &self.save {

@@ -66,7 +66,7 @@ impl<'a> Results<'a> {
             out.flush()
         };
         if path == STDOUT {
-            return self.output.raw(|stdout| write(stdout));
+            return self.output.write_with(|stdout| write(stdout));
         }
         let written = File::create(path).and_then(|mut file| write(&mut file));
         written.map_err(|error| Failure::local(format!("cannot write the trace to {path}: {error}")))

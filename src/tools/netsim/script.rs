@@ -1,12 +1,13 @@
 //! `netsim PROTOCOL --script`.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader, Read};
 
 use serde_json::{Map, Value, json};
 
 use super::results::Results;
 use crate::cli::escape::escaped;
+use crate::cli::stdio;
 use crate::cli::{Failure, Kind};
 use crate::sim::jsonl::flight;
 use crate::sim::observe::Facts;
@@ -42,7 +43,7 @@ fn report_lost(writes: &[LostWrite], results: &Results<'_>) -> Result<(), Failur
 
 fn play<S: Scripted>(path: &str, script: &mut Script<S>, results: &Results<'_>) -> Result<(), Failure> {
     let mut lines: Box<dyn BufRead> = if path == "-" {
-        Box::new(io::stdin().lock())
+        Box::new(stdio::stdin())
     } else {
         let file = File::open(path).map_err(|error| {
             Failure::usage(format!("cannot read the script {path}: {error}. Check the path, or use - for stdin"))

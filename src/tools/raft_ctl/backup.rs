@@ -13,6 +13,7 @@ use serde_json::json;
 
 use super::cluster::{Ask, Cluster, SERVER, expect_ok, failure};
 use super::status;
+use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output, signals};
 use crate::defaults::{CLIENT_STALL, STATUS_PATIENCE};
 use crate::http::client::{Client, ClientError, Stream};
@@ -237,13 +238,12 @@ pub(super) struct Backup {
 impl Backup {
     /// Opens a file; `-` is stdin. What can be read only once, such as a pipe, is kept in a file without a name first.
     pub(super) async fn open(path: &Path) -> Result<Self, Failure> {
-        let stdin = io::stdin();
         if path.as_os_str() == "-" {
-            if stdin.is_terminal() {
+            if io::stdin().is_terminal() {
                 let message = "cannot read a backup from a terminal. Name a file, or use a pipe";
                 return Err(Failure::usage(message));
             }
-            return Self::keep("stdin".to_owned(), stdin).await;
+            return Self::keep("stdin".to_owned(), stdio::Blocking(io::stdin())).await;
         }
         let name = path.display().to_string();
         let failed = |error: io::Error| Failure::local(format!("cannot read the backup {name}: {error}"));

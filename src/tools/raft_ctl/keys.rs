@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::cluster::{Ask, Cluster, cell, expect_done, expect_ok};
 use super::name::write;
 use crate::cli::escape::{escaped, harmless};
+use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output};
 use crate::defaults::{LIST_LIMIT, MAX_LIST_LIMIT, MAX_VALUE_BYTES};
 use crate::tools::encoded;
@@ -100,7 +101,7 @@ fn from_argument(value: String) -> Result<String, Failure> {
     if value != "-" {
         return Ok(value);
     }
-    let (mut bytes, mut stdin) = (Vec::new(), std::io::stdin());
+    let (mut bytes, mut stdin) = (Vec::new(), stdio::stdin());
     let read = stdin.by_ref().take(MAX_VALUE_BYTES as u64 + 1).read_to_end(&mut bytes);
     read.map_err(|error| Failure::usage(format!("cannot read the value from stdin: {error}")))?;
     if bytes.len() > MAX_VALUE_BYTES {

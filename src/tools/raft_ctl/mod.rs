@@ -67,6 +67,7 @@ pub struct Args {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Set a key to a value
+    #[command(visible_alias = "put")]
     Set {
         /// Key of 1 to 1024 bytes
         #[arg(value_parser = key)]
@@ -91,6 +92,7 @@ enum Command {
         stale: bool,
     },
     /// Delete a key; exit 1 if it does not exist
+    #[command(aliases = ["delete", "rm"])]
     Del {
         /// The key
         #[arg(value_parser = key)]

@@ -1,4 +1,4 @@
-//! Peers of whom the command line says only where they are: the lesson's `PEERS=http://node2:4000`.
+//! Peers that have an address and no name, as in `PEERS=http://node2:4000`.
 //!
 //! They are asked. What has this node's own name is this node itself, and is counted no more, before anything is done that
 //! counts nodes. With votes nothing is begun before all names are known: a majority is one of certain nodes. Without, a node

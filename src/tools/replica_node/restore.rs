@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::args::NAME;
 use super::status::leader_of;
 use crate::cli::signals::interruptible;
+use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output, args, escape};
 use crate::defaults::{REQUEST_TIMEOUT, RESTORE_PATIENCE, RESTORE_WRITERS, WAIT_PAUSE};
 use crate::http::client::Client;
@@ -92,7 +93,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
     let mut writes = Writes::new();
     for file in &options.files {
         if file.as_os_str() == "-" {
-            read(io::stdin().lock(), Path::new("stdin"), &mut writes)?;
+            read(stdio::stdin(), Path::new("stdin"), &mut writes)?;
         } else {
             read(BufReader::new(File::open(file).map_err(|error| unreadable(file, &error))?), file, &mut writes)?;
         }

@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::discover::{Group, with_port};
 use super::home::Home;
+use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output};
 use crate::merge::DeviceId;
 use crate::net::noise::{End, HandshakeError, Introduction, Shaken, shake_hands};
@@ -299,7 +300,7 @@ impl Met {
 async fn answer() -> io::Result<bool> {
     let (tell, told) = oneshot::channel();
     let read = move || {
-        let mut lines = io::stdin().lock().lines();
+        let mut lines = stdio::stdin().lines();
         let answer = loop {
             let Some(line) = lines.next() else { break Err(io::Error::from(io::ErrorKind::UnexpectedEof)) };
             match line.map(|line| line.trim().to_lowercase()).as_deref() {

@@ -91,5 +91,5 @@ pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), F
     let mut names: Vec<_> = lanes.iter().map(|(device, lane)| (*lane, people.name(device))).collect();
     names.sort();
     let names: Vec<_> = names.into_iter().map(|(_, name)| name).collect();
-    output.raw(|out| jsonl::write_named(out, &names, &moments))
+    output.write_with(|out| jsonl::write_named(out, &names, &moments))
 }

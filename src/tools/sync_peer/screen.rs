@@ -10,6 +10,7 @@ use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+use crate::cli::stdio;
 use crate::threads;
 
 /// Switches to the terminal's second screen and hides the cursor.
@@ -42,8 +43,7 @@ impl Before {
         self.restored.call_once(|| {
             // Nothing can be done if the terminal is gone.
             let _ = tcsetattr(&self.terminal, OptionalActions::Now, &self.modes);
-            let _ = io::stdout().write_all(LEAVE.as_bytes());
-            let _ = io::stdout().flush();
+            let _ = print(LEAVE);
         });
     }
 }
@@ -68,7 +68,7 @@ impl Screen {
         restore_at_panic(Arc::clone(&before));
         let screen = Self { before, output: Term::stdout(), size: (0, 0), lines: Vec::new(), resized };
         tcsetattr(&screen.before.terminal, OptionalActions::Now, &raw)?;
-        screen.output.write_str(ENTER)?;
+        print(ENTER)?;
         Ok(screen)
     }
 
@@ -96,13 +96,18 @@ impl Screen {
                 *shown = line;
             }
         }
-        self.output.write_str(&out)
+        print(&out)
     }
 
     /// Waits until the size of the terminal changes.
     pub(super) async fn resized(&mut self) {
         self.resized.recv().await;
     }
+}
+
+fn print(text: &str) -> io::Result<()> {
+    let mut stdout = stdio::stdout();
+    stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush())
 }
 
 impl Drop for Screen {

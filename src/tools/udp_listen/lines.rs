@@ -12,6 +12,9 @@ use crate::datagram::stamp::Stamp;
 use crate::net::receiver::Datagram;
 use crate::wire::hex;
 
+/// The first bytes of a line of text, and of a line of JSON.
+pub(super) const LINE_STARTS: [&str; 2] = ["Received ", r#"{"event":"packet""#];
+
 /// Makes lines, all in one form.
 #[derive(Debug)]
 pub(super) struct Lines {

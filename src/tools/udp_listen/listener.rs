@@ -16,6 +16,7 @@ use super::writer::{Chunk, Writers};
 use crate::cli::closed;
 use crate::cli::measure::rounded_seconds;
 use crate::cli::signals::{self, Signal, Signals};
+use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output, ready};
 use crate::datagram::socket;
 use crate::datagram::table::dropped;
@@ -165,7 +166,7 @@ impl<'a> Listener<'a> {
         let runs = self.sink.runs.news().map(Measured::new).collect();
         let interval = Event { pps: Some(pps.round()), runs, ..self.event("interval") };
         if !self.output.is_json() {
-            let _ = writeln!(std::io::stderr(), "{interval}"); // with stderr closed there is nobody to tell
+            let _ = writeln!(stdio::stderr(), "{interval}"); // with stderr closed there is nobody to tell
         } else if self.args.out_file().is_some() {
             self.output.result(&interval, String::new)?;
         } else if self.waiting.lines.len() < UDP_QUEUE_BYTES {

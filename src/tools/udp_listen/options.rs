@@ -1,15 +1,17 @@
 //! The arguments of `udp-listen`, and what they open: a socket, and where the datagrams go.
 
-use std::fs::{File, OpenOptions};
-use std::io::Read;
+use std::fs::File;
+use std::io::BufReader;
 use std::net::{IpAddr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
 use tokio::net::UdpSocket;
 
+use super::lines::LINE_STARTS;
 use super::writer::Writer;
+use crate::cli::stdio;
 use crate::cli::{Common, Failure, args};
 use crate::datagram;
 use crate::datagram::capture;
@@ -19,7 +21,7 @@ use crate::datagram::stamp::STAMP_BYTES;
 use crate::defaults::{UDP_MAX_DATAGRAM, UDP_MAX_RCVBUF, UDP_RCVBUF, UDP_REPLY_RATE};
 use crate::net::bind::another_may_do;
 use crate::net::receiver::Details;
-use crate::tools::{counted, resolve, udp_failure};
+use crate::tools::{append, resolve, udp_failure};
 
 /// Receive UDP datagrams, print them and count them
 ///
@@ -88,7 +90,7 @@ pub struct Args {
     /// Also write the datagrams to this new or empty file, as packets for tshark and Wireshark
     #[arg(long, value_name = "FILE")]
     pub(super) pcap: Option<PathBuf>,
-    /// Append to the files of --out and --pcap if they are not empty
+    /// Append to the files of --out and --pcap if they are not empty; an incomplete last record is removed first
     #[arg(long)]
     append: bool,
     /// At the end, list how much each source sent, the busiest sources first
@@ -198,48 +200,26 @@ impl Args {
     /// Where the lines go.
     pub(super) fn writer(&self) -> Result<Writer, Failure> {
         started(match self.out_file() {
-            Some(file) => Writer::start(self.open_file("--out", file)?.0),
-            None => Writer::start(std::io::stdout()),
+            Some(file) => {
+                let is_ours = |line: &[u8]| LINE_STARTS.iter().any(|start| append::begins_like(line, start));
+                let whole = |file: &File, length| append::whole_lines(file, length, is_ours);
+                Writer::start(append::open("--out", file, self.append, whole)?)
+            }
+            None => Writer::start(stdio::Blocking(std::io::stdout())),
         })
     }
 
     /// Where the packets go, if anywhere.
     pub(super) async fn pcap_writer(&self) -> Result<Option<Writer>, Failure> {
         let Some(path) = &self.pcap else { return Ok(None) };
-        let (file, held) = self.open_file("--pcap", path)?;
-        let mut header = capture::file_header();
-        if held > 0 {
-            let mut found = Vec::new();
-            let read = File::open(path).and_then(|file| file.take(header.len() as u64).read_to_end(&mut found));
-            read.map_err(|error| Failure::local(format!("cannot read --pcap {}: {error}", path.display())))?;
-            if found != header {
-                return Err(Failure::local(format!(
-                    "--pcap {} is not a capture that udp-listen has written: choose another file",
-                    path.display()
-                )));
-            }
-            header.clear();
-        }
+        let whole = |file: &File, length| capture::whole_length(BufReader::with_capacity(64 << 10, file), length);
+        let file = append::open("--pcap", path, self.append, whole)?;
+        let has_header = file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() > 0);
         let writer = started(Writer::start(file))?;
-        writer.write(&mut header).await; // even if no packet follows
-        Ok(Some(writer))
-    }
-
-    /// Opens a file, and tells how many bytes it holds. Whoever forgets that the file of an earlier run has the same name must
-    /// not lose that.
-    fn open_file(&self, option: &str, file: &Path) -> Result<(File, u64), Failure> {
-        let failed = |error| Failure::local(format!("cannot write {option} {}: {error}", file.display()));
-        let open = OpenOptions::new().create(true).append(true).open(file).map_err(failed)?;
-        let found = open.metadata().map_err(failed)?;
-        let held = if found.is_file() { found.len() } else { 0 };
-        if held > 0 && !self.append {
-            return Err(Failure::local(format!(
-                "{option} {} already contains {}: choose another file, or append to it with --append",
-                file.display(),
-                counted(held, "byte")
-            )));
+        if !has_header {
+            writer.write(&mut capture::file_header()).await; // even if no packet follows
         }
-        Ok((open, held))
+        Ok(Some(writer))
     }
 
     pub(super) fn out_file(&self) -> Option<&PathBuf> {

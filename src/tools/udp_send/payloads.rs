@@ -8,6 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use tokio::sync::mpsc;
 
 use crate::cli::Failure;
+use crate::cli::stdio;
 use crate::datagram::stamp::Stamp;
 use crate::defaults::UDP_SEND_BATCH;
 use crate::threads;
@@ -102,7 +103,7 @@ impl Payloads {
 pub(super) fn stdin_lines(longest: usize, is_hex: bool) -> Result<Feeder, Failure> {
     let (lines, queue) = mpsc::channel(4 * UDP_SEND_BATCH);
     let read = move || {
-        let mut stdin = std::io::stdin().lock();
+        let mut stdin = stdio::stdin();
         for number in 1_u64.. {
             // Two digits and perhaps a space a byte; and the end of the line.
             let enough = if is_hex { 3 * longest } else { longest } as u64 + 1;

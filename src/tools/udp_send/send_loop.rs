@@ -16,6 +16,7 @@ use super::replies::Inbox;
 use super::run::Run;
 use crate::cli::measure::{quantiles, quantiles_text};
 use crate::cli::signals::{Signal, Signals};
+use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output};
 use crate::datagram::sender::{Pace, Sender};
 use crate::datagram::stamp::Stamp;
@@ -215,7 +216,7 @@ impl<'a> SendLoop<'a> {
                 if self.output.is_json() {
                     return self.output.result(&interval, String::new);
                 }
-                let _ = writeln!(io::stderr(), "{interval}"); // with stderr closed there is nobody to tell
+                let _ = writeln!(stdio::stderr(), "{interval}"); // with stderr closed there is nobody to tell
                 Ok(())
             }
         }

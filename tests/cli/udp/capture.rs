@@ -122,6 +122,32 @@ fn a_capture_goes_on_behind_an_earlier_one_only_if_asked_to() {
 }
 
 #[test]
+fn append_removes_a_record_that_was_cut_short() {
+    let dir = tempfile::tempdir().unwrap();
+    let (pcap, out) = (dir.path().join("packets.pcap"), dir.path().join("lines"));
+    let receive = |text: &str| {
+        let mut server = listener(&["--pcap", pcap.to_str().unwrap(), "--out", out.to_str().unwrap(), "--append"]);
+        send(&[&server.addr.to_string(), text]).expect(0);
+        summary(&mut server);
+        server.process.err.text()
+    };
+    fs::write(&out, "a note without a newline").unwrap();
+    assert_eq!(receive("one") + &receive("torn"), "");
+    for file in [&pcap, &out] {
+        let file = fs::File::options().write(true).open(file).unwrap();
+        file.set_len(file.metadata().unwrap().len() - 3).unwrap();
+    }
+    assert_eq!(receive("two").matches("removed an incomplete record").count(), 2);
+    let packets = packets(&fs::read(&pcap).unwrap());
+    assert_eq!(packets.iter().map(|(.., packet)| &packet[28..]).collect::<Vec<_>>(), [b"one", b"two"]);
+    let lines = fs::read_to_string(&out).unwrap();
+    let events = lines.strip_prefix("a note without a newline\n").unwrap().lines();
+    let texts: Vec<_> =
+        events.map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap()["text"].clone()).collect();
+    assert_eq!(texts, ["one", "two"]);
+}
+
+#[test]
 fn an_interrupt_ends_the_wait_for_whoever_is_to_read_a_named_pipe() {
     let dir = tempfile::tempdir().unwrap();
     let pipe = dir.path().join("pipe");

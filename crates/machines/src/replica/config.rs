@@ -106,7 +106,7 @@ pub enum ConfigError {
 }
 
 impl Config {
-    /// The lesson's times and rule, asynchronously.
+    /// The default times and rule, with asynchronous replication.
     pub fn new(id: NodeId, seed: u64, peers: impl IntoIterator<Item = NodeId>) -> Self {
         Self {
             id,

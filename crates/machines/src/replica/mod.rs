@@ -18,7 +18,7 @@
 //!
 //! # Without votes
 //!
-//! `lowest` and `highest` are the lesson's: of the nodes that a node hears, the one that has the most leads, and of those with as
+//! `lowest` and `highest` need no votes: of the nodes that a node hears, the one that has the most leads, and of those with as
 //! much the one with the lowest id. That needs a network that is never cut and nodes that never pause. Where that does not hold
 //! there are two leaders, and on healing the writes of one are taken out of the state and kept in a file.
 //!

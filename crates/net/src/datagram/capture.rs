@@ -3,6 +3,7 @@
 //! A socket gets no headers, so they are made anew from what the kernel tells: both addresses and ports, hops left, traffic
 //! class. What it does not tell is missing: the link's header, fragments, options.
 
+use std::io::{self, BufReader, Read, Seek};
 use std::net::{IpAddr, Ipv6Addr};
 
 use crate::net::receiver::Datagram;
@@ -21,6 +22,37 @@ pub fn file_header() -> Vec<u8> {
     header.extend([0; 8]); // times are in UTC
     header.extend([LONGEST, IP].iter().flat_map(|number| number.to_le_bytes()));
     header
+}
+
+/// Returns how many of the `length` bytes of a capture are its header and complete packets.
+///
+/// # Errors
+/// If the file cannot be read, was not written by this module, or is damaged before its last packet.
+pub fn whole_length(mut file: BufReader<impl Read + Seek>, length: u64) -> io::Result<u64> {
+    /// The sizes of packets that [`append`] writes: from the headers of IPv4 and UDP to an IPv6 packet with the longest datagram.
+    const SIZES: std::ops::RangeInclusive<u32> = 28..=40 + 65_535;
+    let invalid = |why: String| Err(io::Error::new(io::ErrorKind::InvalidData, format!("{why} (choose another file)")));
+    let (header, mut found) = (file_header(), Vec::new());
+    file.by_ref().take(header.len() as u64).read_to_end(&mut found)?;
+    if !header.starts_with(&found) {
+        return invalid("it is not a capture that udp-listen has written".to_owned());
+    }
+    let mut whole = if found == header { header.len() as u64 } else { return Ok(0) };
+    let mut record = [[0; 4]; 4];
+    while length - whole >= size_of_val(&record) as u64 {
+        file.read_exact(record.as_flattened_mut())?;
+        let [_, nanoseconds, kept, size] = record.map(u32::from_le_bytes);
+        if nanoseconds >= 1_000_000_000 || kept > size || !SIZES.contains(&kept) || !SIZES.contains(&size) {
+            return invalid(format!("it is damaged at byte {whole}"));
+        }
+        let end = whole + size_of_val(&record) as u64 + u64::from(kept);
+        if end > length {
+            break;
+        }
+        file.seek_relative(kept.into())?;
+        whole = end;
+    }
+    Ok(whole)
 }
 
 /// Appends a datagram, which is whole, that came to `port`. Only so many bytes of its content are `kept` in the file.
@@ -145,6 +177,20 @@ mod tests {
         assert_eq!(complement(sum(&six[56..]) + sum(&six[24..56]) + 17 + 10), 0);
         let four = packet("[::ffff:192.0.2.1]:40000", "192.0.2.2", b"hello", 100);
         assert_eq!(four, packet("192.0.2.1:40000", "192.0.2.2", b"hello", 100));
+    }
+
+    #[test]
+    fn capture_cut_anywhere_keeps_its_complete_packets() {
+        let whole = |bytes: &[u8]| whole_length(BufReader::new(io::Cursor::new(bytes)), bytes.len() as u64);
+        let (first, second) = (packet("192.0.2.1:1", "192.0.2.2", b"", 9), packet("[::1]:1", "::1", b"hello", 2));
+        let file = [&file_header()[..], &first, &second].concat();
+        let ends = [0, 24, 24 + first.len(), file.len()];
+        for cut in 0..=file.len() {
+            assert_eq!(whole(&file[..cut]).unwrap() as usize, *ends.iter().rfind(|end| **end <= cut).unwrap());
+        }
+        let appended_to_half = [&file[..30], &second, &second].concat();
+        assert!(whole(&appended_to_half).unwrap_err().to_string().contains("damaged at byte 24"));
+        assert!(whole(b"dear diary").unwrap_err().to_string().contains("not a capture"));
     }
 
     #[test]

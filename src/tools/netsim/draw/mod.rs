@@ -9,9 +9,10 @@
 //! - `lookup`: one lookup of the DHT, by distance and time.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io::{BufRead, BufReader};
 use std::time::Duration;
 
+use crate::cli::stdio;
 use crate::cli::{Failure, Output};
 
 mod colour;
@@ -80,7 +81,7 @@ enum When {
 pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
     let path = &options.trace;
     let lines: Box<dyn BufRead> = if path == "-" {
-        Box::new(io::stdin().lock())
+        Box::new(stdio::stdin())
     } else {
         let file =
             File::open(path).map_err(|error| Failure::usage(format!("cannot read the trace {path}: {error}")))?;
@@ -131,7 +132,7 @@ pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
         let page = page::page(&window, title, options.theme).map_err(|error| Failure::local(error.to_string()))?;
         return output.bytes(page.as_bytes());
     }
-    output.raw(|stdout| svg::write(stdout, &window, title, options.theme))
+    output.write_with(|stdout| svg::write(stdout, &window, title, options.theme))
 }
 
 fn when(text: &str) -> Result<When, String> {

@@ -1,4 +1,4 @@
-//! What pages of other hosts may do (WHATWG Fetch, "HTTP-CORS protocol"): read, as the lesson has it; and where `--allow-origin`
+//! What pages of other hosts may do (WHATWG Fetch, "HTTP-CORS protocol"): read; and where `--allow-origin`
 //! names them, everything. Whoever else sends a write from a page is refused before it is done, as everywhere (`http::origin`).
 
 use hyper::header::{

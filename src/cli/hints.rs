@@ -1,0 +1,77 @@
+//! Tips for addresses that are written as in other tools: `serve 7000`, `-p 7000`, `--listen HOST PORT`.
+
+use clap::Command;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+
+use super::address::address;
+
+/// Replaces the tip of an error about an unexpected argument, if the argument is a part of an address.
+pub(super) fn amend(error: &mut clap::Error, mut command: Command) {
+    let (ErrorKind::UnknownArgument, Some(ContextValue::String(blamed))) =
+        (error.kind(), error.get(ContextKind::InvalidArg))
+    else {
+        return;
+    };
+    let words: Vec<_> = std::env::args_os().skip(1).filter_map(|word| word.into_string().ok()).collect();
+    command.build();
+    let command = words.iter().fold(&command, |command, word| command.find_subcommand(word).unwrap_or(command));
+    if let Some(tip) = tip(command, &words, blamed) {
+        error.remove(ContextKind::SuggestedArg);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+}
+
+fn tip(command: &Command, words: &[String], blamed: &str) -> Option<String> {
+    let at = words.iter().position(|word| word == blamed || blamed.starts_with('-') && word.starts_with(blamed))?;
+    let (before, after) = (&words[..at], words.get(at + 1));
+    let option = address_option(command);
+    if matches!(blamed, "-p" | "--port") {
+        let attached = words[at][blamed.len()..].trim_start_matches('=');
+        let port = port(attached).or_else(|| port(after?)).unwrap_or(7000);
+        return Some(format!("the port is a part of the address: {}127.0.0.1:{port}", option?));
+    }
+    if let Some(host) = before.last()
+        && port(blamed).is_some()
+        && is_host(command, host, before.iter().nth_back(1))
+    {
+        return address(&format!("{host}:{blamed}")).ok().map(|together| format!("an address is one word: {together}"));
+    }
+    let written = match (port(blamed), after.and_then(|word| port(word))) {
+        (Some(port), _) => format!("127.0.0.1:{port}"),
+        (None, Some(port)) if !blamed.starts_with('-') => address(&format!("{blamed}:{port}")).ok()?,
+        (None, _) => address(blamed).ok()?,
+    };
+    (option? == "--listen ").then(|| format!("to listen there, write --listen {written}"))
+}
+
+/// Returns the text in front of the command's address: an option and a blank, or nothing for a positional argument.
+fn address_option(command: &Command) -> Option<&'static str> {
+    let has = |long| command.get_arguments().any(|argument| argument.get_long() == Some(long));
+    if command.get_positionals().any(takes_address) {
+        return Some("");
+    }
+    // The server's own address comes first. A command with subcommands shows the option of its server.
+    let own = ["--listen ", "--nodes "].into_iter().find(|option| has(option.trim_matches(['-', ' '])));
+    own.or_else(|| command.get_subcommands().find_map(address_option))
+}
+
+fn takes_address(argument: &clap::Arg) -> bool {
+    argument.get_value_names().into_iter().flatten().any(|name| name.contains("HOST:PORT"))
+}
+
+/// Returns true if `word` stands where the command expects an address. `option` is the word in front of it.
+fn is_host(command: &Command, word: &str, option: Option<&String>) -> bool {
+    let is_named = |argument: &&clap::Arg| {
+        let (long, short) = (argument.get_long(), argument.get_short());
+        let names = [long.map(|long| format!("--{long}")), short.map(|short| format!("-{short}"))];
+        option.is_some() && names.contains(&option.cloned())
+    };
+    match command.get_arguments().filter(|argument| argument.get_action().takes_values()).find(is_named) {
+        Some(argument) => takes_address(argument),
+        None => word != command.get_name() && !word.starts_with('-') && command.get_positionals().any(takes_address),
+    }
+}
+
+fn port(word: &str) -> Option<u16> {
+    word.strip_prefix(':').unwrap_or(word).parse().ok()
+}

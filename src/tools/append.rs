@@ -1,0 +1,71 @@
+//! Output files that are never emptied. With `--append`, a record that a full disk or a crash has cut short is removed first.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use rustix::fs::{FlockOperation, flock};
+
+use super::counted;
+use crate::cli::Failure;
+
+/// Longer than any line that a tool writes.
+const LONGEST_LINE: u64 = 1 << 20;
+
+/// Opens the file of `option` for appending. A file that is not empty requires `append`.
+///
+/// `whole` gets such a file and its length, and returns the length of its complete records.
+pub(super) fn open(
+    option: &str,
+    path: &Path,
+    append: bool,
+    whole: impl FnOnce(&File, u64) -> io::Result<u64>,
+) -> Result<File, Failure> {
+    let name = path.display();
+    let failed = |error| Failure::local(format!("cannot write {option} {name}: {error}"));
+    // To open a named pipe for reading would hide that it has no other reader.
+    let is_read = append && fs::metadata(path).is_ok_and(|metadata| metadata.is_file());
+    let file = File::options().create(true).append(true).read(is_read).open(path).map_err(failed)?;
+    let metadata = file.metadata().map_err(failed)?;
+    let length = if metadata.is_file() { metadata.len() } else { 0 };
+    if length > 0 && !append {
+        let bytes = counted(length, "byte");
+        return Err(Failure::local(format!(
+            "{option} {name} already contains {bytes}: choose another file, or append to it with --append"
+        )));
+    }
+    // Each writer holds a shared lock. If another writer runs, it will complete the last record.
+    let is_alone = flock(&file, FlockOperation::NonBlockingLockExclusive) != Err(rustix::io::Errno::WOULDBLOCK);
+    if length > 0 && is_alone {
+        let whole = whole(&file, length)
+            .map_err(|error| Failure::local(format!("cannot append to {option} {name}: {error}")))?;
+        if whole < length {
+            file.set_len(whole).map_err(failed)?;
+            tracing::warn!(
+                "removed an incomplete record of {} from the end of {name}",
+                counted(length - whole, "byte")
+            );
+        }
+    }
+    let _ = flock(&file, FlockOperation::NonBlockingLockShared); // not all file systems have locks
+    Ok(file)
+}
+
+/// Returns the length of the complete lines of a file. An incomplete last line counts as cut short if `is_ours` recognises it. Any other
+/// text is kept, and gets a newline.
+pub(super) fn whole_lines(mut file: &File, length: u64, is_ours: impl FnOnce(&[u8]) -> bool) -> io::Result<u64> {
+    let from = length.saturating_sub(LONGEST_LINE);
+    let mut end = vec![0; (length - from) as usize];
+    file.read_exact_at(&mut end, from)?;
+    let last = memchr::memrchr(b'\n', &end).map_or(0, |newline| newline + 1);
+    if last == end.len() || (last > 0 || from == 0) && is_ours(&end[last..]) {
+        return Ok(from + last as u64);
+    }
+    file.write_all(b"\n").map(|()| length)
+}
+
+/// Returns true if `line` begins with `start`, or was cut short within it.
+pub(super) fn begins_like(line: &[u8], start: &str) -> bool {
+    line.iter().zip(start.as_bytes()).all(|(one, other)| one == other)
+}
