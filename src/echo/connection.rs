@@ -213,24 +213,15 @@ impl<'a> Echo<'a> {
     }
 }
 
-/// Reads until the client closes or the server stops, and answers nothing.
-pub(super) async fn discard(input: &mut OwnedReadHalf, watched: &Watched) -> Result<Done, Broken> {
-    let mut stopping = pin!(watched.stopping());
-    poll_fn(|cx| {
-        loop {
-            let read = SCRATCH.with_borrow_mut(|scratch| {
-                let mut buffer = ReadBuf::new(scratch);
-                Pin::new(&mut *input).poll_read(cx, &mut buffer).map_ok(|()| buffer.filled().len())
-            });
-            match read {
-                Poll::Ready(Ok(0)) => return Poll::Ready(Ok(Done::Closed)),
-                Poll::Ready(Ok(read)) => watched.count_read(read),
-                Poll::Ready(Err(error)) => return Poll::Ready(Err(error.into())),
-                Poll::Pending => return stopping.as_mut().poll(cx).map(|()| Ok(Done::Stopped)),
-            }
-        }
-    })
-    .await
+/// Reads once and discards the data. Returns the number of bytes, which is 0 after the other side has closed.
+pub(super) async fn discard(input: &mut OwnedReadHalf, watched: &Watched) -> io::Result<usize> {
+    let read = poll_fn(|cx| {
+        SCRATCH.with_borrow_mut(|scratch| {
+            let mut buffer = ReadBuf::new(scratch);
+            Pin::new(&mut *input).poll_read(cx, &mut buffer).map_ok(|()| buffer.filled().len())
+        })
+    });
+    read.await.inspect(|read| watched.count_read(*read))
 }
 
 /// Writes as much as the socket takes now.

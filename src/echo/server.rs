@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::NOTICE;
 use super::connection::{self, Broken, Done, Echo, Held, Share};
 use super::faulty::{Faults, Faulty};
+use super::one_way;
 use super::registry::{Registry, Watched};
 use super::route::{Listener, Peer};
 use super::workers::Workers;
@@ -50,7 +51,7 @@ pub enum Answers {
     Echo,
     /// The same, unless it goes wrong.
     Faulty(Faults),
-    /// Nothing (RFC 863).
+    /// Nothing (RFC 863), unless the client is a bench that requests data or a count.
     Nothing,
 }
 
@@ -286,7 +287,7 @@ impl Server {
                     frames = faulty.frames;
                     result
                 }
-                Answers::Nothing => connection::discard(&mut input, &watched).await,
+                Answers::Nothing => Box::pin(one_way::serve(&mut input, &watched)).await,
             }
         };
         let why = match result.await {

@@ -271,7 +271,8 @@ fn the_transcripts_of_tcp_echo_run_as_written() {
         r"\(0 open\), ([0-9]{5,}) bytes",
         r"([0-9]+) of ([0-9]+) messages that were due were answered \(([0-9.]+) %",
     ];
-    runs_as_written(&Page { path: "docs/tcp-echo.md", varies, ..Page::default() });
+    let before = "ip route add default dev eth0\n";
+    runs_as_written(&Page { path: "docs/tcp-echo.md", varies, before, ..Page::default() });
 }
 
 #[test]

@@ -22,9 +22,9 @@ use tokio::time::Instant;
 use super::load::{Exchange, Load, Tally};
 use super::schedule::Schedule;
 use crate::defaults::{BENCH_PAUSE, ECHO_READ};
-use crate::echo::connection;
 use crate::echo::registry::{Registry, Watched};
 use crate::echo::route::Route;
+use crate::echo::{connection, one_way};
 use crate::net::tcp;
 use crate::net::tcp_info::TcpInfo;
 
@@ -43,6 +43,8 @@ pub(super) struct Shared {
     pub(super) measuring: AtomicBool,
     /// Segments sent once more on connections that have ended.
     pub(super) retransmits: AtomicU64,
+    /// Bytes that the server has reported as read during the measurement.
+    pub(super) reported: AtomicU64,
     pub(super) registry: Registry,
     pub(super) connecting: Semaphore,
 }
@@ -64,6 +66,10 @@ enum Trouble {
         "the server sent a reply, but --one-way requires a server that sends none, such as tcp-echo serve --discard"
     )]
     Answered,
+    #[error("the server does not support --reverse and --server-result, which require tcp-echo serve --discard")]
+    Unsupported,
+    #[error("the server sent nothing for {}", humantime::format_duration(*.0))]
+    Silent(Duration),
     #[error("the reply differs from the message: {0:?}")]
     Different(String),
 }
@@ -93,7 +99,8 @@ impl Client {
             let ended = match self.shared.load.exchange {
                 Exchange::Echo => self.load(schedule.as_mut()).await,
                 Exchange::Reconnect => self.connect_ask_close(schedule.as_mut()).await,
-                Exchange::OneWay => Box::pin(self.send_only(schedule.as_mut())).await,
+                Exchange::OneWay | Exchange::Counted => Box::pin(self.send_only(schedule.as_mut())).await,
+                Exchange::Reverse => Box::pin(self.receive_only()).await,
             };
             if let Err(trouble) = ended {
                 self.trouble(&trouble);
@@ -148,10 +155,70 @@ impl Client {
         self.shared.registry.remove(watched);
     }
 
-    /// Sends on one connection until it fails. Nobody answers.
+    /// Connects, and sends a request that the server must accept.
+    async fn connect_with(&self, request: &[u8]) -> Result<TcpStream, Trouble> {
+        let mut stream = self.connect().await?;
+        stream.write_all(request).await?;
+        let mut reply = [0; one_way::ACCEPTED.len()];
+        match tokio::time::timeout(self.shared.load.timeout, stream.read_exact(&mut reply)).await {
+            Ok(Ok(_)) if reply == one_way::ACCEPTED => Ok(stream),
+            Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => Err(Trouble::Closed),
+            Ok(Err(error)) => Err(error.into()),
+            Ok(Ok(_)) | Err(_) => Err(Trouble::Unsupported),
+        }
+    }
+
+    /// Counts messages that have no reply.
+    fn count(&self, messages: u64) {
+        if self.shared.measuring.load(Ordering::Relaxed) {
+            let mut tally = self.tally();
+            tally.sent += messages;
+            tally.last = Some(Instant::now());
+        }
+    }
+
+    /// Receives on one connection until it fails.
+    async fn receive_only(&self) -> Result<(), Trouble> {
+        let Shared { load, registry, .. } = &*self.shared;
+        let (mut input, output) = self.connect_with(one_way::SEND).await?.into_split();
+        let watched = registry.add(output);
+        let mut rest = 0;
+        let ended = loop {
+            match connection::discard(&mut input, &watched).await {
+                Ok(0) => break Trouble::Closed,
+                Ok(read) => {
+                    self.count(((rest + read) / load.size) as u64);
+                    rest = (rest + read) % load.size;
+                }
+                Err(error) => break error.into(),
+            }
+        };
+        self.ended(&watched);
+        Err(if watched.timed_out() { Trouble::Silent(load.timeout) } else { ended })
+    }
+
+    /// Adds up the counts that the server reports, until the connection fails.
+    async fn read_reports(&self, input: &mut OwnedReadHalf) -> Trouble {
+        let mut before = 0;
+        loop {
+            let total = match input.read_u64().await {
+                Ok(total) => total,
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Trouble::Closed,
+                Err(error) => return error.into(),
+            };
+            if self.shared.measuring.load(Ordering::Relaxed) {
+                self.shared.reported.fetch_add(total.saturating_sub(before), Ordering::Relaxed);
+            }
+            before = total;
+        }
+    }
+
+    /// Sends on one connection until it fails. The messages have no replies.
     async fn send_only(&self, mut schedule: Option<&mut Schedule>) -> Result<(), Trouble> {
         let Shared { load, message, registry, .. } = &*self.shared;
-        let (mut input, output) = self.connect().await?.into_split();
+        let is_counted = load.exchange == Exchange::Counted;
+        let stream = if is_counted { self.connect_with(one_way::COUNT).await? } else { self.connect().await? };
+        let (mut input, output) = stream.into_split();
         let watched = registry.add(output);
         let write = async {
             loop {
@@ -161,15 +228,14 @@ impl Client {
                     watched.set_waiting(true);
                 }
                 connection::send(&watched, message).await?;
-                if self.shared.measuring.load(Ordering::Relaxed) {
-                    let mut tally = self.tally();
-                    tally.sent += 1;
-                    tally.last = Some(Instant::now());
-                }
+                self.count(1);
                 tokio::task::coop::consume_budget().await; // a server that keeps up would leave the others no time
             }
         };
         let read = async {
+            if is_counted {
+                return Err(self.read_reports(&mut input).await);
+            }
             match input.read(&mut [0]).await? {
                 0 => Err(Trouble::Closed),
                 _ => Err(Trouble::Answered),

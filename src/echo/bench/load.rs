@@ -41,6 +41,10 @@ pub enum Exchange {
     Reconnect,
     /// Nobody answers it.
     OneWay,
+    /// The server does not answer it, but reports how many bytes it has read.
+    Counted,
+    /// The server sends it, and the client does not answer.
+    Reverse,
 }
 
 impl Load {
@@ -58,7 +62,7 @@ impl Load {
 pub struct Tally {
     /// Latencies in nanoseconds.
     pub latency: Histogram<u64>,
-    /// Messages sent that nobody answers.
+    /// Messages in one direction, which have no reply.
     pub sent: u64,
     /// What went wrong while measuring.
     pub errors: u64,

@@ -53,6 +53,7 @@ impl Bench {
             waiting: (0..load.connections).map(|_| AtomicU64::new(0)).collect(),
             measuring: AtomicBool::new(false),
             retransmits: AtomicU64::new(0),
+            reported: AtomicU64::new(0),
             registry: Registry::default(),
             connecting: Semaphore::new(BENCH_CONNECTING),
             load,
@@ -83,6 +84,11 @@ impl Bench {
     /// Messages measured so far.
     pub fn messages(&self) -> u64 {
         self.shared.tallies.iter().map(|tally| lock(tally).messages()).sum()
+    }
+
+    /// Bytes that the server has reported as read during the measurement, with [`Exchange::Counted`].
+    pub fn reported(&self) -> u64 {
+        self.shared.reported.load(Ordering::Relaxed)
     }
 
     /// Connections that are open.

@@ -26,6 +26,8 @@ use crate::tools::counted;
         tcp-echo bench 127.0.0.1:7000 --size 64KiB --window 4 --json | jq .mb_per_s\n  \
         tcp-echo bench 127.0.0.1:7000 --reconnect\n  \
         tcp-echo bench 127.0.0.1:7000 --one-way --conns 1 --interval 1s\n  \
+        tcp-echo bench 127.0.0.1:7000 --one-way --server-result\n  \
+        tcp-echo bench 127.0.0.1:7000 --reverse\n  \
         tcp-echo bench 127.0.0.1:7000 --export latency.hlog\n\n\
         The latency of a message is the time from when it was due until its reply arrived. With --rate, messages are due at \
         regular times, even while the server stalls. Without --rate, a message is due as soon as --window allows it.\n\n\
@@ -36,8 +38,9 @@ pub(super) struct Options {
     /// Number of connections
     #[arg(long, value_name = "N", default_value_t = 50, value_parser = args::at_least_one)]
     conns: usize,
-    /// Size of each message; the default with --one-way is 128KiB
-    #[arg(long, default_value = "64", default_value_if("one_way", "true", "128KiB"), value_parser = size)]
+    /// Size of each message; the default with --one-way and --reverse is 128KiB
+    #[arg(long, default_value = "64", value_parser = size)]
+    #[arg(default_value_if("one_way", "true", "128KiB"), default_value_if("reverse", "true", "128KiB"))]
     size: usize,
     /// Maximum number of messages in flight on each connection
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = args::at_least_one)]
@@ -54,6 +57,12 @@ pub(super) struct Options {
     /// Measure sending only, to a server that sends no replies (tcp-echo serve --discard)
     #[arg(long, conflicts_with_all = ["window", "reconnect", "export"])]
     one_way: bool,
+    /// With --one-way, also print how much data the server has received
+    #[arg(long, requires = "one_way", conflicts_with = "reverse")]
+    server_result: bool,
+    /// Measure receiving only: the server (tcp-echo serve --discard) sends as much as it can
+    #[arg(long, short = 'R', conflicts_with_all = ["window", "reconnect", "export", "rate", "frame"])]
+    reverse: bool,
     /// Time limit for each connection attempt and each reply
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = args::duration)]
     timeout: Duration,
@@ -65,9 +74,12 @@ pub(super) struct Options {
     /// Print results at this interval, such as 1s
     #[arg(long, short, value_name = "DURATION", value_parser = interval)]
     interval: Option<Duration>,
-    /// Write a latency histogram for each --interval (default 1s) to this file, in the log format of HdrHistogram
+    /// Write a latency histogram for each --interval (default 1s) to this new or empty file, in the log format of HdrHistogram
     #[arg(long, value_name = "FILE")]
     export: Option<PathBuf>,
+    /// Append to the file of --export if it is not empty
+    #[arg(long, requires = "export")]
+    append: bool,
 }
 
 fn interval(text: &str) -> Result<Duration, String> {
@@ -95,7 +107,8 @@ fn rate(text: &str) -> Result<f64, String> {
 }
 
 /// Loads the server and prints what it took.
-pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
+pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Failure> {
+    options.one_way |= options.reverse;
     options.check()?;
     // Whoever cannot be reached at all is reported as such, not as a benchmark of nothing.
     let probe = options.remote.connect(options.timeout).await.map_err(|error| unreachable(&error, "--timeout"))?;
@@ -112,16 +125,12 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
         size: options.size,
         window: options.window,
         rate: options.rate,
-        exchange: match (options.reconnect, options.one_way) {
-            (true, _) => Exchange::Reconnect,
-            (_, true) => Exchange::OneWay,
-            _ => Exchange::Echo,
-        },
+        exchange: options.exchange(),
         timeout: options.timeout,
         workers: options.workers.unwrap_or_else(cores).min(options.conns),
     };
     let threads = load.workers;
-    let mut log = options.export.as_deref().map(Log::create).transpose()?;
+    let mut log = options.export.as_deref().map(|path| Log::open(path, options.append)).transpose()?;
     let bench = Bench::start(load).map_err(|error| too_many_threads(threads, &error))?;
     let mut began = Instant::now();
     let resent_before = Cell::new(0);
@@ -131,7 +140,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
         bench.measure(true);
     };
     let fares = || {
-        let info = bench.tcp_info()?;
+        let info = bench.tcp_info().filter(|_| !options.reverse)?; // only the sender has these statistics
         Some(TcpInfo { retransmits: info.retransmits.saturating_sub(resent_before.get()), ..info })
     };
     let every = options.interval.or(options.export.as_ref().map(|_| Duration::from_secs(1)));
@@ -139,16 +148,27 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let row = |seconds| rows.add(seconds, bench.tally(), fares());
     let measured = options.period.measure_in_rows("messages", output, begin, || bench.messages(), every, row).await?;
     let tcp_info = fares();
+    let reported = options.server_result.then(|| bench.reported());
     let tally = bench.stop();
     if every.is_some() && measured.seconds > 0.0 {
         rows.add(measured.seconds, tally.clone(), tcp_info)?; // what is left of the last interval
     }
-    let report = Report::of(options, tally, tcp_info, measured, began);
+    let report = Report { reported, ..Report::of(options, tally, tcp_info, measured, began) };
     output.result(&report.summary(), || report.text())?;
     report.conclude()
 }
 
 impl Options {
+    const fn exchange(&self) -> Exchange {
+        match self {
+            Self { reconnect: true, .. } => Exchange::Reconnect,
+            Self { reverse: true, .. } => Exchange::Reverse,
+            Self { server_result: true, .. } => Exchange::Counted,
+            Self { one_way: true, .. } => Exchange::OneWay,
+            Self { .. } => Exchange::Echo,
+        }
+    }
+
     /// Whether what is kept of all that is on its way is bounded, and there are files for it.
     fn check(&self) -> Result<(), Failure> {
         self.remote.check()?;
@@ -189,6 +209,8 @@ struct Report {
     megabytes_per_s: Option<f64>,
     schedule: Option<Due>,
     silence: Option<Silence>,
+    /// Bytes that the server has read, with `--server-result`.
+    reported: Option<u64>,
 }
 
 impl Report {
@@ -200,11 +222,16 @@ impl Report {
             megabytes_per_s: messages_per_s.map(|per_s| per_s * options.size as f64 / 1e6),
             schedule: options.rate.map(|rate| Due::of(rate, measured.seconds, answered)),
             silence: silence(&tally, began, &measured, options.rate),
+            reported: None,
             options,
             tally,
             tcp_info,
             measured,
         }
+    }
+
+    fn server_megabytes_per_s(&self) -> Option<f64> {
+        measure::per_second(self.reported? as f64 / 1e6, self.measured.seconds)
     }
 
     fn summary(&self) -> Value {
@@ -231,6 +258,14 @@ impl Report {
         measure::quantiles(&mut summary, "", &tally.latency);
         summary["unanswered_us"] = json!(measure::microseconds(tally.unanswered.as_nanos() as u64));
         summary["one_way"] = json!(options.one_way);
+        if options.reverse {
+            summary["reverse"] = json!(true);
+        }
+        if let Some(bytes) = self.reported {
+            summary["server_bytes"] = json!(bytes);
+            summary["server_mb_per_s"] =
+                json!(self.server_megabytes_per_s().map(|per_s| (per_s * 100.0).round() / 100.0));
+        }
         if let Some(info) = &self.tcp_info {
             add_tcp_info(&mut summary, info);
         }
@@ -248,10 +283,15 @@ impl Report {
         let latency = &tally.latency;
         let due = match options.rate {
             Some(rate) => format!("{rate} messages/s due"),
+            None if options.reverse => "from the server".to_owned(),
             None if options.one_way => "one way".to_owned(),
             None => format!("{} at a time", options.window),
         };
-        let ways = if options.one_way { "sent" } else { "each way" };
+        let ways = match options.exchange() {
+            Exchange::Echo | Exchange::Reconnect => "each way",
+            Exchange::OneWay | Exchange::Counted => "sent",
+            Exchange::Reverse => "received",
+        };
         let mut lines = vec![
             format!(
                 "{} connections, messages of {} bytes, {due}, {:.1} s",
@@ -264,6 +304,7 @@ impl Report {
                 _ => "nothing was measured, because the run ended during the warm-up (see --warm-up)".to_owned(),
             },
         ];
+        lines.extend(self.server_megabytes_per_s().map(|per_s| format!("{per_s:.1} MB/s received by the server")));
         if measured.seconds > 0.0 && !options.one_way {
             lines.push(measure::quantiles_text(latency));
         }
@@ -298,7 +339,11 @@ impl Report {
         match self.measured.signal {
             Some(signal) => Err(Failure::new(Kind::Interrupted { signal }, "interrupted")),
             None if tally.messages() == 0 => {
-                let (did, nothing) = if self.options.one_way {
+                let (did, nothing) = if self.options.reverse {
+                    ("sent", "no data arrived in the measured time (is it a current tcp-echo serve --discard?)")
+                } else if self.options.server_result {
+                    ("received", "it read no data in the measured time (is it a current tcp-echo serve --discard?)")
+                } else if self.options.one_way {
                     ("received", "it read no data in the measured time")
                 } else {
                     ("echoed", "no reply arrived in the measured time (does the server use the same --frame?)")

@@ -13,6 +13,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use hdrhistogram::Histogram;
 
 use crate::cli::Failure;
+use crate::tools::append;
 
 /// First bytes of a histogram in encoding V2: the version, and that a count takes as many bytes as it needs.
 const COOKIE: u32 = 0x1c84_9313;
@@ -28,9 +29,14 @@ pub(super) struct Log {
 }
 
 impl Log {
-    /// Creates an empty log, and replaces a file that exists.
-    pub(super) fn create(path: &Path) -> Result<Self, Failure> {
-        let file = File::create(path).map_err(|error| failed(path, &error))?;
+    /// Opens a log. A file that is not empty requires `append`.
+    pub(super) fn open(path: &Path, append: bool) -> Result<Self, Failure> {
+        // A line is a comment, or begins with seconds and continues with numbers and Base64.
+        let is_data = |line: &[u8]| {
+            line[0].is_ascii_digit() && line.iter().all(|byte| byte.is_ascii_alphanumeric() || b".,+/=".contains(byte))
+        };
+        let is_ours = |line: &[u8]| append::begins_like(line, "#[") || is_data(line);
+        let file = append::open("--export", path, append, |file, length| append::whole_lines(file, length, is_ours))?;
         Ok(Self { path: path.to_owned(), file })
     }
 

@@ -20,8 +20,13 @@ mod serve;
     after_help = "Examples:\n  \
         tcp-echo serve --listen 127.0.0.1:7000\n  \
         tcp-echo send 127.0.0.1:7000 hello\n  \
-        tcp-echo bench 127.0.0.1:7000 --conns 50 --size 64 --duration 10s\n  \
-        tcp-echo serve --greet 'Hello from server' --hangup\n\n\
+        tcp-echo bench 127.0.0.1:7000 --conns 50 --size 64 --duration 10s\n\n\
+        A server that greets, and a client that reads the greeting:\n  \
+        tcp-echo serve --greet 'Hello from server' --hangup --frame lines &\n  \
+        tcp-echo send 127.0.0.1:7000 < /dev/null\n\n\
+        A refused connection (exit code 3), and a connect timeout (exit code 124):\n  \
+        tcp-echo send 127.0.0.1:1 hello\n  \
+        tcp-echo send 192.0.2.1:7000 hello --connect-timeout 1s\n\n\
         Equivalents of other tools:\n  \
         socat TCP-LISTEN:7000,fork PIPE     serve\n  \
         socat UNIX-LISTEN:PATH, nc -U PATH  serve --listen unix:PATH, send unix:PATH\n  \
@@ -29,7 +34,8 @@ mod serve;
         socat ..,keepalive,keepidle=30      --keepalive-time 30s\n  \
         oha -c, -z, -q                      bench --conns, --duration, --rate\n  \
         sockperf ping-pong -m 64            bench --conns 1 --size 64\n  \
-        sockperf throughput, iperf3 -c      serve --discard, and bench --one-way\n\n\
+        sockperf throughput, iperf3 -c      serve --discard, and bench --one-way\n  \
+        iperf3 -c -R                        serve --discard, and bench --reverse\n\n\
         TLS, HTTP and socat's EXEC are not supported. For UDP, use udp-listen and udp-send.\n\n\
         Exit codes: 0 success, 1 a reply differs from the message (send --check) or a bench had errors, 2 wrong command line, \
         3 cannot reach the server (connection refused, no route, unknown name), 5 the server rejected the client or closed the \

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::common::{Frame, Remote, max_frame, unreachable};
 use crate::cli::measure::microseconds;
 use crate::cli::signals::Signals;
+use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output, args};
 use crate::defaults::{ECHO_READ, RECONNECT, STDIN_QUEUE};
 use crate::echo::client::{Client, EchoError};
@@ -190,7 +191,7 @@ async fn connect(options: &Options) -> Result<tokio::net::TcpStream, Failure> {
 /// Reads stdin to its end: whole chunks, or a frame a line.
 fn read_stdin(framing: Framing, max_frame: usize, messages: &mpsc::Sender<Bytes>) -> Result<(), Failure> {
     let failed = |error| Failure::local(format!("cannot read stdin: {error}"));
-    let mut stdin = std::io::stdin().lock();
+    let mut stdin = stdio::stdin();
     for number in 1.. {
         let mut bytes = BytesMut::new();
         if framing == Framing::Length {

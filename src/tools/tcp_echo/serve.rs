@@ -63,7 +63,7 @@ pub(super) struct Options {
     /// Close each connection after the greeting instead of echoing
     #[arg(long, conflicts_with_all = ["discard", "Faults"])]
     hangup: bool,
-    /// Read all data without sending replies, as bench --one-way requires
+    /// Read all data without sending replies; bench --one-way and bench --reverse require this
     #[arg(long, conflicts_with = "Faults")]
     discard: bool,
     /// Number of threads that serve connections [default: one per core]

@@ -161,3 +161,47 @@ fn one_way_to_a_server_that_answers_says_what_it_wants() {
     let mute = serving(&["--discard"]);
     bench(&mute, &["--timeout", "100ms"]).expect(5).says(&["echoed no message", "no reply within 100ms"]);
 }
+
+#[test]
+fn export_never_empties_a_file() {
+    let server = serving(&[]);
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("latency.hlog");
+    let earlier = "#[StartTime: 1.000]\n0.000,1.000,5.000,HIST\n";
+    std::fs::write(&file, format!("{earlier}1.000,1.0")).unwrap();
+    bench(&server, &["--export", file.to_str().unwrap()]).expect(6).says(&["already contains", "--append"]);
+    bench(&server, &["--export", file.to_str().unwrap(), "--append"]).expect(0).says(&["incomplete record of 9 bytes"]);
+    let log = std::fs::read_to_string(&file).unwrap();
+    assert!(log.starts_with(&format!("{earlier}#[Latencies")), "{log}");
+}
+
+/// Returns the sum of a field over the connections of a bench, once the server has closed them all.
+fn at_the_server(server: &Server, field: &str) -> u64 {
+    eventually("the end of the probe and of both connections", || {
+        let ends: Vec<_> =
+            server.process.out.events().into_iter().filter(|event| event["event"] == "disconnect").collect();
+        assert!(ends.iter().all(|end| end["reason"] == "closed"), "{ends:?}");
+        if ends.len() == 3 { Ok(ends.iter().map(|end| end[field].as_u64().unwrap()).sum()) } else { Err(ends.len()) }
+    })
+}
+
+#[test]
+fn reverse_counts_the_data_that_the_server_sends() {
+    let server = serving(&["--discard"]);
+    let summary = bench(&server, &["-R", "--json"]).expect(0).json();
+    let received = summary["messages"].as_u64().unwrap() * (128 << 10);
+    assert!(summary["reverse"] == true && (1..=at_the_server(&server, "bytes")).contains(&received), "{summary}");
+    assert!(at_the_server(&server, "received_bytes") < 100);
+    bench(&serving(&[]), &["--reverse"]).expect(5).says(&["sent no message", "serve --discard"]);
+}
+
+#[test]
+fn server_result_is_the_count_of_the_server() {
+    let server = serving(&["--discard"]);
+    let summary = bench(&server, &["--one-way", "--server-result", "--json"]).expect(0).json();
+    let reported = summary["server_bytes"].as_u64().unwrap();
+    assert!((1..=at_the_server(&server, "received_bytes")).contains(&reported), "{summary}");
+    let per_s = reported as f64 / 1e6 / summary["seconds"].as_f64().unwrap();
+    assert!((summary["server_mb_per_s"].as_f64().unwrap() / per_s - 1.0).abs() < 0.01, "{summary}");
+    bench(&serving(&[]), &["--one-way", "--server-result"]).expect(5).says(&["serve --discard"]);
+}

@@ -1,0 +1,82 @@
+//! The server's side of measurements in one direction.
+//!
+//! The server discards all data (RFC 863), unless a connection begins with a request of `tcp-echo bench`. It confirms a request with
+//! [`ACCEPTED`]. After [`SEND`], it sends data until the client closes. After [`COUNT`], it discards the data and reports from time to
+//! time how many bytes it has read since the request, as a big-endian number of 8 bytes.
+
+use std::io::{self, ErrorKind};
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use tokio::io::AsyncReadExt;
+use tokio::net::tcp::OwnedReadHalf;
+use tokio::time::Instant;
+
+use super::connection::{self, Broken, Done};
+use super::registry::Watched;
+use crate::defaults::ECHO_READ;
+
+pub(super) const SEND: &[u8] = b"tcp-echo bench: send\n";
+pub(super) const COUNT: &[u8] = b"tcp-echo bench: sink\n";
+pub(super) const ACCEPTED: &[u8] = b"ok\n";
+
+/// Shortest time between two reports. It limits the error of the count that a client has at the end of its measurement.
+const REPORT_PAUSE: Duration = Duration::from_millis(5);
+
+/// Serves one connection until the client closes it or the server stops.
+pub(super) async fn serve(input: &mut OwnedReadHalf, watched: &Watched) -> Result<Done, Broken> {
+    let work = async {
+        let request = read_request(input, watched).await?;
+        let ended = match &request[..] {
+            SEND => send(watched).await,
+            COUNT => count(input, watched).await,
+            _ => {
+                while connection::discard(input, watched).await? > 0 {}
+                return Ok(());
+            }
+        };
+        // At the end of a measurement, the client closes with unread data, which resets the connection.
+        let is_reset = |error: &io::Error| matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe);
+        ended.or_else(|error| if is_reset(&error) { Ok(()) } else { Err(error) })
+    };
+    tokio::select! {
+        biased;
+        ended = work => Ok(ended.map(|()| Done::Closed)?),
+        () = watched.stopping() => Ok(Done::Stopped),
+    }
+}
+
+/// Reads until the data is a request, or cannot become one.
+async fn read_request(input: &mut OwnedReadHalf, watched: &Watched) -> io::Result<Vec<u8>> {
+    let mut start = Vec::new();
+    while start.len() < SEND.len() && (SEND.starts_with(&start) || COUNT.starts_with(&start)) {
+        let missing = (SEND.len() - start.len()) as u64;
+        match (&mut *input).take(missing).read_buf(&mut start).await? {
+            0 => break,
+            read => watched.count_read(read),
+        }
+    }
+    Ok(start)
+}
+
+async fn send(watched: &Watched) -> io::Result<()> {
+    static DATA: LazyLock<Vec<u8>> = LazyLock::new(|| vec![b'x'; ECHO_READ]);
+    connection::send(watched, ACCEPTED).await?;
+    loop {
+        connection::send(watched, &DATA).await?;
+        tokio::task::coop::consume_budget().await; // a fast client must leave time for the others
+    }
+}
+
+async fn count(input: &mut OwnedReadHalf, watched: &Watched) -> io::Result<()> {
+    connection::send(watched, ACCEPTED).await?;
+    let (before, mut next) = (watched.read(), Instant::now());
+    while connection::discard(input, watched).await? > 0 {
+        let now = Instant::now();
+        if now >= next {
+            connection::send(watched, &(watched.read() - before).to_be_bytes()).await?;
+            next = now + REPORT_PAUSE;
+        }
+    }
+    Ok(())
+}
