@@ -10,7 +10,8 @@ use netbelt::programs;
 fn main() -> ExitCode {
     let called = env::args_os().next().unwrap_or_default();
     let name = Path::new(&called).file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    match programs::ALL.iter().find(|(tool, _)| *tool == name) {
+    // `worker-pool --bring` appends a version to the name.
+    match programs::ALL.iter().find(|(tool, _)| name.starts_with(tool)) {
         Some((_, run)) => run(),
         // The image's default command, which runs a node as its environment describes it: only replica-node has PEERS.
         None if env::var_os("PEERS").is_some() => programs::replica_node(),

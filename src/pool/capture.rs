@@ -146,21 +146,41 @@ impl Capture {
         }
     }
 
+    /// Takes output that does not come from a pipe.
+    ///
+    /// # Errors
+    /// When the output cannot be kept.
+    pub async fn push(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        let free = if self.live.is_some() { usize::MAX } else { MAX_OUTPUT_MEMORY - self.head.len() };
+        let (kept, rest) = bytes.split_at(bytes.len().min(free));
+        self.head.extend_from_slice(kept);
+        self.bytes += kept.len() as u64;
+        if let Some((live, is_stderr)) = self.live.clone() {
+            self.send_lines(&live, is_stderr).await;
+        }
+        if rest.is_empty() { Ok(()) } else { self.spill(rest) }
+    }
+
     async fn hand_on(&mut self, pipe: &mut pipe::Receiver, live: &Live, is_stderr: bool) -> Result<(), Error> {
         loop {
-            let whole = memrchr(b'\n', &self.head).map(|newline| newline + 1);
-            if let Some(end) = whole.or((self.head.len() >= MAX_OUTPUT_MEMORY).then_some(self.head.len())) {
-                let place = live.to.reserve().await;
-                let rest = self.head.split_off(end);
-                let text = std::mem::replace(&mut self.head, rest);
-                if let Ok(place) = place {
-                    place.send(Lines { job: Arc::clone(&live.job), is_stderr, text });
-                }
-            }
+            self.send_lines(live, is_stderr).await;
             self.head.reserve(CHUNK / 8);
             match pipe.read_buf(&mut self.head).await.map_err(Error::Read)? {
                 0 => return Ok(()),
                 length => self.bytes += length as u64,
+            }
+        }
+    }
+
+    /// Hands on the complete lines, or a part of a line that is too long. Cancelling it loses nothing.
+    async fn send_lines(&mut self, live: &Live, is_stderr: bool) {
+        let whole = memrchr(b'\n', &self.head).map(|newline| newline + 1);
+        if let Some(end) = whole.or((self.head.len() >= MAX_OUTPUT_MEMORY).then_some(self.head.len())) {
+            let place = live.to.reserve().await;
+            let rest = self.head.split_off(end);
+            let text = std::mem::replace(&mut self.head, rest);
+            if let Ok(place) = place {
+                place.send(Lines { job: Arc::clone(&live.job), is_stderr, text });
             }
         }
     }

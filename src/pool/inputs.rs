@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fmt;
 use std::fs::File;
-use std::io::{self, BufReader, Read, Seek};
+use std::io::{self, Read, Seek};
 use std::os::fd::AsFd;
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::FileExt;
@@ -11,7 +11,10 @@ use std::path::{Path, PathBuf};
 
 use regex::bytes::Regex;
 
-use super::lines::{Line, Lines, Separator};
+use super::lines::{Line, Separator};
+pub use super::list::Input;
+use super::list::{Format, Rows};
+use crate::cli::stdio::Blocking;
 use crate::defaults::{MAX_JOB_BYTES, MAX_LINES_BYTES, MAX_SOURCE_BYTES};
 
 /// Where lines come from.
@@ -34,15 +37,6 @@ pub struct Shape {
     pub lines: usize,
     /// What separates the columns of a line, if it has columns.
     pub columns: Option<Regex>,
-}
-
-/// What one command gets.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Input {
-    /// These values.
-    Values(Vec<Vec<u8>>),
-    /// None, for a line is too long, which begins so.
-    TooLong(Vec<u8>),
 }
 
 /// Why there are no more jobs.
@@ -75,22 +69,25 @@ pub enum Error {
 /// The jobs, as they are read. With several sources each combination is a job, and the last source's lines change fastest; the
 /// first one is read as its lines are needed, the others at once.
 pub struct Inputs {
-    first: Stream,
+    first: Rows,
     /// What the first source is called.
     from: String,
     counted: Counted,
-    /// Its line that is combined now.
-    line: Vec<u8>,
-    others: Vec<Vec<Vec<u8>>>,
+    /// The row of the first source that is being combined.
+    row: Row,
+    others: Vec<Vec<Row>>,
     /// How many there are for each line of the first source, and how many of them it has been in.
     combinations: u64,
     turn: u64,
     shape: Shape,
+    format: Format,
+    /// The names in the headers of all sources.
+    names: Vec<Vec<u8>>,
     /// What was read and did not fit the job before.
     held: Option<Result<Input, Error>>,
 }
 
-type Stream = Box<dyn Iterator<Item = io::Result<Line>> + Send>;
+type Row = Vec<Vec<u8>>;
 
 /// How many lines the first source has, if that can be known ahead.
 #[derive(Debug)]
@@ -106,6 +103,7 @@ enum Counted {
 pub struct Count {
     lines: Counted,
     separator: Separator,
+    format: Format,
     combinations: u64,
     to_a_job: u64,
 }
@@ -116,12 +114,46 @@ impl Inputs {
     /// # Errors
     /// When one cannot be opened, or one after the first cannot be held in memory.
     pub fn open(sources: &[Source], shape: Shape) -> Result<Self, Error> {
-        let (first, others) = sources.split_first().unwrap_or((&Source::Stdin, &[]));
-        let (stream, counted) = first.open(shape.separator)?;
-        let others = others.iter().map(|source| source.read(shape.separator)).collect::<Result<Vec<_>, _>>()?;
-        let combinations = others.iter().fold(1_u64, |all, lines| all.saturating_mul(lines.len() as u64));
-        let from = first.to_string();
-        Ok(Self { first: stream, from, counted, line: Vec::new(), others, combinations, turn: 0, shape, held: None })
+        Self::open_as(sources, shape, Format::default())
+    }
+
+    /// Opens sources that have this format, and reads their headers.
+    ///
+    /// # Errors
+    /// As for [`Inputs::open`], and when a header cannot be read.
+    pub fn open_as(sources: &[Source], shape: Shape, format: Format) -> Result<Self, Error> {
+        let (source, others) = sources.split_first().unwrap_or((&Source::Stdin, &[]));
+        let mut names = Vec::new();
+        let mut open = |source: &Source| {
+            let failed = |error| Error::Read { from: source.to_string(), error };
+            let (mut rows, counted) = source.open(&shape, format).map_err(failed)?;
+            if format.has_header {
+                names.extend(rows.header().map_err(failed)?);
+            }
+            Ok((rows, counted))
+        };
+        let (first, counted) = open(source)?;
+        let others = others.iter().map(|source| source.read(open(source)?.0)).collect::<Result<Vec<_>, _>>()?;
+        let combinations = others.iter().fold(1_u64, |all, rows| all.saturating_mul(rows.len() as u64));
+        let from = source.to_string();
+        Ok(Self {
+            first,
+            from,
+            counted,
+            row: Vec::new(),
+            others,
+            combinations,
+            turn: 0,
+            shape,
+            format,
+            names,
+            held: None,
+        })
+    }
+
+    /// Returns the names of the columns, if the sources have headers.
+    pub fn names(&self) -> &[Vec<u8>] {
+        &self.names
     }
 
     /// Counts the jobs, once.
@@ -129,6 +161,7 @@ impl Inputs {
         Count {
             lines: std::mem::replace(&mut self.counted, Counted::Unknown),
             separator: self.shape.separator,
+            format: self.format,
             combinations: self.combinations,
             to_a_job: self.shape.lines.max(1) as u64,
         }
@@ -141,30 +174,22 @@ impl Inputs {
                 return None;
             }
             match self.first.next()? {
-                Ok(Line::Whole(line)) => self.line = line,
-                Ok(Line::TooLong(beginning)) => return Some(Ok(Input::TooLong(beginning))),
+                Ok(Input::Values(row)) => self.row = row,
+                Ok(too_long @ Input::TooLong(_)) => return Some(Ok(too_long)),
                 Err(error) => return Some(Err(Error::Read { from: self.from.clone(), error })),
             }
         }
         let mut turn = self.turn;
-        let others = self.others.iter().rev().map(|lines| {
-            let nth = (turn % lines.len() as u64) as usize;
-            turn /= lines.len() as u64;
-            lines[nth].clone()
+        let others = self.others.iter().rev().map(|rows| {
+            let nth = (turn % rows.len() as u64) as usize;
+            turn /= rows.len() as u64;
+            &rows[nth]
         });
-        let mut values: Vec<_> = others.collect();
+        let others: Vec<_> = others.collect();
         self.turn = (self.turn + 1) % self.combinations;
-        values.push(if self.turn == 0 { std::mem::take(&mut self.line) } else { self.line.clone() });
-        values.reverse();
-        Some(Ok(Input::Values(match &self.shape.columns {
-            Some(columns) => {
-                let columns = |line: &Vec<u8>| -> Vec<_> {
-                    columns.split(line).map(|column| column.trim_ascii().to_vec()).collect()
-                };
-                values.iter().flat_map(columns).collect()
-            }
-            None => values,
-        })))
+        let mut values = if self.turn == 0 { std::mem::take(&mut self.row) } else { self.row.clone() };
+        values.extend(others.into_iter().rev().flatten().cloned());
+        Some(Ok(Input::Values(values)))
     }
 }
 
@@ -204,22 +229,26 @@ impl Count {
     pub fn jobs(self) -> Option<u64> {
         let lines = match self.lines {
             Counted::Lines(lines) => lines,
-            Counted::File(file, from) => count(&file, from, self.separator),
+            Counted::File(file, at) => Rows::of_stream(ReadAt { file, at }, self.separator, self.format, None)
+                .map_while(Result::ok)
+                .count() as u64,
             Counted::Unknown => return None,
         };
-        Some(lines.saturating_mul(self.combinations).div_ceil(self.to_a_job))
+        let rows = lines.saturating_sub(self.format.has_header.into());
+        Some(rows.saturating_mul(self.combinations).div_ceil(self.to_a_job))
     }
 }
 
-fn count(file: &File, mut at: u64, separator: Separator) -> u64 {
-    let mut chunk = vec![0; 256 << 10];
-    let (mut lines, mut last) = (0, separator.byte());
-    while let Ok(length @ 1..) = file.read_at(&mut chunk, at) {
-        at += length as u64;
-        lines += memchr::memchr_iter(separator.byte(), &chunk[..length]).count() as u64;
-        last = chunk[length - 1];
+/// Reads a file without moving its position, which it shares with the reader of the jobs.
+struct ReadAt {
+    file: File,
+    at: u64,
+}
+
+impl Read for ReadAt {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        self.file.read_at(into, self.at).inspect(|length| self.at += *length as u64)
     }
-    lines + u64::from(last != separator.byte())
 }
 
 impl Source {
@@ -232,42 +261,34 @@ impl Source {
         }
     }
 
-    fn open(&self, separator: Separator) -> Result<(Stream, Counted), Error> {
-        let failed = |error| Error::Read { from: self.to_string(), error };
-        let (from, file): (Box<dyn Read + Send>, File) = match self {
+    fn open(&self, shape: &Shape, format: Format) -> io::Result<(Rows, Counted)> {
+        let file = match self {
             Self::Words(words) => {
-                let count = Counted::Lines(words.len() as u64);
                 let lines = words.clone().into_iter().map(|word| Ok(Line::Whole(word.into_vec())));
-                return Ok((Box::new(lines), count));
+                return Ok((Rows::of_lines(lines, format, shape.columns.clone()), Counted::Lines(words.len() as u64)));
             }
-            Self::File(path) if !self.is_stdin() => {
-                let file = File::open(path).map_err(failed)?;
-                (Box::new(file.try_clone().map_err(failed)?), file)
-            }
-            Self::Stdin | Self::File(_) => {
-                let file = io::stdin().as_fd().try_clone_to_owned().map_err(failed)?;
-                (Box::new(io::stdin()), file.into())
-            }
+            Self::File(path) if !self.is_stdin() => File::open(path)?,
+            Self::Stdin | Self::File(_) => io::stdin().as_fd().try_clone_to_owned()?.into(),
         };
-        // Large reads: a line is a few bytes.
-        let lines = Lines::new(BufReader::with_capacity(64 << 10, from), separator);
-        Ok((Box::new(lines), Counted::in_file(file)))
+        let from: Box<dyn Read + Send> =
+            if self.is_stdin() { Box::new(Blocking(io::stdin())) } else { Box::new(file.try_clone()?) };
+        Ok((Rows::of_stream(from, shape.separator, format, shape.columns.clone()), Counted::in_file(file)))
     }
 
-    /// All of its lines.
-    fn read(&self, separator: Separator) -> Result<Vec<Vec<u8>>, Error> {
-        let (mut lines, mut bytes) = (Vec::new(), 0);
-        for line in self.open(separator)?.0 {
-            match line.map_err(|error| Error::Read { from: self.to_string(), error })? {
-                Line::Whole(line) => lines.push(line),
-                Line::TooLong(_) => return Err(Error::TooLong { from: self.to_string(), line: lines.len() + 1 }),
-            }
-            bytes += lines.last().map_or(0, Vec::len) + size_of::<Vec<u8>>();
+    /// Reads all rows of this source into memory.
+    fn read(&self, mut rows: Rows) -> Result<Vec<Row>, Error> {
+        let (mut all, mut bytes) = (Vec::new(), 0);
+        while let Some(row) = rows.next() {
+            let Input::Values(row) = row.map_err(|error| Error::Read { from: self.to_string(), error })? else {
+                return Err(Error::TooLong { from: self.to_string(), line: rows.line });
+            };
+            bytes += row.iter().map(|value| value.len() + size_of::<Vec<u8>>()).sum::<usize>();
             if bytes > MAX_SOURCE_BYTES {
                 return Err(Error::TooMuch { from: self.to_string() });
             }
+            all.push(row);
         }
-        Ok(lines)
+        Ok(all)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Which commands have been run: a log in the columns of GNU parallel's `--joblog`, and what to skip by it.
 //!
-//! A command is known by a hash of its exact text, never by its number: when the input has changed in between, what is new
+//! A command is known by a hash of its words, however they are quoted, never by its number: when the input has changed in between, what is new
 //! is run and what is known is skipped, wherever it stands. Two equal jobs need two lines.
 
 use std::collections::BTreeMap;
@@ -12,9 +12,13 @@ use std::time::Duration;
 use rustix::fs::{FlockOperation, flock};
 use sha2::{Digest, Sha256};
 
+use super::quote;
 use crate::defaults::MAX_JOBLOG_LINE;
 
 const HEADER: &str = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n";
+
+/// The name of this machine in the column Host.
+pub const LOCAL_HOST: &str = ":";
 
 /// A log that is written to. Locked against other writers as long as it lives.
 #[derive(Debug)]
@@ -25,7 +29,7 @@ pub struct Joblog {
 
 /// One line.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Entry {
+pub struct Entry<C = String> {
     /// The job's number.
     pub number: u64,
     /// When it was started, since 1970.
@@ -38,8 +42,8 @@ pub struct Entry {
     pub exit: i64,
     /// The signal that ended it, or 0.
     pub signal: i64,
-    /// The command, quoted: one line without tabs.
-    pub command: String,
+    /// The command with quotes, as text or as bytes, without a newline.
+    pub command: C,
 }
 
 /// Which commands of a log need not be run again.
@@ -116,7 +120,7 @@ impl Joblog {
         if log.length()? > 0 {
             return Err(Error::Exists { path: log.path });
         }
-        log.write(HEADER)?;
+        log.write(HEADER.as_bytes())?;
         Ok(log)
     }
 
@@ -133,7 +137,7 @@ impl Joblog {
         let (whole, seen) = read(&mut BufReader::new(&log.file), skip).map_err(|error| error.at(path))?;
         log.file.set_len(whole).map_err(failed)?;
         if whole == 0 {
-            log.write(HEADER)?;
+            log.write(HEADER.as_bytes())?;
         }
         Ok((log, seen))
     }
@@ -162,28 +166,40 @@ impl Joblog {
     /// # Errors
     /// When it cannot be written.
     pub fn append(&mut self, entry: &Entry) -> Result<(), Error> {
-        self.write(&entry.to_line())
+        self.append_for(LOCAL_HOST, entry)
     }
 
-    fn write(&mut self, line: &str) -> Result<(), Error> {
-        self.file.write_all(line.as_bytes()).map_err(|error| Error::Io { path: self.path.clone(), error })
+    /// Appends a line for a job that ran on `host`.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub fn append_for(&mut self, host: &str, entry: &Entry<impl AsRef<[u8]>>) -> Result<(), Error> {
+        self.write(&entry.to_line(host))
+    }
+
+    fn write(&mut self, line: &[u8]) -> Result<(), Error> {
+        self.file.write_all(line).map_err(|error| Error::Io { path: self.path.clone(), error })
     }
 }
 
-impl Entry {
-    fn to_line(&self) -> String {
+impl<C: AsRef<[u8]>> Entry<C> {
+    fn to_line(&self, host: &str) -> Vec<u8> {
         let Self { number, started, took, received, exit, signal, command } = self;
         let (started, took) = (started.as_secs_f64(), took.as_secs_f64());
-        format!("{number}\t:\t{started:.3}\t{took:>10.3}\t0\t{received}\t{exit}\t{signal}\t{command}\n")
+        let columns = format!("{number}\t{host}\t{started:.3}\t{took:>10.3}\t0\t{received}\t{exit}\t{signal}\t");
+        [columns.as_bytes(), command.as_ref(), b"\n"].concat()
     }
+}
 
-    /// Reads a line, without its newline.
-    fn parse(line: &[u8]) -> Result<Self, &'static str> {
-        let line = str::from_utf8(line).map_err(|_| "it is not UTF-8")?;
-        let columns: Vec<_> = line.splitn(9, '\t').collect();
+impl<'a> Entry<&'a [u8]> {
+    /// Reads a line, without its newline. The command can contain tabs, and can have any encoding.
+    fn parse(line: &'a [u8]) -> Result<Self, &'static str> {
+        let columns: Vec<_> = line.splitn(9, |byte| *byte == b'\t').collect();
         let &[number, _host, started, took, _send, received, exit, signal, command] = columns.as_slice() else {
             return Err("it has fewer than nine columns");
         };
+        let [number, started, took, received, exit, signal] =
+            [number, started, took, received, exit, signal].map(|column| str::from_utf8(column).unwrap_or_default());
         let seconds = |text: &str| {
             let seconds = text.trim().parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
             seconds.ok_or("its third and fourth column are not seconds")
@@ -195,7 +211,7 @@ impl Entry {
             received: received.parse().map_err(|_| "its sixth column is not a number")?,
             exit: exit.parse().map_err(|_| "its seventh column is not a number")?,
             signal: signal.parse().map_err(|_| "its eighth column is not a number")?,
-            command: command.to_owned(),
+            command,
         })
     }
 }
@@ -215,7 +231,7 @@ impl Seen {
 
     /// Whether this command need not be run; counts as one of its lines.
     pub fn take(&mut self, command: &str) -> bool {
-        match self.left.get_mut(&key(command)) {
+        match self.left.get_mut(&key(command.as_bytes())) {
             Some(left) if left.ok > 0 => left.ok -= 1,
             Some(left) if left.failed > 0 => {
                 left.failed -= 1;
@@ -234,8 +250,8 @@ impl Seen {
 
 /// Half of SHA-256: for two commands out of any number to share it, somebody would have to find them on purpose, and would
 /// need 2^64 steps.
-fn key(command: &str) -> [u8; 16] {
-    let hash: [u8; 32] = Sha256::digest(command.as_bytes()).into();
+fn key(command: &[u8]) -> [u8; 16] {
+    let hash: [u8; 32] = Sha256::digest(quote::meaning(command)).into();
     hash[..16].try_into().expect("half of it")
 }
 
@@ -279,10 +295,10 @@ fn read(log: &mut impl BufRead, skip: Skip) -> Result<(u64, Seen), ReadError> {
             let Some(text) = line.strip_suffix(b"\n") else { return Ok((whole, seen)) };
             match Entry::parse(text) {
                 Ok(entry) if (entry.exit, entry.signal) == (0, 0) => {
-                    seen.left.entry(key(&entry.command)).or_default().ok += 1;
+                    seen.left.entry(key(entry.command)).or_default().ok += 1;
                 }
                 Ok(entry) if skip == Skip::Finished => {
-                    seen.left.entry(key(&entry.command)).or_default().failed += 1;
+                    seen.left.entry(key(entry.command)).or_default().failed += 1;
                 }
                 Ok(_) => {}
                 Err(what) => return wrong(what),
@@ -310,12 +326,16 @@ mod tests {
         }
     }
 
+    fn line(entry: &Entry) -> String {
+        String::from_utf8(entry.to_line(LOCAL_HOST)).unwrap()
+    }
+
     #[test]
     fn a_line_has_the_columns_of_gnu_parallel() {
-        assert_eq!(entry("echo 'a b'", 0).to_line(), "3\t:\t1700000000.125\t     1.500\t0\t12\t0\t0\techo 'a b'\n");
+        assert_eq!(line(&entry("echo 'a b'", 0)), "3\t:\t1700000000.125\t     1.500\t0\t12\t0\t0\techo 'a b'\n");
         let gnus = b"3\t:\t1795241327.958\t     1.144\t0\t0\t-1\t15\tsleep 5";
         let read = Entry::parse(gnus).unwrap();
-        assert_eq!((read.exit, read.signal, read.command.as_str()), (-1, 15, "sleep 5"));
+        assert_eq!((read.exit, read.signal, read.command), (-1, 15, &b"sleep 5"[..]));
     }
 
     #[test]
@@ -353,7 +373,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_log_cut_anywhere_tells_of_its_whole_lines(commands in prop::collection::vec("[a-c]{1,3}", 0..6), cut in 0.0..1.0) {
-            let lines: Vec<_> = commands.iter().map(|command| entry(command, 0).to_line()).collect();
+            let lines: Vec<_> = commands.iter().map(|command| line(&entry(command, 0))).collect();
             let text = format!("{HEADER}{}", lines.concat());
             let cut = (cut * text.len() as f64) as usize;
             let (whole, seen) = read(&mut &text.as_bytes()[..cut], Skip::Finished).unwrap();
@@ -371,8 +391,10 @@ mod tests {
         #[test]
         fn what_is_written_is_read_back(number: u64, exit: i32, signal: u8, received: u64, command in "[ -~]{0,20}") {
             let entry = Entry { number, exit: exit.into(), signal: signal.into(), received, ..entry(&command, 0) };
-            let line = entry.to_line();
-            prop_assert_eq!(Entry::parse(line.trim_end_matches('\n').as_bytes()), Ok(entry));
+            let line = line(&entry);
+            let Entry { started, took, exit, signal, .. } = entry;
+            let wanted = Entry { number, started, took, received, exit, signal, command: command.as_bytes() };
+            prop_assert_eq!(Entry::parse(line.trim_end_matches('\n').as_bytes()), Ok(wanted));
         }
     }
 }

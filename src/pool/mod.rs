@@ -5,11 +5,13 @@
 //! - [`Pool`], here: N workers take jobs from a bounded queue. Nothing in it knows what a job is;
 //! - [`reorder`]: results in the order of their jobs;
 //! - [`size`]: how many of the workers work, which may change meanwhile;
-//! - [`lines`]: lines of a stream, each of bounded length, and [`inputs`], the jobs that they make up;
+//! - [`lines`]: lines of a stream, each of bounded length; [`list`]: lines as rows of values; [`inputs`]: rows as jobs;
 //! - [`template`]: the command that a job becomes, with [`parts`] of it, and [`quote`], the same as a line for a shell;
+//! - `script`: how the shell reads a place in a script; [`functions`]: commands that are exported functions of bash;
 //! - [`process`]: one command as a process group that never outlives its time, and [`capture`], what it printed;
 //! - [`family`]: what a command has started, wherever that has gone; [`groups`]: all commands that run, and their pause;
 //! - [`files`]: how many files there may be, and that commands do not inherit more of them;
+//! - [`process_limit`]: how many jobs and threads fit into `ulimit -u`;
 //! - [`joblog`]: which commands have been run, so that another run can go on from there.
 //!
 //! Everything is bounded. Whoever submits waits while the queue is full; a worker waits while nobody takes its result;
@@ -37,14 +39,18 @@ use size::Size;
 pub mod capture;
 pub mod family;
 pub mod files;
+pub mod functions;
 pub mod groups;
 pub mod inputs;
 pub mod joblog;
 pub mod lines;
+pub mod list;
 pub mod parts;
 pub mod process;
+pub mod process_limit;
 pub mod quote;
 pub mod reorder;
+mod script;
 pub mod size;
 pub mod template;
 

@@ -64,6 +64,16 @@ pub enum Streams {
     Terminal,
 }
 
+impl Streams {
+    /// Returns an empty capture for stdout or stderr.
+    pub fn capture(&self, spill: Spill, is_stderr: bool) -> Capture {
+        match self {
+            Self::Collected | Self::Terminal => Capture::new(spill),
+            Self::Live(live) => Capture::live(live.clone(), is_stderr),
+        }
+    }
+}
+
 /// Ends commands from outside.
 #[derive(Clone, Debug, Default)]
 pub struct Cancel {
@@ -444,11 +454,10 @@ impl Running {
 impl Stream {
     /// A stream, and the end of it that is the command's.
     fn open(spill: Spill, streams: &Streams, is_stderr: bool) -> io::Result<(Self, Stdio)> {
-        let capture = match streams {
-            Streams::Terminal => return Ok((Self { pipe: None, capture: Capture::new(spill) }, Stdio::inherit())),
-            Streams::Collected => Capture::new(spill),
-            Streams::Live(live) => Capture::live(live.clone(), is_stderr),
-        };
+        let capture = streams.capture(spill, is_stderr);
+        if matches!(streams, Streams::Terminal) {
+            return Ok((Self { pipe: None, capture }, Stdio::inherit()));
+        }
         let (read, write) = io::pipe()?;
         let read = files::keep(read.into());
         rustix::io::ioctl_fionbio(&read, true)?;

@@ -1,4 +1,4 @@
-//! Quotes of a shell: commands as one line for it, and the quotes in which a part of a script stands.
+//! Quotes of a shell: commands as one line, and what such a line means.
 
 use std::borrow::Cow;
 use std::ffi::OsString;
@@ -42,62 +42,55 @@ fn escape(word: &[u8]) -> String {
     escaped
 }
 
-/// Follows the quotes of a script, so far as it takes to know in which of them a place stands. A script too odd for it
-/// splits a job into words at worst: a parameter is never read as code.
-#[derive(Debug, Default)]
-pub(super) struct Quotes {
-    open: Vec<Quote>,
-    escaped: bool,
-    comment: bool,
-    /// The byte before, where a comment may begin after it.
-    before: Option<u8>,
+/// A command as GNU parallel writes it into a job log. A newline becomes a NUL byte, and all other bytes stay as they are.
+pub fn for_joblog(words: &[OsString]) -> Vec<u8> {
+    let quote = |word: &[u8]| {
+        if !word.is_empty() && word.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-_.+/".contains(byte)) {
+            return word.to_vec();
+        }
+        let inside = word.split(|byte| *byte == b'\'').collect::<Vec<_>>().join(&br#"'"'"'"#[..]);
+        let quoted = [b"'", &inside[..], b"'"].concat();
+        let [start, end] = [word.first(), word.last()].map(|byte| if byte == Some(&b'\'') { 2 } else { 0 });
+        quoted[start..quoted.len() - end].iter().map(|byte| if *byte == b'\n' { 0 } else { *byte }).collect()
+    };
+    words.iter().map(|word| quote(word.as_bytes())).collect::<Vec<_>>().join(&b' ')
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Quote {
-    Single,
-    Double,
-    Parenthesis,
-    Backtick,
+/// Returns a form of a command line that does not depend on the style of its quotes.
+///
+/// The quotes are removed. A NUL byte marks each byte that is special to a shell, such as the blank between two words.
+pub(super) fn meaning(line: &[u8]) -> Vec<u8> {
+    let mut bytes = line.trim_ascii_start().iter().map(|byte| if *byte == 0 { b'\n' } else { *byte }).peekable();
+    let mut meaning = Vec::with_capacity(line.len());
+    let mut is_in_double = false;
+    while let Some(byte) = bytes.next() {
+        match (byte, is_in_double) {
+            (b'"', _) => is_in_double = !is_in_double,
+            (b'\\', true) => meaning.push(bytes.next_if(|next| b"$`\"\\".contains(next)).unwrap_or(byte)),
+            (b'\\', false) => meaning.extend(bytes.next()),
+            (b'\'', false) => meaning.extend(bytes.by_ref().take_while(|byte| *byte != b'\'')),
+            (b'$', false) if bytes.next_if_eq(&b'\'').is_some() => unescape(&mut bytes, &mut meaning),
+            (b' ' | b'\t', false) if bytes.peek().is_none_or(|next| b" \t".contains(next)) => {}
+            (b' ' | b'\t', false) => meaning.extend([0, b' ']),
+            (b'$' | b'`', _) => meaning.extend([0, byte]),
+            (_, false) if b"\n|&;<>()*?[#~{".contains(&byte) => meaning.extend([0, byte]),
+            _ => meaning.push(byte),
+        }
+    }
+    meaning
 }
 
-impl Quotes {
-    /// Those that what comes next stands in.
-    pub(super) fn innermost(&self) -> Option<Quote> {
-        self.open.last().copied()
-    }
-
-    /// Goes on behind this text.
-    pub(super) fn read(&mut self, text: &[u8]) {
-        for byte in text {
-            let before = self.before.replace(*byte);
-            if self.comment {
-                self.comment = *byte != b'\n';
-            } else if self.escaped {
-                self.escaped = false;
-            } else {
-                self.step(*byte, before);
-            }
-        }
-    }
-
-    fn step(&mut self, byte: u8, before: Option<u8>) {
-        match (byte, self.innermost()) {
-            (b'\'', Some(Quote::Single))
-            | (b'"', Some(Quote::Double))
-            | (b')', Some(Quote::Parenthesis))
-            | (b'`', Some(Quote::Backtick)) => drop(self.open.pop()),
-            (_, Some(Quote::Single)) => {}
-            (b'\\', _) => self.escaped = true,
-            (b'`', _) => self.open.push(Quote::Backtick),
-            (b'(', Some(Quote::Double)) if before == Some(b'$') => self.open.push(Quote::Parenthesis),
-            (_, Some(Quote::Double)) => {}
-            (b'\'', _) => self.open.push(Quote::Single),
-            (b'"', _) => self.open.push(Quote::Double),
-            (b'(', _) => self.open.push(Quote::Parenthesis),
-            (b'#', _) => self.comment = before.is_none_or(|before| b" \t\n;&|(".contains(&before)),
-            _ => {}
-        }
+/// Reads the rest of a word that [`escape`] has written.
+fn unescape(bytes: &mut impl Iterator<Item = u8>, word: &mut Vec<u8>) {
+    while let Some(byte) = bytes.next().filter(|byte| *byte != b'\'') {
+        word.push(match (byte == b'\\').then(|| bytes.next()).flatten() {
+            None => byte,
+            Some(b'n') => b'\n',
+            Some(b'r') => b'\r',
+            Some(b't') => b'\t',
+            Some(first @ b'0'..=b'3') => bytes.by_ref().take(2).fold(first & 7, |value, digit| value << 3 | digit & 7),
+            Some(other) => other,
+        });
     }
 }
 
@@ -129,6 +122,22 @@ mod tests {
         }
     }
 
+    #[test]
+    fn joblog_has_the_quotes_of_gnu_parallel() {
+        let words = ["a+b/c.d", "http://a/b%20", "it's", "'q'", "'", "", "a\tb\nc"].map(OsString::from);
+        let wanted = [r#"a+b/c.d 'http://a/b%20' 'it'"'"'s' "'"'q'"'" "'" '' "#, "'a\tb\0c'"].concat();
+        assert_eq!(for_joblog(&words), wanted.as_bytes());
+    }
+
+    #[test]
+    fn meaning_ignores_the_style_of_quotes_and_nothing_else() {
+        let same = |one: &str, other: &str| meaning(one.as_bytes()) == meaning(other.as_bytes());
+        assert!(same("get  http://h/'a b'.png x\\,y ", r#"get 'http://h/a b.png' "x,y""#));
+        for (one, other) in [("a b", "'a b'"), ("a|b", "'a|b'"), ("\"$a\"", "'$a'"), ("a ''", "a"), ("a '' b", "a b")] {
+            assert!(!same(one, other), "{one} and {other}");
+        }
+    }
+
     /// What a shell makes of the words: each on its own, ended with a NUL byte.
     fn read_by(shell: &str, words: &[OsString]) -> Vec<u8> {
         let script = format!(r"printf '%s\0' {}", line(words));
@@ -138,6 +147,10 @@ mod tests {
 
     fn with_nuls(words: &[Vec<u8>]) -> Vec<u8> {
         words.iter().flat_map(|word| [word.as_slice(), b"\0"].concat()).collect()
+    }
+
+    fn word() -> impl Strategy<Value = Vec<u8>> {
+        prop::collection::vec(prop_oneof![1_u8..=255, prop::sample::select(&b"'\"\\ \n$a"[..])], 0..8)
     }
 
     proptest! {
@@ -156,6 +169,15 @@ mod tests {
         ) {
             let quoted: Vec<_> = words.iter().cloned().map(OsString::from_vec).collect();
             prop_assert_eq!(read_by("bash", &quoted), with_nuls(&words));
+        }
+
+        #[test]
+        fn both_styles_of_quotes_mean_the_words(words in prop::collection::vec(word(), 1..6), noise: Vec<u8>) {
+            let wanted = words.join(&b"\0 "[..]);
+            let words: Vec<_> = words.into_iter().map(OsString::from_vec).collect();
+            prop_assert_eq!(&meaning(line(&words).as_bytes()), &wanted);
+            prop_assert_eq!(&meaning(&for_joblog(&words)), &wanted);
+            prop_assert!(meaning(&noise).len() <= 2 * noise.len());
         }
 
         #[test]

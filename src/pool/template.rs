@@ -1,11 +1,12 @@
 //! The command that a job becomes.
 
 use std::borrow::Cow;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use super::parts::Part;
-use super::quote::{Quote, Quotes};
+use super::quote::quote;
+use super::script::{self, Context};
 
 /// A command with places for the job (`{}`, `{/}`, `{2}`..), its number (`{#}`) and the worker that runs it (`{%}`).
 ///
@@ -17,8 +18,8 @@ pub struct Template(Form);
 enum Form {
     /// Words, as the program gets them.
     Words(Vec<Vec<Piece>>),
-    /// A script, and whether each piece stands in double quotes. The job's values are its first parameters.
-    Script(Vec<(Piece, bool)>),
+    /// A script, and how the shell reads each piece. The job's values are its first parameters.
+    Script(Vec<(Piece, Context)>),
     /// Each job is a script.
     Jobs,
 }
@@ -56,6 +57,14 @@ pub enum Error {
     /// A job that no command line can hold.
     #[error("the job contains a NUL byte, which is not possible in an argument (use -0 if the jobs end with NUL)")]
     Nul,
+    /// A place for the job in a here-document in which a shell replaces nothing.
+    #[error(
+        "the shell does not replace {{}} in a here-document with a quoted delimiter: remove the quotes from the delimiter"
+    )]
+    QuotedDocument,
+    /// A value in an arithmetic expansion that the shell could run as code.
+    #[error("the job is used in $((..)), but it is not a whole number")]
+    NotANumber,
 }
 
 impl Default for Places {
@@ -84,10 +93,10 @@ impl Template {
     /// A script for `sh`: the words, joined with spaces. Without words, each job is a script.
     ///
     /// The job never becomes a part of the script: its values are the script's first parameters, and `{}` becomes `"${1}"`, or
-    /// `${1}` where it stands in double quotes already. So no job can inject anything, whatever it is made of.
+    /// `${1}` where quotes would be wrong. So no job can inject anything, whatever it is made of.
     ///
     /// # Errors
-    /// When a place for the job stands in single quotes.
+    /// When the shell would not replace a place for the job.
     pub fn script(words: &[OsString], places: &Places) -> Result<Self, Error> {
         if words.is_empty() {
             return Ok(Self(Form::Jobs));
@@ -98,24 +107,44 @@ impl Template {
             script.push(Piece::Text(b" ".to_vec()));
             script.push(Piece::Each(Part::Whole));
         }
-        let mut quotes = Quotes::default();
-        let mut placed = |piece| {
-            match &piece {
-                Piece::Text(text) => quotes.read(text),
-                Piece::Each(_) | Piece::Nth(..) if quotes.innermost() == Some(Quote::Single) => {
-                    return Err(Error::SingleQuotes);
-                }
-                Piece::Each(_) | Piece::Nth(..) | Piece::Number | Piece::Worker => {}
+        let text = script.iter().map(|piece| if let Piece::Text(text) = piece { text } else { &[script::PLACE][..] });
+        let mut contexts = script::contexts(&text.collect::<Vec<_>>().concat()).into_iter();
+        let placed = |piece| {
+            let context = if let Piece::Text(_) = piece { None } else { contexts.next() };
+            match (&piece, context.unwrap_or(Context::Word)) {
+                (Piece::Each(_) | Piece::Nth(..), Context::SingleQuotes) => Err(Error::SingleQuotes),
+                (Piece::Each(_) | Piece::Nth(..), Context::QuotedDocument) => Err(Error::QuotedDocument),
+                (_, context) => Ok((piece, context)),
             }
-            Ok((piece, quotes.innermost() == Some(Quote::Double)))
         };
-        Ok(Self(Form::Script(script.into_iter().map(&mut placed).collect::<Result<_, _>>()?)))
+        Ok(Self(Form::Script(script.into_iter().map(placed).collect::<Result<_, _>>()?)))
+    }
+
+    /// Returns true if the commands are `sh -c SCRIPT`.
+    pub const fn is_script(&self) -> bool {
+        !matches!(self.0, Form::Words(_))
+    }
+
+    /// Returns the script of a job with the values in its text, as GNU parallel logs it. `None` if the command is not a script.
+    pub fn inlined(&self, job: &[Vec<u8>], number: u64) -> Option<String> {
+        let text = |(piece, _): &(Piece, Context)| match piece {
+            Piece::Text(text) => String::from_utf8_lossy(text).into_owned(),
+            Piece::Each(part) => job.iter().map(|value| quote(part.of(value))).collect::<Vec<_>>().join(" "),
+            Piece::Nth(nth, part) => job.get(*nth).map(|value| quote(part.of(value)).into()).unwrap_or_default(),
+            Piece::Number => number.to_string(),
+            Piece::Worker => "{%}".to_owned(),
+        };
+        match &self.0 {
+            Form::Words(_) => None,
+            Form::Script(pieces) => Some(pieces.iter().map(text).collect()),
+            Form::Jobs => String::from_utf8(job.join(&b' ')).ok(),
+        }
     }
 
     /// The command of a job: a program and its arguments.
     ///
     /// # Errors
-    /// When the job holds a NUL byte.
+    /// When the job holds a NUL byte, or is not a number where the script needs one.
     pub fn command(&self, job: &[Vec<u8>], number: u64, worker: usize) -> Result<Vec<OsString>, Error> {
         self.fill(job, number, worker.to_string().as_bytes())
     }
@@ -123,7 +152,7 @@ impl Template {
     /// What identifies the command of a job: the command, with `{%}` as it is, for the worker differs from run to run.
     ///
     /// # Errors
-    /// When the job holds a NUL byte.
+    /// When the job holds a NUL byte, or is not a number where the script needs one.
     pub fn identity(&self, job: &[Vec<u8>], number: u64) -> Result<Vec<OsString>, Error> {
         self.fill(job, number, b"{%}")
     }
@@ -135,7 +164,7 @@ impl Template {
         let filling = Filling { job, number: number.to_string(), worker };
         Ok(match &self.0 {
             Form::Words(words) => words.iter().flat_map(|word| filling.words(word)).collect(),
-            Form::Script(script) => filling.script(script),
+            Form::Script(script) => filling.script(script)?,
             Form::Jobs => vec!["sh".into(), "-c".into(), OsString::from_vec(job.join(&b' '))],
         })
     }
@@ -170,10 +199,10 @@ impl Filling<'_> {
     }
 
     /// The values are the first parameters, and parts of them follow as they are needed.
-    fn script(&self, pieces: &[(Piece, bool)]) -> Vec<OsString> {
+    fn script(&self, pieces: &[(Piece, Context)]) -> Result<Vec<OsString>, Error> {
         let mut parameters: Vec<_> = self.job.to_vec();
         let mut script = Vec::new();
-        for (piece, quoted) in pieces {
+        for (piece, context) in pieces {
             let (values, part) = match piece {
                 Piece::Text(_) | Piece::Number | Piece::Worker => {
                     script.extend_from_slice(self.word(std::slice::from_ref(piece), b"").as_bytes());
@@ -190,13 +219,47 @@ impl Filling<'_> {
                         parameters.len()
                     }
                 };
-                if *quoted { format!("${{{parameter}}}") } else { format!("\"${{{parameter}}}\"") }
+                match context {
+                    Context::Word => Ok(format!("\"${{{parameter}}}\"")),
+                    Context::Arithmetic if !is_constant(&parameters[parameter - 1]) => Err(Error::NotANumber),
+                    _ => Ok(format!("${{{parameter}}}")),
+                }
             });
-            script.extend_from_slice(references.collect::<Vec<_>>().join(" ").as_bytes());
+            script.extend_from_slice(references.collect::<Result<Vec<_>, _>>()?.join(" ").as_bytes());
         }
         let sh = ["sh".into(), "-c".into(), OsString::from_vec(script), "sh".into()];
-        sh.into_iter().chain(parameters.into_iter().map(OsString::from_vec)).collect()
+        Ok(sh.into_iter().chain(parameters.into_iter().map(OsString::from_vec)).collect())
     }
+}
+
+/// Returns true for numbers and sums of them. A name is rejected, because bash evaluates `a[$(command)]` in arithmetic.
+fn is_constant(value: &[u8]) -> bool {
+    let is_number = |term: &[u8]| match term {
+        [b'0', b'x' | b'X', digits @ ..] => digits.iter().all(u8::is_ascii_hexdigit),
+        digits => digits.iter().all(u8::is_ascii_digit),
+    };
+    value.iter().any(u8::is_ascii_digit) && value.split(|byte| b" \t+-*/%()".contains(byte)).all(is_number)
+}
+
+/// Replaces `{name}` by `{2}` if `name` is the second of `names`, `{name.}` by `{2.}`, and so on. In a script, `${name}` stays a variable.
+pub fn number_columns(word: &OsStr, names: &[Vec<u8>], is_script: bool) -> OsString {
+    let column = |inside: &[u8]| {
+        let named = (1_usize..).zip(names).filter(|(_, name)| !name.is_empty());
+        let parts = named.filter_map(|(number, name)| Some((number, inside.strip_prefix(&name[..])?)));
+        let (number, part) =
+            parts.filter(|(_, part)| Part::named(part).is_some()).min_by_key(|(_, part)| part.len())?;
+        Some([number.to_string().as_bytes(), part].concat())
+    };
+    let mut numbered = Vec::new();
+    for piece in word.as_bytes().split_inclusive(|byte| *byte == b'{') {
+        let is_place = numbered.ends_with(b"{") && !(is_script && numbered.ends_with(b"${"));
+        let end = memchr::memchr(b'}', piece).filter(|_| is_place);
+        match end.and_then(|end| Some((column(&piece[..end])?, &piece[end..]))) {
+            Some((place, rest)) => numbered.extend(place.iter().chain(rest)),
+            None => numbered.extend(piece),
+        }
+    }
+    OsString::from_vec(numbered)
 }
 
 impl Places {
@@ -364,6 +427,24 @@ mod tests {
         }
         assert_eq!(script("echo '{}'"), Err(Error::SingleQuotes));
         assert_eq!(script("echo \"it's $(echo '{}')\""), Err(Error::SingleQuotes));
+    }
+
+    #[test]
+    fn column_names_become_their_numbers() {
+        let names = values(&["a", "", "a.", "full name"]);
+        let numbered = |word: &str, is_script| number_columns(word.as_ref(), &names, is_script);
+        assert_eq!(numbered("{a}{a.}{a/.} {{full name}} {} {b} {a ${a}", false), "{1}{3}{1/.} {{4}} {} {b} {a ${1}");
+        assert_eq!(numbered("${a} {a}", true), "${a} {1}");
+    }
+
+    #[test]
+    fn arithmetic_accepts_only_numbers() {
+        for good in ["7", " -7", "0x1f", "(1 + 2) * 3"] {
+            assert_eq!(script_with("echo $(({} * 2))", &[good]).unwrap()[2], "echo $((${1} * 2))");
+        }
+        for bad in ["", "-", "x", "1.5", "PATH=0", "a[$(touch pwned)]", "0x1[0]"] {
+            assert_eq!(script_with("echo $(({} * 2))", &[bad]), Err(Error::NotANumber), "{bad}");
+        }
     }
 
     proptest! {

@@ -22,6 +22,7 @@ mod node;
 mod origin;
 mod pool;
 mod replica;
+mod stdio;
 mod sync;
 mod transcripts;
 mod udp;

@@ -123,6 +123,27 @@ fn pure_code_touches_no_clock_disk_network_or_hash_map() {
 }
 
 #[test]
+fn standard_streams_are_used_only_through_stdio() {
+    let stream = regex::Regex::new(r"(?-u)(?:(\w+)\()?\b(?:std::)?io::std(?:in|out|err)\(\)(\.\w+)?").unwrap();
+    let mut wrong = Vec::new();
+    for path in files(&root().join("src"), "rs") {
+        let text = fs::read_to_string(&path).unwrap();
+        let only_asks = |found: &regex::Captures| {
+            matches!(found.get(1).map(|call| call.as_str()), Some("Blocking" | "fstat" | "tcflush" | "with_interest"))
+                || matches!(found.get(2).map(|method| method.as_str()), Some(".is_terminal" | ".as_fd"))
+                || text[..found.get_match().start()].ends_with("colours(&")
+        };
+        wrong.extend(
+            stream
+                .captures_iter(&text)
+                .filter(|found| !only_asks(found))
+                .map(|found| format!("{path:?}: {}", &found[0])),
+        );
+    }
+    assert!(wrong.is_empty(), "these fail on a non-blocking stream; use cli::stdio: {wrong:#?}");
+}
+
+#[test]
 fn every_protocol_is_pure() {
     let is_protocol = |two: &[source::Token]| two[0].text == "Protocol" && two[1].text == "for";
     let library = library(false);

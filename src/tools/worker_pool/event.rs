@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use crate::pool::capture::{Capture, Spilled};
 
+use super::ending::Status;
 use super::job::Finished;
 
 /// A job as programs see it.
@@ -17,6 +18,8 @@ pub(super) struct JobEvent {
     job: u64,
     worker: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
+    host: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     input: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     input_base64: Option<String>,
@@ -24,7 +27,7 @@ pub(super) struct JobEvent {
     inputs: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     inputs_base64: Option<Vec<String>>,
-    status: &'static str,
+    status: Status,
     exit: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     signal: Option<i32>,
@@ -70,13 +73,14 @@ impl JobEvent {
             event: "job",
             job: job.number,
             worker: job.worker,
+            host: job.host.as_deref().map(str::to_owned),
             input,
             input_base64,
             inputs,
             inputs_base64,
-            status: job.status.as_str(),
-            exit: job.exit,
-            signal: job.signal,
+            status: job.ending.status,
+            exit: job.ending.exit,
+            signal: job.ending.signal,
             attempts: job.attempts,
             ms: job.took.as_millis() as u64,
             stdout: stdout.text,
@@ -89,8 +93,8 @@ impl JobEvent {
             stderr_truncated: stderr.truncated,
             stderr_bytes: stderr.bytes,
             stderr_file: stderr.file,
-            left_behind: job.left_behind,
-            error: job.trouble.as_ref().map(ToString::to_string),
+            left_behind: job.ending.left_behind,
+            error: job.ending.trouble.as_ref().map(ToString::to_string),
         }
     }
 }

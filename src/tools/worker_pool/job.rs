@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::ffi::OsString;
-use std::io::{self, Write};
+use std::io::Write;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
@@ -11,14 +11,18 @@ use tokio::sync::{Mutex, Notify, mpsc};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::defaults::{MAX_BACKOFF, MAX_JOB_BYTES, START_PATIENCE, START_PAUSE};
-use crate::pool::capture::{Capture, Lines, Live};
+use crate::cli::stdio;
+use crate::defaults::{MAX_BACKOFF, START_PATIENCE, START_PAUSE};
+use crate::pool::capture::{Lines, Live};
+use crate::pool::functions::Functions;
 use crate::pool::groups::Groups;
 use crate::pool::inputs::Input;
-use crate::pool::process::{self, Cancel, End, Limits, Running, Streams};
+use crate::pool::process::{self, Cancel, Limits, Running, Streams};
 use crate::pool::template::Template;
 
+use super::ending::{Ending, Status, Trouble};
 use super::halt::Halt;
+use super::remote::hosts::Hosts;
 use super::workers::{Followed, Pace};
 
 /// A job as it was read.
@@ -33,6 +37,9 @@ pub(super) struct Job {
 #[derive(Debug)]
 pub(super) struct Work {
     pub(super) template: Template,
+    pub(super) functions: Functions,
+    /// The machines that run the jobs, with `-S`.
+    pub(super) hosts: Option<Arc<Hosts>>,
     pub(super) limits: Limits,
     pub(super) retries: u32,
     pub(super) backoff: Duration,
@@ -62,6 +69,8 @@ pub(super) struct Work {
     pub(super) quiet: bool,
     pub(super) halted: AtomicBool,
     pub(super) won: AtomicBool,
+    /// True if the run stopped because all hosts were down.
+    pub(super) has_no_hosts: AtomicBool,
     /// Whether Ctrl-C has ended a job that has the terminal. We hear it, too, but maybe not before the next job would begin.
     pub(super) typed: AtomicBool,
     /// Whether nobody reads stdout any more.
@@ -104,16 +113,13 @@ pub(super) struct Finished {
     pub(super) number: u64,
     pub(super) worker: usize,
     pub(super) values: Vec<Vec<u8>>,
-    pub(super) status: Status,
-    pub(super) exit: Option<i32>,
-    pub(super) signal: Option<i32>,
+    /// The host of the last attempt, with `-S`.
+    pub(super) host: Option<Arc<str>>,
     pub(super) attempts: u32,
     pub(super) started: SystemTime,
     pub(super) took: Duration,
-    /// Stdout and stderr of the last attempt, if there was one.
-    pub(super) printed: Option<(Capture, Capture)>,
-    pub(super) left_behind: bool,
-    pub(super) trouble: Option<Trouble>,
+    /// The result of the last attempt.
+    pub(super) ending: Ending,
 }
 
 impl Finished {
@@ -122,43 +128,6 @@ impl Finished {
         match self.values.as_slice() {
             [one] => Cow::Borrowed(one),
             values => Cow::Owned(values.join(&b' ')),
-        }
-    }
-}
-
-/// How a job came out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Status {
-    Ok,
-    Failed,
-    Timeout,
-    Cancelled,
-}
-
-/// Why a job failed that has no exit code of its own.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum Trouble {
-    #[error("line {0} is too long: a job can have at most {MAX_JOB_BYTES} bytes")]
-    TooLong(u64),
-    #[error(transparent)]
-    Template(#[from] crate::pool::template::Error),
-    #[error(transparent)]
-    Process(#[from] process::Error),
-    #[error(transparent)]
-    Lost(#[from] crate::pool::capture::Error),
-    #[error("it tried to use the terminal: pass the input in a file or an option, or allow the terminal with --tty")]
-    Terminal,
-    #[error("it is still running after SIGKILL")]
-    Immortal,
-}
-
-impl Status {
-    pub(super) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Ok => "ok",
-            Self::Failed => "failed",
-            Self::Timeout => "timeout",
-            Self::Cancelled => "cancelled",
         }
     }
 }
@@ -181,29 +150,25 @@ impl Work {
             number: job.number,
             worker,
             values: Vec::new(),
-            status: Status::Failed,
-            exit: None,
-            signal: None,
+            host: None,
             attempts: 0,
             started: now(),
             took: Duration::ZERO,
-            printed: None,
-            left_behind: false,
-            trouble: None,
+            ending: Ending::new(Status::Failed, None),
         };
         match self.command(&mut finished, job) {
             Ok(command) => begun = self.attempts(&command, &mut finished).await,
-            Err(trouble) => finished.trouble = Some(trouble),
+            Err(trouble) => finished.ending.trouble = Some(trouble),
         }
         finished.took = begun.elapsed();
         self.running.fetch_sub(1, Ordering::Relaxed);
         if let Some(Err(wrong)) = self.followed.as_ref().map(Followed::look) {
             self.say(&wrong);
         }
-        if finished.attempts == 0 && finished.trouble.is_none() {
+        if finished.attempts == 0 && finished.ending.trouble.is_none() {
             return None;
         }
-        self.draw_consequences(&mut finished);
+        self.draw_consequences(&mut finished.ending);
         Some(finished)
     }
 
@@ -231,18 +196,17 @@ impl Work {
             Printing::Terminal => Streams::Terminal,
         };
         loop {
-            let Some((at, started)) = self.start(command, &streams).await else { return begun };
+            let Some((at, ending)) = self.attempt(command, &streams, finished).await else { return begun };
             if finished.attempts == 0 {
                 (finished.started, begun) = at;
             }
-            finished.attempts += 1;
-            self.attempt(started, finished).await;
-            if matches!(streams, Streams::Terminal) && (finished.signal == Some(2) || finished.exit == Some(130)) {
+            if matches!(streams, Streams::Terminal) && (ending.signal == Some(2) || ending.exit == Some(130)) {
                 self.typed.store(true, Ordering::Relaxed);
                 self.stop.cancel();
             }
-            let again =
-                matches!(finished.status, Status::Failed | Status::Timeout) && finished.attempts <= self.retries;
+            let again = matches!(ending.status, Status::Failed | Status::Timeout | Status::Lost)
+                && finished.attempts < self.retries;
+            (finished.attempts, finished.ending) = (finished.attempts.saturating_add(1), ending);
             if !again || self.stop.run_until_cancelled(sleep(pause)).await.is_none() {
                 return begun;
             }
@@ -251,12 +215,56 @@ impl Work {
         }
     }
 
-    /// Starts a command, and says when; waits for a place while the machine has none. `None` when it shall not be started
-    /// any more, or never can be.
-    async fn start(&self, command: &[OsString], streams: &Streams) -> Option<Attempt> {
+    /// Runs a command once, and notes its host. Returns `None` if it was not started.
+    async fn attempt(
+        &self,
+        command: &[OsString],
+        streams: &Streams,
+        finished: &mut Finished,
+    ) -> Option<(Start, Ending)> {
+        let slot = match &self.hosts {
+            Some(hosts) => {
+                let slot = self.stop.run_until_cancelled(hosts.slot(finished.host.as_deref())).await?;
+                if slot.is_none() {
+                    self.has_no_hosts.store(true, Ordering::Relaxed);
+                    self.stop.cancel();
+                }
+                Some(slot?)
+            }
+            None => None,
+        };
         if let Some(pace) = &self.pace {
             self.stop.run_until_cancelled(pace.turn()).await?;
         }
+        let link = slot.as_ref().and_then(|slot| slot.link.as_ref());
+        let in_bash = self.functions.resolve(command, self.template.is_script(), link.is_some());
+        let command = in_bash.as_deref().unwrap_or(command);
+        let attempt = match link {
+            Some(link) => {
+                self.places.one_started.cancel();
+                let printed = (streams.capture(self.limits.spill, false), streams.capture(self.limits.spill, true));
+                ((now(), Instant::now()), link.run(finished.number, command, printed).await)
+            }
+            None => self.attempt_here(command, streams).await?,
+        };
+        finished.host = slot.as_ref().map(|slot| Arc::clone(&slot.host));
+        Some(attempt)
+    }
+
+    async fn attempt_here(&self, command: &[OsString], streams: &Streams) -> Option<(Start, Ending)> {
+        let (at, started) = self.start(command, streams).await?;
+        let running = match started {
+            Ok(running) => running,
+            Err(error) => return Some((at, error.into())),
+        };
+        let outcome = running.until_over(&self.limits, &self.cancel).await;
+        self.places.left.notify_one();
+        Some((at, outcome.into()))
+    }
+
+    /// Starts a command, and says when; waits for a place while the machine has none. `None` when it shall not be started
+    /// any more, or never can be.
+    async fn start(&self, command: &[OsString], streams: &Streams) -> Option<Attempt> {
         let shortage = |tried: &Attempt| tried.1.as_ref().is_err_and(process::Error::is_shortage);
         let tried = self.try_start(command, streams);
         if !shortage(&tried) {
@@ -305,46 +313,11 @@ impl Work {
         (at, started)
     }
 
-    async fn attempt(&self, started: Result<Running, process::Error>, finished: &mut Finished) {
-        use std::os::unix::process::ExitStatusExt;
-        let outcome = match started {
-            Ok(running) => {
-                let outcome = running.until_over(&self.limits, &self.cancel).await;
-                self.places.left.notify_one();
-                outcome
-            }
-            Err(error) => {
-                (finished.status, finished.exit, finished.signal) = (Status::Failed, Some(error.exit_code()), None);
-                (finished.printed, finished.trouble) = (None, Some(error.into()));
-                return;
-            }
-        };
-        finished.exit = outcome.status.and_then(|status| status.code());
-        finished.signal = outcome.status.and_then(|status| status.signal());
-        finished.printed = Some((outcome.stdout, outcome.stderr));
-        finished.left_behind = outcome.left_behind;
-        finished.trouble = outcome.status.is_none().then_some(Trouble::Immortal);
-        finished.status = match outcome.end {
-            End::Itself if finished.exit == Some(0) => Status::Ok,
-            End::Itself => Status::Failed,
-            End::TimedOut => Status::Timeout,
-            End::Cancelled => Status::Cancelled,
-            End::Stopped => {
-                finished.trouble = Some(Trouble::Terminal);
-                Status::Failed
-            }
-            End::Lost(error) => {
-                finished.trouble = Some(error.into());
-                Status::Failed
-            }
-        };
-    }
-
-    fn draw_consequences(&self, finished: &mut Finished) {
-        match finished.status {
+    fn draw_consequences(&self, ending: &mut Ending) {
+        match ending.status {
             Status::Ok if self.first => {
                 if self.won.swap(true, Ordering::Relaxed) {
-                    finished.status = Status::Cancelled; // another one was quicker
+                    ending.status = Status::Cancelled; // another one was quicker
                 }
                 self.end();
             }
@@ -356,8 +329,8 @@ impl Work {
                 }
             }
             // The next one would not find more space.
-            _ if matches!(finished.trouble, Some(Trouble::Lost(_))) => self.stop.cancel(),
-            Status::Ok | Status::Failed | Status::Timeout | Status::Cancelled => {}
+            _ if matches!(ending.trouble, Some(Trouble::Output(_))) => self.stop.cancel(),
+            Status::Ok | Status::Failed | Status::Timeout | Status::Cancelled | Status::Lost => {}
         }
     }
 
@@ -377,7 +350,7 @@ impl Work {
             tracing::debug!("{what}");
         } else {
             let over_bar = if self.bar_shown.load(Ordering::Relaxed) { "\r\x1b[2K" } else { "" };
-            let _ = io::stderr().write_all(format!("{over_bar}worker-pool: {what}\n").as_bytes());
+            let _ = stdio::stderr().write_all(format!("{over_bar}worker-pool: {what}\n").as_bytes());
         }
     }
 

@@ -1,38 +1,47 @@
 //! `worker-pool`: runs a command for each line of stdin, N at a time.
 //!
 //! - `options`: what can be said, and what it means for the jobs; of these, `workers` and `halt` have a form of their own;
-//! - `run`: how the parts are put together: `reader` (`intake`), pool, printer (`report`, `text`, `event`, `bar`), `control`;
-//! - `job`: one job on its worker: attempts, and what its outcome means for the others;
+//! - `run`: how the parts are put together: `reader` (`intake`), pool (`sizing`), printer (`report`, `text`, `event`, `bar`),
+//!   `control` (`signals`);
+//! - `job`: one job on its worker: attempts, their `ending`, and what its outcome means for the others;
+//! - `remote`: jobs on other machines;
 //! - `demo`: the same pool, with numbers to double in place of commands.
 
-use clap::Parser;
+use std::ffi::OsString;
+
+use clap::{CommandFactory, Parser};
 
 use crate::cli::{Common, Failure, Output, Tool};
+use crate::pool::capture::Spill;
 
 mod bar;
 mod control;
 mod demo;
+mod ending;
 mod event;
 mod halt;
 mod intake;
 mod job;
 mod options;
 mod reader;
+mod remote;
 mod report;
 mod run;
+mod signals;
+mod sizing;
 mod text;
 mod workers;
 
 /// Run a command for each line of stdin, several at a time
 ///
-/// Each line is a job. CMD can contain {} for the line, {#} for the number of the job and {%} for the number of the worker. Without
-/// any of them, the line is appended to CMD. For a path, {.} is the path without the extension, {/} the file name, {//} the
+/// Each line is a job, but blank lines are skipped. CMD can contain {} for the line, {#} for the number of the job and {%} for the
+/// number of the worker. Without any of them, the line is appended to CMD. For a path, {.} is the path without the extension, {/} the file name, {//} the
 /// directory and {/.} the file name without the extension.
 ///
 /// Jobs can also follow ::: on the command line, or come from a file (-a). If a job has several values, {1} and {2} are the first
 /// two.
 ///
-/// CMD runs without a shell unless you use --shell. The output of a job is printed in one piece when the job ends.
+/// CMD runs without a shell unless you use --shell. It can also be a function that bash has exported. The output of a job is printed in one piece when the job ends.
 #[derive(Debug, Parser)]
 #[command(
     name = "worker-pool",
@@ -48,14 +57,17 @@ mod workers;
         find . -type f | worker-pool -n 100 -- sha256sum   # 100 files at a time\n  \
         worker-pool --joblog log --resume -- ./step {} < steps  # skips finished jobs\n  \
         worker-pool --first -- ping -c 1 < mirrors   # stops after the first success\n  \
-        worker-pool demo --workers 3 --jobs 5\n\n\
+        worker-pool --csv --header -- mail -s {subject} {to} < letters.csv\n  \
+        worker-pool -S web1/8,web2,: --workdir . ./resize ::: *.png  # through ssh\n  \
+        worker-pool demo --workers 3 --jobs 5        # workers that share a queue\n  \
+        worker-pool -j 2 --first --timeout 3s sleep ::: 1 2  # select with a timeout\n\n\
         After Ctrl-C, no new jobs start, and the running jobs finish. A second Ctrl-C ends the running jobs. Ctrl-Z pauses the \
         jobs, and fg continues them.\n\n\
         Most options have the same names as in xargs and GNU parallel. Differences: a line is always one argument, CMD runs \
-        without a shell unless you use --shell, and times have a unit, as in --delay 500ms. docs/worker-pool.md has the full \
-        comparison.\n\n\
-        Exit codes: 0 all jobs succeeded, 1 a job failed, 2 wrong command line, 6 problem on this machine, 129, 130, 131 or 143 \
-        interrupted"
+        without a shell unless you use --shell, times have a unit, as in --delay 500ms, and --retries does not count the \
+        first attempt, but --tries does. docs/worker-pool.md has the full comparison.\n\n\
+        Exit codes: 0 all jobs succeeded, 1 a job failed or was lost, 2 wrong command line, 3 no host can be reached, 5 a host \
+        cannot run jobs, 6 problem on this machine, 129, 130, 131 or 143 interrupted"
 )]
 pub struct Args {
     #[command(subcommand)]
@@ -91,6 +103,10 @@ impl Tool for Args {
             "-o" | "--open-tty" => "use --tty to give the terminal to the jobs",
             "-u" | "--ungroup" => "use --line-buffer to print lines immediately",
             "--link" | "--xapply" => "put the values of each job into one line, and split it with --colsep",
+            "--slf" | "--sshloginfile" => "pass the hosts with -S \"$(paste -s -d , FILE)\"",
+            "--transfer" | "--transferfile" | "--tf" | "--trc" | "--return" | "--basefile" => {
+                "files are not copied: use --workdir with a directory that the hosts share"
+            }
             "--results" => "use --json to get the output of each job, or the name of its file if it is long",
             "--pipe" | "--pipepart" | "--spreadstdin" => {
                 "the stdin of a job is empty: split the file, and pass the names of its parts"
@@ -100,6 +116,17 @@ impl Tool for Args {
             }
             _ => "options of the command follow its name: worker-pool [OPTIONS] CMD [ARG]...",
         })
+    }
+
+    /// Removes the colon of `--header :`, which GNU parallel requires. It would be taken for the command.
+    fn complete(mut arguments: Vec<OsString>) -> Vec<OsString> {
+        if let Some(at) = arguments.windows(2).position(|pair| pair == ["--header", ":"]) {
+            let before = Self::command().ignore_errors(true).try_get_matches_from(&arguments[..=at]);
+            if before.is_ok_and(|before| before.get_one("header") == Some(&true)) {
+                arguments.remove(at + 1);
+            }
+        }
+        arguments
     }
 
     fn common(&self) -> &Common {
@@ -113,6 +140,7 @@ impl Tool for Args {
                  worker-pool -- demo)",
             )),
             Some(Other::Demo(options)) => demo::run(options, output).await,
+            None if self.options.remote => remote::agent::serve(self.options.limits(Spill::Unnamed)).await,
             None => run::run(&self.options, &self.common, output).await,
         }
     }

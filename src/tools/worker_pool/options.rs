@@ -1,22 +1,30 @@
 //! The options, and what each says about the jobs.
 
 use std::ffi::{OsStr, OsString};
+use std::io;
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::os::fd::OwnedFd;
+use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
-use regex::bytes::RegexBuilder;
+use regex::bytes::{Regex, RegexBuilder};
+use rustix::fs::{Mode, OFlags};
 
 use crate::cli::Failure;
 use crate::cli::args::{duration, duration_or_zero};
 use crate::defaults::MAX_QUEUE;
+use crate::pool::capture::Spill;
 use crate::pool::inputs::{Inputs, Shape, Source};
 use crate::pool::joblog::{Error as LogError, Joblog, Seen, Skip};
 use crate::pool::lines::Separator;
-use crate::pool::template::{Error, Places, Template};
+use crate::pool::list::Format;
+use crate::pool::process::Limits;
+use crate::pool::template::{Error, Places, Template, number_columns};
 
 use super::halt::Halt;
-use super::workers::Workers;
+use super::remote::hosts::Wishes;
+use super::remote::login::Login;
+use super::workers::{Relative, Workers};
 
 /// What to run, and how.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
@@ -39,13 +47,16 @@ pub(super) struct Options {
     pub(super) delay: Duration,
     /// Time limit for each job; after it, the job and all its processes get SIGTERM, then SIGKILL
     #[arg(long, value_name = "DURATION", value_parser = duration)]
-    pub(super) timeout: Option<Duration>,
+    timeout: Option<Duration>,
     /// Time between SIGTERM and SIGKILL, and time limit for the output of processes that a finished job has left behind
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration_or_zero)]
-    pub(super) grace: Duration,
-    /// Number of retries for a job that fails or times out; only the output of the last attempt is printed
+    grace: Duration,
+    /// Number of retries for a job that fails, times out or is lost; only the output of the last attempt is printed
     #[arg(long, value_name = "N", default_value_t = 0)]
-    pub(super) retries: u32,
+    retries: u32,
+    /// Number of attempts including the first one, as --retries of GNU parallel counts them; 0 means no limit
+    #[arg(long, value_name = "N", conflicts_with = "retries")]
+    tries: Option<u32>,
     /// Pause before the first retry; it doubles for each further retry, up to 30s
     #[arg(long, value_name = "DURATION", default_value = "100ms", value_parser = duration_or_zero)]
     pub(super) backoff: Duration,
@@ -74,6 +85,15 @@ pub(super) struct Options {
     /// Split each line at this regular expression into the columns {1}, {2} and so on, without surrounding blanks
     #[arg(long, short = 'C', value_name = "REGEXP")]
     colsep: Option<String>,
+    /// Read jobs as CSV with the columns {1}, {2} and so on; --colsep sets another delimiter than the comma
+    #[arg(long, conflicts_with = "null")]
+    csv: bool,
+    /// Take the names of the columns from the first line, for {name} in CMD; columns are separated by tabs by default
+    #[arg(long)]
+    header: bool,
+    /// Run a job for each blank line, too; by default, blank lines are skipped as in xargs
+    #[arg(long)]
+    keep_blank: bool,
     /// String that stands for the job in CMD, instead of {}
     #[arg(short = 'I', value_name = "REPLACE", value_parser = replace)]
     replace: Option<OsString>,
@@ -95,6 +115,20 @@ pub(super) struct Options {
     /// Print the commands without running them
     #[arg(long)]
     pub(super) dry_run: bool,
+    /// Start the jobs in this directory; with -S, it must have the same path on all hosts
+    #[arg(long, visible_alias = "wd", value_name = "DIR")]
+    workdir: Option<PathBuf>,
+    /// Run the jobs on these machines through ssh; the host : is this machine, and -j applies to each host without JOBS. A job
+    /// whose host was lost may have run
+    #[arg(long, short = 'S', visible_alias = "sshlogin", value_name = "HOST[/JOBS],..", value_delimiter = ',')]
+    #[arg(value_parser = Login::parse, allow_hyphen_values = true, conflicts_with = "tty")]
+    hosts: Vec<Login>,
+    /// Copy this program to ~/.cache/netbelt on each host, and use it instead of an installed worker-pool
+    #[arg(long, requires = "hosts")]
+    bring: bool,
+    /// Run the jobs of another worker-pool, which starts this command through ssh
+    #[arg(long, hide = true, exclusive = true)]
+    pub(super) remote: bool,
     /// Command and its arguments
     #[arg(value_name = "CMD", trailing_var_arg = true)]
     command: Vec<OsString>,
@@ -139,43 +173,94 @@ impl Options {
         });
         let mut sources: Vec<_> = self.arg_file.iter().cloned().map(Source::File).collect();
         sources.extend(sources_behind(behind)?);
-        // Lines are bytes, and so is what takes them apart.
-        let separator_of_columns = |colsep: &str| RegexBuilder::new(colsep).unicode(false).build();
-        let columns = self.colsep.as_deref().map(separator_of_columns).transpose();
-        let columns = columns.map_err(|error| Failure::usage(format!("--colsep: {error}")))?;
-
         let lines = self.max_args.unwrap_or(1);
-        let is_plain = sources.is_empty() && self.max_args.is_none();
-        let numbered = match columns {
-            Some(_) => usize::MAX,
-            None if is_plain => 0,
-            None => sources.len().max(1).saturating_mul(lines),
+        let (columns, csv) = self.columns()?;
+        let has_columns = columns.is_some() || csv.is_some();
+        let numbered = match (has_columns, sources.is_empty() && self.max_args.is_none()) {
+            (true, _) => usize::MAX,
+            (false, true) => 0,
+            (false, false) => sources.len().max(1).saturating_mul(lines),
         };
         let places = Places { job: self.replace.clone().unwrap_or_else(|| "{}".into()), numbered };
-        let template = if self.shell { Template::script(command, &places) } else { Template::words(command, &places) };
-        let template = template.map_err(|error| match error {
+        // A wrong command is reported before a header is awaited.
+        self.template(command, &places, &[])?;
+
+        // With -n 0, a line only counts, so a blank line is as good as any other.
+        let format = Format { skips_blank: !self.keep_blank && lines > 0, csv, has_header: self.header };
+        let inputs = Inputs::open_as(&sources, Shape { separator: self.separator(), lines, columns }, format);
+        let inputs = inputs.map_err(|error| Failure::local(error.to_string()))?;
+        let template = self.template(command, &places, inputs.names())?;
+        let reads_stdin = sources.is_empty() || sources.iter().any(Source::is_stdin);
+        let doubt = doubt(behind_dashes && separator.is_some(), &sources);
+        let several = sources.len() > 1 || lines != 1 || has_columns;
+        Ok(Plan { template, inputs, reads_stdin, several, doubt })
+    }
+
+    /// Returns the separator of columns, or the delimiter of CSV.
+    fn columns(&self) -> Result<(Option<Regex>, Option<u8>), Failure> {
+        if self.csv {
+            return match self.colsep.as_deref().unwrap_or(",").as_bytes() {
+                br"\t" => Ok((None, Some(b'\t'))),
+                [delimiter] | [b'\\', delimiter @ (b'|' | b'.')] if !b"\"\n".contains(delimiter) => {
+                    Ok((None, Some(*delimiter)))
+                }
+                _ => Err(Failure::usage(r"with --csv, --colsep must be one character, such as ';' or '\t'")),
+            };
+        }
+        // Lines are bytes, and so is what takes them apart.
+        let regex = |colsep| RegexBuilder::new(colsep).unicode(false).build();
+        let columns = self.colsep.as_deref().or(self.header.then_some("\t")).map(regex).transpose();
+        Ok((columns.map_err(|error| Failure::usage(format!("--colsep: {error}")))?, None))
+    }
+
+    fn template(&self, command: &[OsString], places: &Places, names: &[Vec<u8>]) -> Result<Template, Failure> {
+        let command: Vec<_> = command.iter().map(|word| number_columns(word, names, self.shell)).collect();
+        let template = if self.shell { Template::script(&command, places) } else { Template::words(&command, places) };
+        template.map_err(|error| match error {
             Error::NoCommand => Failure::usage(
                 "there is no command: add one, as in ls | worker-pool -- wc -l, or use --shell to run each line as a \
                  command",
             ),
             error => Failure::usage(error.to_string()),
-        })?;
+        })
+    }
 
-        let reads_stdin = sources.is_empty() || sources.iter().any(Source::is_stdin);
-        let doubt = if behind_dashes && separator.is_some() {
-            Some(
-                "after --, the word ::: belongs to the command: to pass jobs, write worker-pool CMD ::: a b c"
-                    .to_owned(),
-            )
-        } else if sources.iter().any(|source| matches!(source, Source::Words(words) if words.is_empty())) {
-            Some("there are no jobs, because nothing follows :::".to_owned())
-        } else {
-            None
+    /// Returns the number of attempts after the first one.
+    pub(super) fn retries(&self) -> u32 {
+        self.tries.map_or(self.retries, |tries| tries.checked_sub(1).unwrap_or(u32::MAX))
+    }
+
+    pub(super) const fn limits(&self, spill: Spill) -> Limits {
+        Limits { timeout: self.timeout, grace: self.grace, spill }
+    }
+
+    /// Returns the hosts of `-S`, and how to use them.
+    pub(super) fn wishes(&self) -> Result<Option<Wishes>, Failure> {
+        let jobs = match self.workers {
+            _ if self.hosts.is_empty() => return Ok(None),
+            Some(Workers::File(_)) => return Err(Failure::usage("-j FILE does not work with -S: use a number")),
+            Some(Workers::Number(number)) => number,
+            None => Relative::DEFAULT,
         };
-        let several = sources.len() > 1 || lines != 1 || columns.is_some();
-        let inputs = Inputs::open(&sources, Shape { separator: self.separator(), lines, columns });
-        let inputs = inputs.map_err(|error| Failure::local(error.to_string()))?;
-        Ok(Plan { template, inputs, reads_stdin, several, doubt })
+        let workdir = self
+            .workdir
+            .as_deref()
+            .map(|dir| path::absolute(dir).map_err(|error| no_workdir(dir, &error)))
+            .transpose()?;
+        Ok(Some(Wishes {
+            logins: self.hosts.clone(),
+            jobs,
+            bring: self.bring,
+            workdir,
+            limits: self.limits(Spill::Unnamed),
+        }))
+    }
+
+    /// Opens the directory of `--workdir`, if this machine runs jobs.
+    pub(super) fn open_workdir(&self) -> Result<Option<OwnedFd>, Failure> {
+        let dir = self.workdir.as_deref().filter(|_| self.hosts.is_empty() || self.hosts.iter().any(Login::is_local));
+        let open = |dir: &Path| rustix::fs::open(dir, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
+        dir.map(|dir| open(dir).map_err(|error| no_workdir(dir, &error.into()))).transpose()
     }
 
     /// Whether the command follows two dashes, and so is taken as it is.
@@ -184,7 +269,7 @@ impl Options {
         before.and_then(|before| std::env::args_os().nth(before)).is_some_and(|word| word == "--")
     }
 
-    const fn separator(&self) -> Separator {
+    pub(super) const fn separator(&self) -> Separator {
         if self.null { Separator::Nul } else { Separator::Newline }
     }
 
@@ -208,6 +293,21 @@ impl Options {
             LogError::Io { .. } | LogError::InUse { .. } | LogError::Format { .. } => Failure::local(error.to_string()),
         })
     }
+}
+
+fn no_workdir(dir: &Path, error: &io::Error) -> Failure {
+    Failure::local(format!("--workdir {}: {error}", dir.display()))
+}
+
+/// Returns a likely reason why there will be no jobs.
+fn doubt(has_separator_in_command: bool, sources: &[Source]) -> Option<String> {
+    if has_separator_in_command {
+        return Some(
+            "after --, the word ::: belongs to the command: to pass jobs, write worker-pool CMD ::: a b c".to_owned(),
+        );
+    }
+    let is_empty = sources.iter().any(|source| matches!(source, Source::Words(words) if words.is_empty()));
+    is_empty.then(|| "there are no jobs, because nothing follows :::".to_owned())
 }
 
 /// What GNU parallel has between its command and its jobs.

@@ -11,6 +11,7 @@ use tokio::runtime::Handle;
 
 use crate::pool::inputs::{Count, Input, Inputs};
 use crate::pool::joblog::Seen;
+use crate::pool::template::Template;
 use crate::pool::{Jobs, quote};
 use crate::threads;
 
@@ -27,6 +28,8 @@ pub(super) struct Reader {
     pub(super) intake: Arc<Intake>,
     pub(super) bar: ProgressBar,
     pub(super) runtime: Handle,
+    /// True until a job has got the warning about carriage returns, if the jobs are lines.
+    pub(super) warns_of_returns: bool,
 }
 
 impl Reader {
@@ -39,6 +42,7 @@ impl Reader {
                     self.bar.inc(1);
                 }
                 Some(Ok(input)) => {
+                    self.check_line_end(&input, number);
                     if self.runtime.block_on(self.jobs.submit(Job { number, input })).is_err() {
                         return; // the pool has stopped
                     }
@@ -55,10 +59,27 @@ impl Reader {
 
     fn is_known(&mut self, input: &Input, number: u64) -> bool {
         let (Some(seen), Input::Values(values)) = (&mut self.seen, input) else { return false };
-        let known = self.work.template.identity(values, number).is_ok_and(|command| seen.take(&quote::line(&command)));
+        let known = is_logged(seen, &self.work.template, values, number);
         self.intake.skipped_failed.store(seen.failed(), Ordering::Relaxed);
         known
     }
+
+    fn check_line_end(&mut self, input: &Input, number: u64) {
+        if self.warns_of_returns
+            && matches!(input, Input::Values(values) if values.iter().any(|value| value.ends_with(b"\r")))
+        {
+            self.warns_of_returns = false;
+            self.work.say(&format!(
+                "job {number} ends with a carriage return, which the command gets, too (remove them with tr -d '\\r')"
+            ));
+        }
+    }
+}
+
+/// Returns true if the job log contains the command of a job, in the form of worker-pool or of GNU parallel.
+pub(super) fn is_logged(seen: &mut Seen, template: &Template, values: &[Vec<u8>], number: u64) -> bool {
+    template.identity(values, number).is_ok_and(|command| seen.take(&quote::line(&command)))
+        || template.inlined(values, number).is_some_and(|script| seen.take(&script))
 }
 
 /// Tells all who want to know how many jobs there are, if that can be known ahead.

@@ -1,5 +1,6 @@
 //! What is printed, logged and counted, and the exit code.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{self, IsTerminal, Write};
 use std::sync::Arc;
@@ -11,22 +12,28 @@ use serde::Serialize;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, interval_at};
 
+use crate::cli::escape::harmless;
 use crate::cli::measure::rounded_seconds;
+use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output};
 use crate::pool::capture::{Capture, Lines, Spilled};
-use crate::pool::joblog::{Entry, Joblog};
+use crate::pool::joblog::{Entry, Joblog, LOCAL_HOST};
 use crate::pool::{Done, Results, quote};
 use crate::tools::counted;
 
+use super::ending::{Status, Trouble};
 use super::event::JobEvent;
 use super::intake::Intake;
-use super::job::{Finished, Status, Trouble, Work};
+use super::job::{Finished, Work};
 use super::text::{Form, describe, shorten};
 
 /// A run that is over sooner needs no progress bar.
 const BAR_AFTER: Duration = Duration::from_millis(500);
 /// How often it is drawn anew.
 const BAR_TICK: Duration = Duration::from_millis(100);
+
+/// The summary names at most so many lost jobs.
+const LOST_NAMED: usize = 1000;
 
 /// Prints results as they come.
 pub(super) struct Printer {
@@ -47,6 +54,8 @@ pub(super) struct Printer {
     pub(super) interval: Arc<Notify>,
     pub(super) started: Instant,
     pub(super) tally: Tally,
+    /// Numbers of the jobs that were lost with their hosts.
+    pub(super) lost: BTreeSet<u64>,
 }
 
 /// How many jobs came out how.
@@ -58,6 +67,9 @@ pub(super) struct Tally {
     failed: u64,
     timeout: u64,
     cancelled: u64,
+    /// Counted only with `-S`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lost: Option<u64>,
 }
 
 impl Printer {
@@ -114,17 +126,20 @@ impl Printer {
     fn print_lines(&self, Lines { job, is_stderr, text }: &Lines) -> Result<(), Failure> {
         self.bar.suspend(|| {
             if *is_stderr {
-                let _ = self.form.write(job, text, &mut io::stderr().lock()); // with stderr closed there is nobody to tell
+                let _ = self.form.write(job, text, &mut stdio::stderr()); // with stderr closed there is nobody to tell
                 return Ok(());
             }
-            self.output.raw(|to| self.form.write(job, text, to))
+            self.output.write_with(|to| self.form.write(job, text, to))
         })
     }
 
     /// Prints first and logs then: whoever is killed in between does the job again, and no output is lost.
     fn print(&mut self, mut job: Finished) -> Result<(), Failure> {
-        self.tally.add(job.status);
-        let printed = job.printed.take();
+        self.tally.add(job.ending.status);
+        if job.ending.status == Status::Lost && self.lost.len() < LOST_NAMED {
+            self.lost.insert(job.number);
+        }
+        let printed = job.ending.printed.take();
         let entry = self.joblog.is_some().then(|| self.entry(&job, printed.as_ref())).flatten();
         // The bar would take the rest of an unfinished line for its own. (Asked within `suspend`, it would not answer.)
         let finish_lines = self.form.finish_lines || !self.bar.is_hidden() && io::stdout().is_terminal();
@@ -138,10 +153,11 @@ impl Printer {
         })?;
         self.update_bar();
         if let (Some(log), Some(entry)) = (&mut self.joblog, entry) {
-            log.append(&entry).map_err(|error| Failure::local(error.to_string()))?;
+            log.append_for(job.host.as_deref().unwrap_or(LOCAL_HOST), &entry)
+                .map_err(|error| Failure::local(error.to_string()))?;
         }
-        match job.trouble {
-            Some(trouble @ Trouble::Lost(_)) => Err(Failure::local(format!("job {}: {trouble}", job.number))),
+        match job.ending.trouble {
+            Some(trouble @ Trouble::Output(_)) => Err(Failure::local(format!("job {}: {trouble}", job.number))),
             _ => Ok(()),
         }
     }
@@ -155,14 +171,18 @@ impl Printer {
         let (form, input) = (Form { finish_lines, ..self.form }, job.input());
         if let Some((stdout, stderr)) = printed {
             // Whoever asked for the first success wants its output alone.
-            if stdout.bytes() > 0 && (!self.work.first || job.status == Status::Ok) {
-                self.output.raw(|to| form.copy(&input, &stdout, to))?;
+            if stdout.bytes() > 0 && (!self.work.first || job.ending.status == Status::Ok) {
+                self.output.write_with(|to| form.copy(&input, &stdout, to))?;
             }
-            let _ = form.copy(&input, &stderr, &mut io::stderr().lock()); // with stderr closed there is nobody to tell
+            let _ = form.copy(&input, &stderr, &mut stdio::stderr()); // with stderr closed there is nobody to tell
         }
         if !self.quiet {
-            let mut stderr = io::stderr().lock();
-            let say = |what: String| writeln!(stderr, "worker-pool: job {} ({}): {what}", job.number, shorten(&input));
+            let mut stderr = stdio::stderr();
+            let say = |what: String| {
+                let host = job.host.as_deref().filter(|host| *host != LOCAL_HOST).map(|host| format!(" on {host}"));
+                let (number, host, what) = (job.number, host.unwrap_or_default(), harmless(&what));
+                stderr.write_all(format!("worker-pool: job {number} ({}){host}: {what}\n", shorten(&input)).as_bytes())
+            };
             let _ = describe(job, self.work.limits.timeout, self.work.won.load(Ordering::Relaxed))
                 .into_iter()
                 .try_for_each(say);
@@ -182,14 +202,15 @@ impl Printer {
     }
 
     /// The line in the job log: none for a job that was cancelled, so that it is run by the next run.
-    fn entry(&self, job: &Finished, printed: Option<&(Capture, Capture)>) -> Option<Entry> {
+    fn entry(&self, job: &Finished, printed: Option<&(Capture, Capture)>) -> Option<Entry<Vec<u8>>> {
         let command = self.work.template.identity(&job.values, job.number).ok()?;
-        let (exit, signal) = match job.status {
+        let (exit, signal) = match job.ending.status {
             Status::Cancelled => return None,
             Status::Timeout => (-1, 15), // as GNU parallel has it
-            Status::Ok | Status::Failed => (job.exit.unwrap_or(0), job.signal.unwrap_or(0)),
+            Status::Lost => (255, 0),    // the exit code of ssh
+            Status::Ok | Status::Failed => (job.ending.exit.unwrap_or(0), job.ending.signal.unwrap_or(0)),
         };
-        if matches!(job.trouble, Some(Trouble::TooLong(_) | Trouble::Lost(_))) {
+        if matches!(job.ending.trouble, Some(Trouble::TooLong(_) | Trouble::Output(_))) {
             return None;
         }
         Some(Entry {
@@ -199,7 +220,7 @@ impl Printer {
             received: printed.map_or(0, |(stdout, _)| stdout.bytes()),
             exit: exit.into(),
             signal: signal.into(),
-            command: quote::line(&command),
+            command: quote::for_joblog(&command),
         })
     }
 
@@ -219,7 +240,7 @@ impl Printer {
         }
         // Stdout belongs to the jobs.
         let text = format!("worker-pool: {} in {:.1} s, {running} running", self.tally, interval.seconds);
-        self.bar.suspend(|| drop(writeln!(io::stderr(), "{text}")));
+        self.bar.suspend(|| drop(writeln!(stdio::stderr(), "{text}")));
         Ok(())
     }
 
@@ -229,10 +250,27 @@ impl Printer {
 
     fn update_bar(&self) {
         self.bar.inc(1);
-        let bad = self.tally.failed + self.tally.timeout;
+        let bad = self.tally.failed + self.tally.timeout + self.tally.lost.unwrap_or(0);
         if bad > 0 {
             self.bar.set_message(format!(", {bad} failed"));
         }
+    }
+
+    /// Returns the end of the last line, which names the lost jobs and hosts.
+    fn losses(&self) -> String {
+        let mut text = String::new();
+        if !self.lost.is_empty() {
+            let numbers: Vec<_> = self.lost.iter().map(u64::to_string).collect();
+            let more = if self.tally.lost > Some(LOST_NAMED as u64) { " and more" } else { "" };
+            text += &format!("; lost jobs: {}{more}", numbers.join(", "));
+        }
+        if let Some(hosts) = self.work.hosts.as_ref().map(|hosts| hosts.lost()).filter(|hosts| !hosts.is_empty()) {
+            text += &format!("; lost hosts: {}", Vec::from_iter(hosts).join(", "));
+        }
+        if self.work.has_no_hosts.load(Ordering::Relaxed) {
+            text += "; no host is left for the remaining jobs";
+        }
+        text
     }
 
     /// Whether stdin was empty.
@@ -252,6 +290,10 @@ impl Printer {
             seconds: f64,
             halted: bool,
             interrupted: bool,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            lost_jobs: Option<BTreeSet<u64>>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            lost_hosts: Option<BTreeSet<String>>,
         }
         let signal = signal.or_else(|| self.work.typed.load(Ordering::Relaxed).then_some(2));
         let skipped = self.intake.skipped.load(Ordering::Relaxed);
@@ -263,6 +305,8 @@ impl Printer {
             seconds: self.seconds(),
             halted: self.work.halted.load(Ordering::Relaxed),
             interrupted: signal.is_some(),
+            lost_jobs: self.work.hosts.is_some().then(|| self.lost.clone()),
+            lost_hosts: self.work.hosts.as_ref().map(|hosts| hosts.lost()),
         };
         let closed = matches!(&outcome, Err(failure) if failure.kind == Kind::ClosedPipe);
         if self.output.is_json() && !closed {
@@ -282,7 +326,7 @@ impl Printer {
                 failed => format!("; {failed} of them had failed (use --resume-failed to run those again)"),
             };
             let _ = writeln!(
-                io::stderr(),
+                stdio::stderr(),
                 "worker-pool: skipped {} that the job log contains{failed}",
                 counted(skipped, "job")
             );
@@ -293,17 +337,17 @@ impl Printer {
         let left = match summary.not_started {
             0 => String::new(),
             left => format!(", {left} not started"),
-        };
+        } + &self.losses();
         if let Some(signal) = signal {
             return say(Kind::Interrupted { signal }, format!("interrupted: {}{left}", self.tally));
         }
         if self.work.first {
             return match self.work.won.load(Ordering::Relaxed) {
                 true => Ok(()),
-                false => say(Kind::No, format!("no job succeeded: {}", self.tally)),
+                false => say(Kind::No, format!("no job succeeded: {}{}", self.tally, self.losses())),
             };
         }
-        match self.tally.ok == self.tally.jobs {
+        match self.tally.ok == self.tally.jobs && !self.work.has_no_hosts.load(Ordering::Relaxed) {
             true => Ok(()),
             false => say(Kind::No, format!("{}{left}", self.tally)),
         }
@@ -311,6 +355,10 @@ impl Printer {
 }
 
 impl Tally {
+    pub(super) fn new(has_hosts: bool) -> Self {
+        Self { lost: has_hosts.then_some(0), ..Self::default() }
+    }
+
     fn add(&mut self, status: Status) {
         self.jobs += 1;
         *match status {
@@ -318,6 +366,7 @@ impl Tally {
             Status::Failed => &mut self.failed,
             Status::Timeout => &mut self.timeout,
             Status::Cancelled => &mut self.cancelled,
+            Status::Lost => self.lost.get_or_insert(0),
         } += 1;
     }
 }
@@ -325,7 +374,10 @@ impl Tally {
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {} jobs succeeded", self.ok, self.jobs)?;
-        for (count, name) in [(self.failed, "failed"), (self.timeout, "timed out"), (self.cancelled, "cancelled")] {
+        let lost = self.lost.unwrap_or(0);
+        for (count, name) in
+            [(self.failed, "failed"), (self.timeout, "timed out"), (self.cancelled, "cancelled"), (lost, "lost")]
+        {
             if count > 0 {
                 write!(f, ", {count} {name}")?;
             }

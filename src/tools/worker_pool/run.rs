@@ -4,13 +4,14 @@
 //! thread that waits for results and for whoever reads stdout. So none of them holds up the main thread, which hears
 //! signals whatever else stands still.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
-use std::thread;
 
+use rustix::process::fchdir;
 use serde::Serialize;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -18,25 +19,31 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::signals::Signals;
+use crate::cli::stdio;
 use crate::cli::{Common, Failure, Kind, Output};
-use crate::defaults::{FOLLOWED_WORKERS, OUTPUT_QUEUE, WINDOW_PER_WORKER};
+use crate::defaults::{MAX_WORKERS, OUTPUT_QUEUE};
 use crate::pool::capture::Spill;
+use crate::pool::functions::Functions;
 use crate::pool::inputs::Input;
 use crate::pool::joblog::Seen;
-use crate::pool::process::{self, Cancel, Limits, TERMINAL};
+use crate::pool::lines::Separator;
+use crate::pool::process::{Cancel, TERMINAL};
+use crate::pool::quote;
 use crate::pool::template::Template;
-use crate::pool::{Pool, files, quote};
 use crate::threads;
 
 use super::bar::hidden_bar;
-use super::control::{Control, Pause, Urgent};
+use super::control::Control;
 use super::intake::Intake;
 use super::job::{Places, Printing, Work};
 use super::options::{Options, Plan};
-use super::reader::{Reader, count_ahead, stdin_is_nothing};
+use super::reader::{Reader, count_ahead, is_logged, stdin_is_nothing};
+use super::remote::hosts::{self, Connections, Hosts};
 use super::report::{Printer, Tally};
+use super::signals::{Pause, Urgent};
+use super::sizing::pool_for;
 use super::text::Form;
-use super::workers::{Followed, Pace, Workers};
+use super::workers::{Followed, Pace, Workers, processors};
 
 /// Runs the jobs.
 pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> Result<(), Failure> {
@@ -52,10 +59,19 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     if options.tty {
         has_terminal(stdin_is_terminal)?;
     }
-    let (workers, followed) = workers(options)?;
+    let say = |what: &str| {
+        if !common.quiet {
+            let _ = writeln!(stdio::stderr(), "worker-pool: {what}");
+        }
+    };
+    let workdir = options.open_workdir()?;
+    let (hosts, mut connections, signals) = connect(options, say).await?;
+    let (workers, followed) = workers(options, hosts.as_deref())?;
     let (joblog, seen) = options.open_joblog()?;
+    // All files on the command line are open.
+    workdir.map(fchdir).transpose().map_err(|error| Failure::local(format!("--workdir: {error}")))?;
     // From here on signals are heard; before, they would have ended us.
-    let signals = Signals::patient()?;
+    let signals = signals.map_or_else(Signals::patient, Ok)?;
     let urgent = Urgent::new()?;
     let pause = Pause::new()?;
 
@@ -66,8 +82,12 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         (false, false) => Printing::Collected,
     };
     let count = plan.inputs.counter();
-    let work = Arc::new(work(options, plan.template, followed, printing, common, output)?);
-    let pool = within_files(pool(options, workers, &work), workers, options, &work)?;
+    let work = Arc::new(Work { hosts, ..work(options, plan.template, followed, printing, common, output)? });
+    if let Some(hosts) = &work.hosts {
+        let on_host = Arc::clone(&work);
+        connections.serve(hosts, &work.cancel, &work.groups, &move |what: &str| on_host.say(what));
+    }
+    let pool = pool_for(options, workers, &work)?;
     let on_worker = Arc::clone(&work);
     let (jobs, results) = pool
         .start(move |worker, job| {
@@ -82,11 +102,6 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     if live || options.halt.is_share() {
         count_ahead(count, &bar, &intake, &work);
     }
-    let say = |what: &str| {
-        if !common.quiet {
-            let _ = writeln!(io::stderr(), "worker-pool: {what}");
-        }
-    };
     if stdin_is_terminal {
         plan.doubt.take().into_iter().for_each(|doubt| say(&doubt));
         say("reading jobs from the terminal, one per line; press Ctrl-D after the last one");
@@ -99,6 +114,7 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         intake: Arc::clone(&intake),
         bar: bar.clone(),
         runtime: Handle::current(),
+        warns_of_returns: options.separator() == Separator::Newline,
     };
     let (tell, finished) = oneshot::channel();
     let interval = Arc::new(Notify::new());
@@ -115,7 +131,8 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         live,
         interval: Arc::clone(&interval),
         started: Instant::now(),
-        tally: Tally::default(),
+        tally: Tally::new(work.hosts.is_some()),
+        lost: BTreeSet::new(),
     };
     let runtime = Handle::current();
     // Neither is waited for: one may stand in a read, the other in a write, for as long as others please.
@@ -126,11 +143,13 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     threads::spawn("reader", move || reader.run()).map_err(no_thread("reads jobs"))?;
 
     let mut control = Control { work, signals, urgent, pause, interval, json: output.is_json(), signal: None };
-    let Some((printer, outcome)) = control.until(finished).await? else {
+    let printed = control.until(finished).await;
+    connections.close().await;
+    let Some((printer, outcome)) = printed? else {
         let signal = control.signal.unwrap_or_default();
         return Err(Failure::new(
             Kind::Interrupted { signal },
-            "interrupted before all output was printed, because the reader of stdout is too slow",
+            "interrupted before all output was printed, because the reader of stdout is too slow or a host does not answer",
         ));
     };
     if printer.saw_no_jobs() {
@@ -140,6 +159,20 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         }
     }
     printer.conclude(outcome, control.signal)
+}
+
+/// Connects to the hosts of `-S`. Signals are handled from then on, because ssh ignores them.
+async fn connect(
+    options: &Options,
+    say: impl Fn(&str),
+) -> Result<(Option<Arc<Hosts>>, Connections, Option<Signals>), Failure> {
+    let Some(wishes) = options.wishes()? else { return Ok((None, Connections::default(), None)) };
+    let mut signals = Signals::patient()?;
+    let (hosts, connections) = tokio::select! {
+        connected = hosts::connect(&wishes, say) => connected?,
+        signal = signals.stop() => return Err(Failure::new(Kind::Interrupted { signal }, "interrupted while connecting")),
+    };
+    Ok((Some(Arc::new(hosts)), connections, Some(signals)))
 }
 
 /// Jobs can have the terminal if there is one, and nobody else reads from it.
@@ -153,16 +186,24 @@ fn has_terminal(jobs_come_from_it: bool) -> Result<(), Failure> {
 }
 
 /// How many workers there are, and what may change that.
-fn workers(options: &Options) -> Result<(NonZeroUsize, Option<Followed>), Failure> {
+fn workers(options: &Options, hosts: Option<&Hosts>) -> Result<(NonZeroUsize, Option<Followed>), Failure> {
+    if let Some(slots) = hosts.map(Hosts::slots) {
+        let too_many = || {
+            Failure::usage(format!(
+                "the hosts would run {slots} jobs at a time, but {MAX_WORKERS} is the limit: lower -j"
+            ))
+        };
+        return Ok((NonZeroUsize::new(slots).filter(|_| slots <= MAX_WORKERS).ok_or_else(too_many)?, None));
+    }
     Ok(match &options.workers {
-        Some(Workers::Number(number)) => (*number, None),
+        Some(Workers::Number(number)) => (number.on(processors()), None),
         Some(Workers::File(path)) => {
             let (followed, number) =
-                Followed::new(path.clone()).map_err(|wrong| Failure::usage(format!("--workers: {wrong}")))?;
+                Followed::new(path).map_err(|wrong| Failure::usage(format!("--workers: {wrong}")))?;
             (number, Some(followed))
         }
         None if options.tty => (NonZeroUsize::MIN, None),
-        None => (thread::available_parallelism().unwrap_or(NonZeroUsize::MIN), None),
+        None => (processors(), None),
     })
 }
 
@@ -178,12 +219,10 @@ fn work(
     let mark = getrandom::u64().map_err(|error| Failure::local(format!("cannot get random bytes: {error}")))?;
     Ok(Work {
         template,
-        limits: Limits {
-            timeout: options.timeout,
-            grace: options.grace,
-            spill: if output.is_json() { Spill::Named } else { Spill::Unnamed },
-        },
-        retries: options.retries,
+        functions: Functions::exported(),
+        hosts: None,
+        limits: options.limits(if output.is_json() { Spill::Named } else { Spill::Unnamed }),
+        retries: options.retries(),
         backoff: options.backoff,
         halt: options.halt,
         failed: AtomicU64::new(0),
@@ -201,28 +240,11 @@ fn work(
         quiet: common.quiet,
         halted: AtomicBool::new(false),
         won: AtomicBool::new(false),
+        has_no_hosts: AtomicBool::new(false),
         typed: AtomicBool::new(false),
         unread: AtomicBool::new(false),
         bar_shown: AtomicBool::new(false),
     })
-}
-
-/// A pool of so many workers; where a file may ask for more, those are there, and wait.
-fn pool(options: &Options, workers: NonZeroUsize, work: &Work) -> Pool {
-    let mut pool = match &work.followed {
-        Some(followed) => Pool::new(workers.max(MOST)).size(followed.size.clone()).queue(workers.saturating_mul(TWO)),
-        None => Pool::new(workers),
-    };
-    pool = pool.stop_with(work.stop.clone()).alone_until(work.places.one_started.clone());
-    if let Some(queue) = options.queue {
-        pool = pool.queue(queue);
-    }
-    match (options.window, &work.followed) {
-        _ if !options.keep_order => pool,
-        (Some(window), _) => pool.keep_order_within(window),
-        (None, Some(_)) => pool.keep_order_within(workers.max(MANY).saturating_mul(WINDOW)),
-        (None, None) => pool.keep_order(),
-    }
 }
 
 /// Prints what would be run.
@@ -247,7 +269,7 @@ fn dry_run(Plan { template, inputs, .. }: Plan, mut seen: Option<Seen>, output: 
         let Input::Values(values) = input else { return Err(bad("the line is too long".to_owned())) };
         let command = template.identity(&values, job).map_err(|error| bad(error.to_string()))?;
         let command = quote::line(&command);
-        if seen.as_mut().is_some_and(|seen| seen.take(&command)) {
+        if seen.as_mut().is_some_and(|seen| is_logged(seen, &template, &values, job)) {
             summary.skipped += 1;
             continue;
         }
@@ -256,48 +278,3 @@ fn dry_run(Plan { template, inputs, .. }: Plan, mut seen: Option<Seen>, output: 
     }
     if output.is_json() { output.result(&summary, String::new) } else { Ok(()) }
 }
-
-/// Files of a worker's thread: those of its runtime, and of the command that it starts.
-const FILES_PER_THREAD: u64 = 3 + process::FILES_TO_START;
-/// Files that are open now and then: stdout to watch its reader, stdin to count jobs, `/proc`.
-const OTHER_FILES: u64 = 4;
-
-/// Fits the pool to how many files may be open. A job may have long output, which takes files until it is printed.
-fn within_files(pool: Pool, workers: NonZeroUsize, options: &Options, work: &Work) -> Result<Pool, Failure> {
-    let ever = if work.followed.is_some() { workers.max(MOST) } else { workers };
-    // The threads leave most of the files to the jobs.
-    let most = usize::try_from(files::left() / (4 * FILES_PER_THREAD)).unwrap_or(usize::MAX);
-    let threads = Pool::threads_for(ever).min(NonZeroUsize::new(most).unwrap_or(NonZeroUsize::MIN));
-    // Without an order, a worker has one result in its hands, one on its way, and a job.
-    let window = if options.keep_order { options.window } else { Some(ever.saturating_mul(THREE)) };
-    let open = window.unwrap_or(ever.saturating_mul(WINDOW)).get() as u64;
-    let files = |jobs: u64, threads: NonZeroUsize| {
-        OTHER_FILES + threads.get() as u64 * FILES_PER_THREAD + jobs.saturating_mul(process::FILES)
-    };
-    // What is no job's has to be below the limit that commands get.
-    if files::left() >= files(0, threads) {
-        files::raise(files(open, threads));
-    }
-    let room = files::left();
-    let jobs = room.saturating_sub(files(0, threads)) / process::FILES;
-    let Some(jobs) = NonZeroUsize::new(usize::try_from(jobs).unwrap_or(usize::MAX)) else {
-        return Err(Failure::local(format!(
-            "cannot start a job: the limit of open files leaves {room}, but {} are needed (raise it with ulimit -n)",
-            files(1, threads)
-        )));
-    };
-    if jobs < workers {
-        work.say(&format!(
-            "at most {jobs} of {workers} jobs run at the same time, because of the limit of open files (see ulimit -n)"
-        ));
-    }
-    let pool = pool.threads(threads);
-    Ok(if jobs.get() as u64 >= open { pool } else { pool.open_at_most(jobs) })
-}
-
-const TWO: NonZeroUsize = NonZeroUsize::new(2).unwrap();
-const THREE: NonZeroUsize = NonZeroUsize::new(3).unwrap();
-/// Where a file says how many workers there are, results are held back as for so many at least: it may say more later.
-const MANY: NonZeroUsize = NonZeroUsize::new(64).unwrap();
-const MOST: NonZeroUsize = NonZeroUsize::new(FOLLOWED_WORKERS).unwrap();
-const WINDOW: NonZeroUsize = NonZeroUsize::new(WINDOW_PER_WORKER).unwrap();

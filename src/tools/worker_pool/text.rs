@@ -6,7 +6,8 @@ use std::time::Duration;
 use crate::pool::capture::{Capture, Spilled};
 use crate::pool::quote;
 
-use super::job::{Finished, Status};
+use super::ending::Status;
+use super::job::Finished;
 
 /// How the output of jobs is printed.
 #[derive(Clone, Copy, Debug)]
@@ -81,19 +82,20 @@ pub(super) fn describe(job: &Finished, timeout: Option<Duration>, won: bool) -> 
         0 | 1 => String::new(),
         many => format!(" ({many} attempts)"),
     };
-    let what = match (job.status, &job.trouble, job.signal) {
+    let what = match (job.ending.status, &job.ending.trouble, job.ending.signal) {
         (Status::Ok, ..) => None,
         (Status::Cancelled, None, _) if won => None, // as it should be
         (_, Some(trouble), _) => Some(trouble.to_string()),
         (Status::Timeout, ..) => {
             Some(format!("timed out after {}", humantime::format_duration(timeout.unwrap_or_default())))
         }
+        (Status::Lost, ..) => Some("lost with its connection; it may have run".to_owned()),
         (Status::Cancelled, ..) => Some("cancelled".to_owned()),
         (Status::Failed, _, Some(signal)) => Some(format!("ended by signal {signal}")),
-        (Status::Failed, ..) => Some(format!("exit code {}", job.exit.unwrap_or_default())),
+        (Status::Failed, ..) => Some(format!("exit code {}", job.ending.exit.unwrap_or_default())),
     };
     all.extend(what.map(|what| what + &attempts));
-    if job.left_behind {
+    if job.ending.left_behind {
         all.push("it left processes behind, and their output is lost from now on (redirect it to a file)".to_owned());
     }
     all

@@ -63,6 +63,11 @@ impl Net {
         inside(command, inner)
     }
 
+    /// Cuts a machine off, without a sign to either side.
+    pub(crate) fn cut(&self, number: u8) {
+        self.ip(0, &format!("link set to{number} nomaster"));
+    }
+
     fn name(&self, number: u8) -> String {
         format!("{}-{number}", self.prefix)
     }

@@ -8,7 +8,7 @@ use crate::common::{Process, run, signal, write_script};
 
 #[test]
 fn each_line_is_a_job_and_is_appended_to_the_command() {
-    let ended = pool_of("a b\nc\n\nlast", &["--", "printf", "<%s>\n"]).expect(0);
+    let ended = pool_of("a b\nc\n\nlast", &["--keep-blank", "--", "printf", "<%s>\n"]).expect(0);
     assert_eq!(sorted(&ended.stdout), ["<>", "<a b>", "<c>", "<last>"]);
     assert_eq!(ended.stderr, "");
 }
@@ -214,4 +214,26 @@ fn a_command_named_demo_can_be_run() {
     let mut command = pool(&["--", "demo"]);
     command.env("PATH", format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap()));
     assert_eq!(run_with(command, "x\n").expect(0).stdout, "mine x\n");
+}
+
+#[test]
+fn tries_count_the_first_attempt_and_retries_do_not() {
+    for (option, number, attempts) in
+        [("--tries", "1", 1), ("--tries", "3", 3), ("--retries", "3", 4), ("--tries", "0", 6)]
+    {
+        let dir = tempfile::tempdir().unwrap();
+        let script = "echo >> tries; [ $(wc -l < tries) = 6 ] # {}";
+        let ended = pool_in(dir.path(), "a", &[option, number, "--backoff", "0s", "--json", "--shell", script]);
+        assert_eq!(jobs_and_summary(&ended).0[0]["attempts"], attempts, "{option} {number}");
+    }
+}
+
+#[test]
+fn workdir_applies_to_jobs_and_not_to_the_job_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let arguments = ["--workdir", "sub", "--joblog", "log", "touch"];
+    pool_in(dir.path(), "a", &arguments).expect(6).says(&["--workdir sub", "No such file"]);
+    fs::create_dir(dir.path().join("sub")).unwrap();
+    pool_in(dir.path(), "a", &arguments).expect(0);
+    assert!(dir.path().join("sub/a").exists() && dir.path().join("log").exists());
 }

@@ -12,7 +12,7 @@ fn lines(log: &Path) -> Vec<Vec<String>> {
     let text = fs::read_to_string(log).unwrap();
     let mut lines = text.lines();
     assert_eq!(lines.next(), Some(HEADER));
-    lines.map(|line| line.split('\t').map(str::to_owned).collect()).collect()
+    lines.map(|line| line.splitn(9, '\t').map(str::to_owned).collect()).collect()
 }
 
 /// Runs `sh -c script sh JOB` for these jobs, with `log` as the job log in `dir`; gives what was run.
@@ -38,7 +38,7 @@ fn the_log_has_the_columns_of_gnu_parallel() {
     assert_eq!(column(5), ["4", "0", "0", "0", "3"]);
     assert_eq!(column(6), ["0", "3", "0", "-1", "0"]);
     assert_eq!(column(7), ["0", "0", "9", "15", "0"]);
-    assert_eq!(column(8)[4], r"sh -c $'printf \'x\ty\''");
+    assert_eq!(column(8)[4], "sh -c 'printf '\"'\"'x\ty'\"'\"");
     let seconds: Vec<f64> = column(2).iter().chain(&column(3)).map(|text| text.trim().parse().unwrap()).collect();
     assert!(seconds[0] > 1.6e9 && seconds[8] >= 2.0, "{seconds:?}");
 }
@@ -227,4 +227,35 @@ fn gnu_parallel_goes_on_where_we_were_and_we_where_it_was() {
     let theirs = run(parallel(&["--resume", "echo", "did", ":::", "a b", "c", "d"])).expect(0);
     assert_eq!(theirs.stdout, "did d\n");
     assert_eq!(lines(&dir.path().join("log")).len(), 3);
+
+    let jobs = b"http://h/a%20b?c=d,e\0it's\0'\0ada@h\0a\tb\0a\nb\0caf\xe9\0";
+    let commands = || {
+        let log = fs::read(dir.path().join("log")).unwrap();
+        fs::remove_file(dir.path().join("log")).unwrap();
+        let lines = log.split(|byte| *byte == b'\n');
+        lines.map(|line| line.splitn(9, |byte| *byte == b'\t').last().unwrap().to_vec()).collect::<Vec<_>>()
+    };
+    commands();
+    for (command, shell) in
+        [(&["echo"][..], None), (&["echo", "--a=b,c", "x/{}.y"], None), (&["echo {} | cat"], Some("--shell"))]
+    {
+        run_with(parallel(&[&["-0"], command].concat()), jobs).expect(0);
+        let ours = [&["-0", "-j1", "--joblog", "log", "--resume"], shell.as_slice(), command].concat();
+        assert_eq!(pool_in(dir.path(), jobs, &ours).expect(0).says(&["skipped 7 jobs"]).stdout, "", "{command:?}");
+        let theirs = commands();
+        if command == ["echo"] {
+            pool_in(dir.path(), jobs, &ours).expect(0);
+            assert_eq!(commands(), theirs);
+        }
+    }
+}
+
+#[test]
+fn log_of_release_7e886a0_is_resumed() {
+    let dir = tempfile::tempdir().unwrap();
+    let commands = ["echo http://h/a%20b", r"echo 'it'\''s'", r"echo $'a\tb\351\''"];
+    let lines = commands.map(|command| format!("1\t:\t1700000000.125\t     0.001\t0\t2\t0\t0\t{command}\n"));
+    fs::write(dir.path().join("log"), format!("{HEADER}\n{}", lines.concat())).unwrap();
+    let jobs = b"http://h/a%20b\nit's\nnew\na\tb\xe9'\n";
+    assert_eq!(pool_in(dir.path(), jobs, &["--joblog", "log", "--resume", "echo"]).expect(0).stdout, "new\n");
 }

@@ -133,6 +133,16 @@ fn with_any_number_of_processes_all_jobs_are_run_or_it_says_that_it_cannot_start
 }
 
 #[test]
+fn jobs_that_start_processes_have_room_as_under_xargs() {
+    let dir = tempfile::tempdir().unwrap();
+    for processes in [13, 16, 18] {
+        let Some(mut command) = limited_to(processes, idle_user(), dir.path(), "worker-pool") else { return };
+        command.args(["-j4", "--shell", "sleep 0.2 | cat; echo {}"]);
+        assert_eq!(sorted(&run_with(command, seq(12)).expect(0).stdout), sorted(&seq(12)), "{processes} processes");
+    }
+}
+
+#[test]
 fn a_job_that_was_never_started_is_not_in_the_log_and_is_run_by_the_next_run() {
     let dir = tempfile::tempdir().unwrap();
     let logged = ["--joblog", "log", "--resume", "-j2", "--", "echo"];

@@ -16,7 +16,7 @@ fn a_shell_runs_pipelines_with_the_job_as_one_word() {
 
 #[test]
 fn without_a_command_each_line_is_one() {
-    let ended = pool_of("echo a | tr a b\nexit 3\n\n", &["--shell", "--json"]).expect(1);
+    let ended = pool_of("echo a | tr a b\nexit 3\n\n", &["--shell", "--json", "--keep-blank"]).expect(1);
     let (jobs, _) = jobs_and_summary(&ended);
     let exits: Vec<_> = jobs.iter().map(|job| job["exit"].as_i64()).collect();
     assert_eq!((exits, &jobs[0]["stdout"]), (vec![Some(0), Some(3), Some(0)], &"b\n".into()));
@@ -63,4 +63,27 @@ fn a_dry_run_shows_what_can_be_pasted_into_a_shell() {
     let mut pasted = Command::new("sh");
     pasted.args(["-c", &ended.stdout]);
     assert_eq!(run(pasted).expect(0).stdout, "s'ti\n", "{}", ended.stdout);
+}
+
+#[test]
+fn job_works_in_arithmetic_case_and_here_documents() {
+    for (script, job, wanted) in [
+        ("echo $(({} * 2)) \"$((1 + {}))\"", "21", "42 22\n"),
+        ("echo \"$(case {} in x) ;; a*) printf '<%s>' {};; esac)\"", "a  *", "<a  *>\n"),
+        ("case 'a b' in {}) echo pattern;; *) echo text;; esac", "a*", "text\n"),
+        ("cat <<END\nit's {} $(printf '<%s>' {})\nEND\nprintf '<%s>' {}", "$a  b", "it's $a  b <$a  b>\n<$a  b>"),
+    ] {
+        assert_eq!(pool_of(job, &["--shell", script]).expect(0).stdout, wanted, "{script}");
+    }
+    pool_of("a[$(touch pwned)]", &["--shell", "echo $(({}))"]).expect(1).says(&["not a whole number"]);
+    pool_of("a", &["--shell", "cat <<'END'\n{}\nEND"]).expect(2).says(&["quoted delimiter"]);
+}
+
+#[test]
+fn function_that_bash_exports_is_a_command() {
+    let script = r#"inner() { printf '<%s>' "$@"; }; show() { [[ $1 ]] && inner "$@"; }; export -f inner show
+        "$0" show x ::: 'a $b' && "$0" --shell 'show {} | tr c C' ::: 'c d' && "$0" --shell ::: 'show e'"#;
+    let mut command = Command::new("bash");
+    command.args(["-c", script, env!("CARGO_BIN_EXE_worker-pool")]);
+    assert_eq!(run(command).expect(0).stdout, "<x><a $b><C d><e>");
 }

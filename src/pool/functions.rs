@@ -1,0 +1,46 @@
+//! Commands that use functions which bash has exported (`export -f`). Only bash can run them.
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
+
+/// The exported functions: each name, and its variable as `NAME=VALUE`.
+#[derive(Debug, Default)]
+pub struct Functions(Vec<(Vec<u8>, OsString)>);
+
+impl Functions {
+    /// Finds the functions in the environment of this process. bash exports `f` as `BASH_FUNC_f%%`, or on some systems as `BASH_FUNC_f()`.
+    pub fn exported() -> Self {
+        let function = |(variable, value): (OsString, OsString)| {
+            let name = variable.as_bytes().strip_prefix(b"BASH_FUNC_")?;
+            let name = name.strip_suffix(b"%%").or_else(|| name.strip_suffix(b"()"))?;
+            Some((name.to_vec(), [&*variable, &value].join("=".as_ref())))
+        };
+        Self(std::env::vars_os().filter_map(function).collect())
+    }
+
+    /// Returns the command in a form that bash runs, if it calls a function. `is_script` means that it is `sh -c SCRIPT`.
+    ///
+    /// For another machine, the command also contains all functions, because they can call each other.
+    pub fn resolve(&self, command: &[OsString], is_script: bool, is_remote: bool) -> Option<Vec<OsString>> {
+        let is_function = |word: &[u8]| self.0.iter().any(|(name, _)| name == word);
+        let (bash, rest) = match command {
+            _ if self.0.is_empty() => return None,
+            [_, _, script, ..] if is_script => {
+                let mut words = script.as_bytes().split(|byte| b" \t\n;&|()<>`\"'".contains(byte));
+                words.any(is_function).then_some((&["bash"][..], &command[1..]))?
+            }
+            _ => {
+                is_function(command.first()?.as_bytes()).then_some((&["bash", "-c", r#""$@""#, "bash"][..], command))?
+            }
+        };
+        let definitions =
+            [OsString::from("env")].into_iter().chain(self.0.iter().map(|(_, variable)| variable.clone()));
+        Some(
+            definitions
+                .filter(|_| is_remote)
+                .chain(bash.iter().map(OsString::from))
+                .chain(rest.iter().cloned())
+                .collect(),
+        )
+    }
+}

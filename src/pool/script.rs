@@ -1,0 +1,222 @@
+//! Determines how a shell reads each placeholder of a script (POSIX.1-2024, Shell Command Language, 2.2, 2.6 and 2.7.4).
+//!
+//! A job is a parameter of the script, so a wrong result here can split a job into words, or add quotes to it.
+
+use std::collections::VecDeque;
+
+/// Stands for a placeholder. A script cannot contain this byte.
+pub(super) const PLACE: u8 = 0;
+
+/// How the shell reads a parameter at a place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Context {
+    /// The shell splits it into words, unless it has double quotes.
+    Word,
+    /// In double quotes or in a here-document. The shell does not split it, and quotes around it would be wrong.
+    Text,
+    /// In `$((..))`. Quotes are not special, and the shell evaluates the value.
+    Arithmetic,
+    /// In single quotes. The shell does not expand it.
+    SingleQuotes,
+    /// In a here-document with a quoted delimiter. The shell does not expand it.
+    QuotedDocument,
+}
+
+/// Returns the context of each [`PLACE`] in the script.
+pub(super) fn contexts(script: &[u8]) -> Vec<Context> {
+    let mut scanner =
+        Scanner { rest: script, open: Vec::new(), documents: VecDeque::new(), is_command: true, found: Vec::new() };
+    let mut before = b'\n';
+    while !scanner.rest.is_empty() {
+        scanner.step(before);
+        before = script[script.len() - scanner.rest.len() - 1];
+    }
+    scanner.found
+}
+
+/// A construct that has begun and not yet ended.
+#[derive(Debug, PartialEq, Eq)]
+enum Open {
+    Double,
+    /// A subshell, or `$(`.
+    Parenthesis,
+    Backtick,
+    /// One parenthesis of an arithmetic expansion.
+    Arithmetic,
+    /// In `case`, a closing parenthesis ends a pattern.
+    Case,
+    Document(Document),
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Document {
+    delimiter: Vec<u8>,
+    is_quoted: bool,
+    strips_tabs: bool,
+}
+
+struct Scanner<'a> {
+    rest: &'a [u8],
+    open: Vec<Open>,
+    /// Here-documents that begin after the current line.
+    documents: VecDeque<Document>,
+    /// True if the next word is the first of a command. Only there, `case` and `esac` are reserved words.
+    is_command: bool,
+    found: Vec<Context>,
+}
+
+const WORD_ENDS: &[u8] = b" \t\n;&|()<>";
+
+impl Scanner<'_> {
+    /// Reads at least one byte.
+    fn step(&mut self, before: u8) {
+        if before == b'\n' && self.document_line() {
+            return;
+        }
+        let context = match self.open.last() {
+            Some(Open::Double | Open::Document(_)) => Context::Text,
+            Some(Open::Arithmetic) => Context::Arithmetic,
+            Some(Open::Parenthesis | Open::Backtick | Open::Case) | None => Context::Word,
+        };
+        match (self.rest, self.open.last()) {
+            ([b'\\', next, ..], _) if *next != PLACE => self.skip(2, context),
+            ([b'$', b'(', b'(', ..], _) => {
+                self.open.push(Open::Arithmetic);
+                self.begin(3, Open::Arithmetic);
+            }
+            ([b'$', b'(', ..], _) => self.begin(2, Open::Parenthesis),
+            ([b'`', ..], Some(Open::Backtick))
+            | ([b'"', ..], Some(Open::Double))
+            | ([b')', ..], Some(Open::Parenthesis | Open::Arithmetic)) => self.end(),
+            ([b'`', ..], _) => self.begin(1, Open::Backtick),
+            ([b'(', ..], Some(Open::Arithmetic)) => self.begin(1, Open::Arithmetic),
+            _ if context == Context::Word => self.code(WORD_ENDS.contains(&before) || before == b'`'),
+            _ => self.skip(1, context),
+        }
+    }
+
+    /// Reads a token outside quotes.
+    fn code(&mut self, begins_word: bool) {
+        match self.rest {
+            [b'"', ..] => self.begin(1, Open::Double),
+            [b'(', ..] => self.begin(1, Open::Parenthesis),
+            [b'\'', rest @ ..] => {
+                self.is_command = false;
+                self.skip(until(rest, b"'") + 2, Context::SingleQuotes);
+            }
+            [b'#', ..] if begins_word => self.skip(until(self.rest, b"\n"), Context::Word),
+            [b'<', b'<', b'<', ..] => self.skip(3, Context::Word),
+            [b'<', b'<', ..] => self.announce_document(),
+            [b' ' | b'\t', ..] => self.skip(1, Context::Word),
+            [end @ (b'\n' | b';' | b'&' | b'|' | b')'), ..] => {
+                self.is_command = true;
+                self.open.extend(if *end == b'\n' { self.documents.pop_front().map(Open::Document) } else { None });
+                self.skip(1, Context::Word);
+            }
+            _ => self.word(begins_word),
+        }
+    }
+
+    /// Reads a reserved word, or one byte of another word.
+    fn word(&mut self, begins_word: bool) {
+        let word = if begins_word && self.is_command { &self.rest[..until(self.rest, b" \t\n;&|()<>`")] } else { b"" };
+        self.is_command =
+            matches!(word, b"if" | b"then" | b"elif" | b"else" | b"while" | b"until" | b"do" | b"{" | b"!");
+        match word {
+            b"case" => self.open.push(Open::Case),
+            b"esac" => drop(self.open.pop_if(|open| *open == Open::Case)),
+            _ => {}
+        }
+        self.skip(if self.is_command { word.len() } else { 1 }, Context::Word);
+    }
+
+    /// Reads `<<`, and the delimiter after it.
+    fn announce_document(&mut self) {
+        let strips_tabs = self.rest.starts_with(b"<<-");
+        let operator = 2 + usize::from(strips_tabs);
+        let start = operator + self.rest[operator..].iter().take_while(|byte| b" \t".contains(byte)).count();
+        let (mut end, mut quote, mut delimiter) = (start, None, Vec::new());
+        for &byte in &self.rest[start..] {
+            match (byte, quote) {
+                (_, Some(open)) if byte == open => quote = None,
+                (b'\'' | b'"', None) => quote = Some(byte),
+                (b'\\', None) => {}
+                (_, None) if WORD_ENDS.contains(&byte) => break,
+                _ => delimiter.push(byte),
+            }
+            end += 1;
+        }
+        self.documents.push_back(Document { is_quoted: delimiter.len() < end - start, delimiter, strips_tabs });
+        self.skip(end, Context::QuotedDocument);
+    }
+
+    /// Reads a whole line if it ends a here-document, or if the shell expands nothing in it. Returns false for other lines.
+    fn document_line(&mut self) -> bool {
+        let Some(Open::Document(document)) = self.open.last() else { return false };
+        let line = &self.rest[..until(self.rest, b"\n")];
+        let tabs = line.iter().take_while(|byte| document.strips_tabs && **byte == b'\t').count();
+        if line[tabs..] == document.delimiter {
+            self.open.pop();
+            self.open.extend(self.documents.pop_front().map(Open::Document));
+            self.is_command = true;
+        } else if !document.is_quoted {
+            return false;
+        }
+        self.skip(line.len() + 1, Context::QuotedDocument);
+        true
+    }
+
+    fn begin(&mut self, length: usize, open: Open) {
+        self.is_command = matches!(open, Open::Parenthesis | Open::Backtick);
+        self.open.push(open);
+        self.rest = &self.rest[length..];
+    }
+
+    fn end(&mut self) {
+        // The parenthesis may have enclosed a pattern of `case`, which a command follows.
+        self.is_command = self.open.pop() == Some(Open::Parenthesis) && self.open.last() == Some(&Open::Case);
+        self.rest = &self.rest[1..];
+    }
+
+    /// Skips up to `length` bytes, whose placeholders have this context.
+    fn skip(&mut self, length: usize, context: Context) {
+        let (skipped, rest) = self.rest.split_at(length.min(self.rest.len()));
+        self.found.extend(skipped.iter().filter(|byte| **byte == PLACE).map(|_| context));
+        self.rest = rest;
+    }
+}
+
+/// Returns the number of bytes in front of the first of `ends`.
+fn until(text: &[u8], ends: &[u8]) -> usize {
+    text.iter().take_while(|byte| !ends.contains(byte)).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::Context::*;
+    use super::*;
+
+    #[test]
+    fn each_construct_gives_its_places_their_context() {
+        for (script, wanted) in [
+            ("echo $(( (@ + 1) << 2 )) @ \"$((@)) @\"", &[Arithmetic, Word, Arithmetic, Text][..]),
+            ("echo $(( $(wc -l < @) * @ ))", &[Word, Arithmetic]),
+            ("echo \"$(case @ in a) echo @;; (b) case x in y) : @; esac;; esac) @\"", &[Word, Word, Word, Text]),
+            ("echo \"$(echo case) @ $(if :; then case a in a) : @\nesac; fi) @\"", &[Text, Word, Text]),
+            ("cat <<END > @\nit's \"@\" $(echo @)\n END\n@\nEND\necho @", &[Word, Text, Word, Text, Word]),
+            ("cat <<-A << 'B C'\n\t@\n\tA\n@\nB C\necho @", &[Text, QuotedDocument, Word]),
+            ("cat <<\\A\nit's\nA\ncat <<< @\necho @ '@'", &[Word, Word, SingleQuotes]),
+        ] {
+            assert_eq!(contexts(script.replace('@', "\0").as_bytes()), wanted, "{script}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_script_has_one_context_for_each_place(script in "(\0|case |esac|<<|\\$\\(|[-\n\t a;#()`'\"\\\\]){0,30}") {
+            prop_assert_eq!(contexts(script.as_bytes()).len(), script.matches('\0').count());
+        }
+    }
+}

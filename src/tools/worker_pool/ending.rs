@@ -1,0 +1,85 @@
+//! How one attempt of a job ended, on this machine or on another one.
+
+use std::os::unix::process::ExitStatusExt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::defaults::MAX_JOB_BYTES;
+use crate::pool::capture::{self, Capture};
+use crate::pool::process::{self, End, Outcome};
+use crate::pool::template;
+
+/// The result of an attempt.
+#[derive(Debug)]
+pub(crate) struct Ending {
+    pub(super) status: Status,
+    pub(super) exit: Option<i32>,
+    pub(super) signal: Option<i32>,
+    /// Stdout and stderr, if the command ran.
+    pub(super) printed: Option<(Capture, Capture)>,
+    pub(super) left_behind: bool,
+    pub(super) trouble: Option<Trouble>,
+}
+
+/// The status of a job in the results.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Status {
+    Ok,
+    Failed,
+    Timeout,
+    Cancelled,
+    /// The connection to its host ended before its result arrived.
+    Lost,
+}
+
+/// Why a job failed that has no exit code of its own.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Trouble {
+    #[error("line {0} is too long: a job can have at most {MAX_JOB_BYTES} bytes")]
+    TooLong(u64),
+    #[error(transparent)]
+    Template(#[from] template::Error),
+    #[error(transparent)]
+    Process(#[from] process::Error),
+    #[error(transparent)]
+    Output(#[from] capture::Error),
+    #[error("it tried to use the terminal: pass the input in a file or an option, or allow the terminal with --tty")]
+    Terminal,
+    #[error("it is still running after SIGKILL")]
+    Immortal,
+    /// One of the other cases on another machine.
+    #[error("{0}")]
+    Remote(String),
+}
+
+impl Ending {
+    /// An ending without an exit code and without output.
+    pub(super) const fn new(status: Status, trouble: Option<Trouble>) -> Self {
+        Self { status, exit: None, signal: None, printed: None, left_behind: false, trouble }
+    }
+}
+
+impl From<process::Error> for Ending {
+    fn from(error: process::Error) -> Self {
+        Self { exit: Some(error.exit_code()), ..Self::new(Status::Failed, Some(error.into())) }
+    }
+}
+
+impl From<Outcome> for Ending {
+    fn from(outcome: Outcome) -> Self {
+        let exit = outcome.status.and_then(|status| status.code());
+        let immortal = outcome.status.is_none().then_some(Trouble::Immortal);
+        let (status, trouble) = match outcome.end {
+            End::Itself if exit == Some(0) => (Status::Ok, immortal),
+            End::Itself => (Status::Failed, immortal),
+            End::TimedOut => (Status::Timeout, immortal),
+            End::Cancelled => (Status::Cancelled, immortal),
+            End::Stopped => (Status::Failed, Some(Trouble::Terminal)),
+            End::Lost(error) => (Status::Failed, Some(error.into())),
+        };
+        let signal = outcome.status.and_then(|status| status.signal());
+        let printed = Some((outcome.stdout, outcome.stderr));
+        Self { status, exit, signal, printed, left_behind: outcome.left_behind, trouble }
+    }
+}

@@ -1,0 +1,210 @@
+//! `worker-pool --remote`: runs the jobs that arrive on stdin, and reports them on stdout.
+//!
+//! When the connection ends or is silent, the agent ends its jobs with all their processes. It reports nothing about them, so the pool
+//! counts them as lost.
+
+use std::ffi::{OsStr, OsString};
+use std::io::{BufRead, Read, Write};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::messages::{self, Base64, Event, HEARTBEAT, MAX_LINE, Order, Request, Setup, VERSION};
+use crate::cli::signals::Signals;
+use crate::cli::{Failure, Kind, stdio};
+use crate::defaults::{OUTPUT_QUEUE, START_PATIENCE, START_PAUSE};
+use crate::pool::capture::{Lines, Live};
+use crate::pool::files;
+use crate::pool::groups::Groups;
+use crate::pool::process::{self, Cancel, Limits, Running, Streams};
+use crate::threads;
+use crate::tools::entropy;
+use crate::tools::worker_pool::ending::Ending;
+use crate::tools::worker_pool::signals::Urgent;
+use crate::tools::worker_pool::workers::processors;
+
+/// Serves one pool until its connection ends.
+pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
+    let (mut signals, mut urgent) = (Signals::patient()?, Urgent::new()?);
+    let closed = CancellationToken::new();
+    let no_thread = |error| Failure::local(format!("cannot start a thread: {error}"));
+    let events = start_writer(closed.clone()).map_err(no_thread)?;
+    let mut requests = start_reader().map_err(no_thread)?;
+    let runner = Runner { limits, cancel: Cancel::default(), groups: Arc::default(), events, closed };
+    runner.send(&Event::Ready { version: VERSION.to_owned(), processors: processors().get() }).await;
+    let mut agent = Agent { runner, jobs: JoinSet::new(), patience: None, paused_at: None };
+    let (mut heartbeat, mut missed) = (interval(HEARTBEAT), 0);
+    heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let ended = loop {
+        tokio::select! {
+            request = requests.recv() => {
+                missed = 0;
+                let Some(request) = request else { break Ok(()) };
+                if let Err(failure) = request.and_then(|request| agent.handle(request)) {
+                    break Err(failure);
+                }
+            }
+            // A pool that is paused sends no heartbeats.
+            _ = heartbeat.tick(), if agent.patience.is_some() && agent.paused_at.is_none() => {
+                let _ = agent.runner.events.try_send(messages::line(&Event::Heartbeat)); // a full queue has other signs of life
+                missed += 1;
+                if Some(missed) > agent.patience {
+                    break Err(Failure::new(Kind::Deadline, "the pool has sent no heartbeat"));
+                }
+            }
+            Some(_) = agent.jobs.join_next() => {}
+            () = agent.runner.closed.cancelled() => break Ok(()),
+            signal = signals.stop() => break Err(Failure::new(Kind::Interrupted { signal }, "stopped by a signal")),
+            signal = urgent.next() => break Err(Failure::new(Kind::Interrupted { signal }, "stopped by a signal")),
+        }
+    };
+    agent.runner.closed.cancel();
+    agent.obey(Order::Continue);
+    agent.obey(Order::End);
+    agent.jobs.join_all().await;
+    ended
+}
+
+struct Agent {
+    runner: Runner,
+    jobs: JoinSet<()>,
+    /// See [`Setup::patience`]. Without a setup, there are no heartbeats.
+    patience: Option<u64>,
+    paused_at: Option<Instant>,
+}
+
+impl Agent {
+    fn handle(&mut self, request: Request) -> Result<(), Failure> {
+        match request {
+            Request::Run { argv_base64, .. } if argv_base64.is_empty() => {
+                return Err(Failure::usage("a job has no command"));
+            }
+            Request::Run { job, argv_base64 } => {
+                let command = argv_base64.into_iter().map(|word| OsString::from_vec(word.0)).collect();
+                self.jobs.spawn(self.runner.clone().run(job, command, format!("{:016x}", entropy()?)));
+            }
+            Request::Order { order } => self.obey(order),
+            Request::Setup { setup } => self.set_up(&setup)?,
+        }
+        Ok(())
+    }
+
+    fn set_up(&mut self, setup: &Setup) -> Result<(), Failure> {
+        if let Some(dir) = setup.workdir_base64.as_ref().map(|dir| OsStr::from_bytes(&dir.0)) {
+            std::env::set_current_dir(dir)
+                .map_err(|error| Failure::local(format!("--workdir {}: {error}", dir.display())))?;
+        }
+        files::raise((setup.jobs as u64).saturating_add(1).saturating_mul(process::FILES));
+        (self.runner.limits.timeout, self.runner.limits.grace) = (setup.timeout, setup.grace);
+        self.patience = Some(setup.patience);
+        let _ = self.runner.events.try_send(messages::line(&Event::Accepted)); // the queue is empty before the first job
+        Ok(())
+    }
+
+    fn obey(&mut self, order: Order) {
+        let Runner { cancel, groups, .. } = &self.runner;
+        match order {
+            Order::Heartbeat => {}
+            Order::Pause => {
+                groups.pause(); // it cannot fail, because this thread also starts the jobs
+                self.paused_at.get_or_insert_with(Instant::now);
+            }
+            Order::Continue => self.paused_at.take().into_iter().for_each(|since| groups.go_on(since.elapsed())),
+            Order::End => cancel.end.cancel(),
+            Order::Kill => cancel.kill.cancel(),
+        }
+    }
+}
+
+/// What each job needs.
+#[derive(Clone)]
+struct Runner {
+    limits: Limits,
+    cancel: Cancel,
+    groups: Arc<Groups>,
+    events: mpsc::Sender<Vec<u8>>,
+    /// Cancelled when the connection has ended.
+    closed: CancellationToken,
+}
+
+impl Runner {
+    async fn run(self, job: u64, command: Vec<OsString>, mark: String) {
+        let (to, mut lines) = mpsc::channel(1);
+        let run = async {
+            let streams = Streams::Live(Live { job: Arc::new([]), to });
+            let mut ending: Ending = match self.start(&command, &mark, &streams).await {
+                Ok(running) => running.until_over(&self.limits, &self.cancel).await.into(),
+                Err(error) => error.into(),
+            };
+            // The captures keep the channel open. They contain the last lines if those have no newline.
+            let rest =
+                ending.printed.take().map(|(stdout, stderr)| [stdout, stderr].map(|capture| capture.head().to_vec()));
+            (ending, rest.unwrap_or_default())
+        };
+        let forward = async {
+            while let Some(Lines { is_stderr, text, .. }) = lines.recv().await {
+                self.send(&Event::Output { job, is_stderr, base64: Base64(text) }).await;
+            }
+        };
+        let ((ending, rest), ()) = tokio::join!(run, forward);
+        for (is_stderr, text) in [false, true].into_iter().zip(rest).filter(|(_, text)| !text.is_empty()) {
+            self.send(&Event::Output { job, is_stderr, base64: Base64(text) }).await;
+        }
+        let Ending { status, exit, signal, left_behind, trouble, .. } = ending;
+        let error = trouble.map(|trouble| trouble.to_string());
+        self.send(&Event::Job { job, status, exit, signal, left_behind, error }).await;
+    }
+
+    /// Starts a command. At a limit of processes or files, waits while other jobs run.
+    async fn start(&self, command: &[OsString], mark: &str, streams: &Streams) -> Result<Running, process::Error> {
+        let (mut pause, mut alone) = (*START_PAUSE.start(), Duration::ZERO);
+        loop {
+            match process::start(command, mark.to_owned(), streams, &self.limits, &self.groups) {
+                Err(error) if error.is_shortage() && alone < START_PATIENCE && !self.cancel.end.is_cancelled() => {}
+                started => return started,
+            }
+            alone = if self.groups.count() == 0 { alone + pause } else { Duration::ZERO };
+            sleep(pause).await;
+            pause = (pause * 2).min(*START_PAUSE.end());
+        }
+    }
+
+    async fn send(&self, event: &Event) {
+        self.closed.run_until_cancelled(self.events.send(messages::line(event))).await;
+    }
+}
+
+/// Starts the thread that reads the requests. It ends at the end of stdin.
+fn start_reader() -> std::io::Result<mpsc::Receiver<Result<Request, Failure>>> {
+    let (requests, received) = mpsc::channel(OUTPUT_QUEUE);
+    threads::spawn("requests", move || {
+        let (mut stdin, mut line) = (stdio::stdin(), Vec::new());
+        while stdin.by_ref().take(MAX_LINE as u64).read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
+            let wrong = |_| Failure::usage("--remote is for worker-pool -S, and stdin has a line that is not from it");
+            if requests.blocking_send(serde_json::from_slice(&line).map_err(wrong)).is_err() {
+                return;
+            }
+            line.clear();
+        }
+    })?;
+    Ok(received)
+}
+
+/// Starts the thread that writes the events. It blocks while the link is cut, so the main thread must not do this work.
+fn start_writer(closed: CancellationToken) -> std::io::Result<mpsc::Sender<Vec<u8>>> {
+    let (events, mut queue) = mpsc::channel::<Vec<u8>>(OUTPUT_QUEUE / 4);
+    threads::spawn("events", move || {
+        let mut lines = Vec::new();
+        while queue.blocking_recv_many(&mut lines, OUTPUT_QUEUE) > 0 {
+            if stdio::stdout().write_all(&std::mem::take(&mut lines).concat()).is_err() {
+                return closed.cancel();
+            }
+        }
+    })?;
+    Ok(events)
+}

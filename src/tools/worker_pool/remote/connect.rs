@@ -1,0 +1,195 @@
+//! From the name of a host to an agent that accepts jobs.
+
+use std::num::NonZeroUsize;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+
+use sha2::{Digest, Sha256};
+use tokio::io::AsyncWriteExt;
+use tokio::time::timeout;
+
+use super::messages::{self, Event, Request, Setup, VERSION};
+use super::ssh::{Exit, NoLine, Ssh};
+use crate::cli::{Failure, Kind};
+use crate::wire::hex;
+
+/// Seconds between the keepalive messages of ssh, unless the user's configuration sets them.
+const ALIVE_INTERVAL: u64 = 5;
+/// Seconds that a login may take. This is enough to type a password.
+const LOGIN_PATIENCE: u64 = 60;
+/// Lines that the start-up files of a remote shell may print.
+const MAX_NOISE: usize = 1000;
+/// The exit code of a shell that cannot find a command.
+const NOT_FOUND: i32 = 127;
+
+/// Connects to one host.
+#[derive(Debug)]
+pub(super) struct Connector {
+    host: String,
+    /// Options for ssh.
+    options: Vec<String>,
+    binary: Option<Arc<Binary>>,
+    /// Missed heartbeats after which the agent ends its jobs.
+    pub(super) patience: u64,
+}
+
+/// This program, for `--bring`.
+#[derive(Debug)]
+pub(super) struct Binary {
+    bytes: Vec<u8>,
+    /// Its path on a host, for a shell.
+    path: String,
+    /// The output of `uname -sm` on this machine.
+    system: String,
+}
+
+impl Binary {
+    pub(super) fn own() -> io::Result<Self> {
+        let bytes = fs::read("/proc/self/exe")?;
+        let mut path = concat!("~/.cache/netbelt/worker-pool-", env!("CARGO_PKG_VERSION"), "-").to_owned();
+        hex::push(&Sha256::digest(&bytes)[..8], &mut path);
+        let system = String::from_utf8_lossy(&Command::new("uname").arg("-sm").output()?.stdout).trim().to_owned();
+        Ok(Self { bytes, path, system })
+    }
+
+    /// Returns a command for any login shell that stores its stdin as this program. The file gets its name only when it is complete.
+    fn install_command(&self) -> String {
+        let Self { path, system, .. } = self;
+        let size = self.bytes.len();
+        format!(
+            "sh -c 's=$(uname -sm); [ \"$s\" = \"{system}\" ] || {{ echo \"it runs $s, but this program is for {system}\" >&2; exit 1; }}; \
+             t={path}.$$; mkdir -p ~/.cache/netbelt && cat >\"$t\" && [ $(wc -c <\"$t\") -eq {size} ] && chmod 755 \"$t\" && \
+             mv \"$t\" {path} || {{ rm -f \"$t\"; exit 1; }}'"
+        )
+    }
+}
+
+impl Connector {
+    /// Asks ssh for the user's configuration of the host, and adds the time limits that it lacks.
+    pub(super) async fn new(host: &str, binary: Option<Arc<Binary>>) -> Result<Self, Failure> {
+        let mut ssh = Ssh::start(&["-G", host]).map_err(|error| no_ssh(&error))?;
+        let mut configuration = Vec::new();
+        while let (Ok(line), ..MAX_NOISE) = (ssh.output.line(LOGIN_PATIENCE).await, configuration.len()) {
+            configuration.push(String::from_utf8_lossy(&line).into_owned());
+        }
+        if ssh.close().await.code == Some(NOT_FOUND) {
+            return Err(Failure::local("-S requires the command ssh: install the OpenSSH client"));
+        }
+        let number = |name| {
+            let value = configuration.iter().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok());
+            value.filter(|value| *value > 0)
+        };
+        let mut options = vec!["-T".to_owned()];
+        let interval = number("serveraliveinterval ");
+        options.extend(interval.is_none().then(|| format!("-oServerAliveInterval={ALIVE_INTERVAL}")));
+        options.extend(number("connecttimeout ").is_none().then(|| "-oConnectTimeout=10".to_owned()));
+        // ssh disconnects one interval later. The jobs on a lost host are thus told to end before they are retried on another one.
+        let patience = interval.unwrap_or(ALIVE_INTERVAL).saturating_mul(number("serveralivecountmax ").unwrap_or(3));
+        Ok(Self { host: host.to_owned(), options, binary, patience: patience.max(3) })
+    }
+
+    /// Prevents questions at later logins, which would appear among the output of jobs.
+    pub(super) fn never_ask(&mut self) {
+        self.options.push("-oBatchMode=yes".to_owned());
+    }
+
+    /// Starts an agent. `setup` gets the number of the host's processors.
+    ///
+    /// The failure has the kind `Unreachable` if ssh cannot log in.
+    pub(super) async fn connect(&self, setup: impl FnOnce(NonZeroUsize) -> Setup) -> Result<(Ssh, Setup), Failure> {
+        let (mut ssh, processors) = match (self.start_agent().await?, &self.binary) {
+            (Err(Exit { code: Some(NOT_FOUND), .. }), Some(binary)) => {
+                self.install(binary).await?;
+                self.start_agent().await?
+            }
+            (started, _) => started,
+        }
+        .map_err(|exit| self.no_agent(exit))?;
+        let setup = setup(processors);
+        let _ = ssh.input.write_all(&messages::line(&Request::Setup { setup: setup.clone() })).await; // the answer shows a failure
+        match next_event(&mut ssh).await {
+            Ok(Event::Accepted) => Ok((ssh, setup)),
+            Ok(_) | Err(_) => Err(self.failure(ssh.close().await, "cannot run jobs on", "")),
+        }
+    }
+
+    async fn start_agent(&self) -> Result<Result<(Ssh, NonZeroUsize), Exit>, Failure> {
+        let program = self.binary.as_ref().map_or("worker-pool", |binary| &binary.path);
+        let mut ssh = self.ssh(&format!("{program} --remote"))?;
+        match next_event(&mut ssh).await {
+            Ok(Event::Ready { version, processors }) if version == VERSION => {
+                Ok(Ok((ssh, NonZeroUsize::new(processors).unwrap_or(NonZeroUsize::MIN))))
+            }
+            Ok(Event::Ready { version, .. }) => Err(self.other_version(&format!("version {version}"))),
+            Err(NoLine::Closed) => Ok(Err(ssh.close().await)),
+            Err(why @ NoLine::Silent(_)) => Ok(Err(Exit { code: None, message: Some(why.to_string()) })),
+            Ok(_) | Err(NoLine::Invalid) => Ok(Err(Exit { code: Some(0), message: Some(NoLine::Invalid.to_string()) })),
+        }
+    }
+
+    async fn install(&self, binary: &Binary) -> Result<(), Failure> {
+        let mut ssh = self.ssh(&binary.install_command())?;
+        for part in binary.bytes.chunks(64 << 10) {
+            if !matches!(timeout(Duration::from_secs(LOGIN_PATIENCE), ssh.input.write_all(part)).await, Ok(Ok(()))) {
+                break; // the exit code shows the failure
+            }
+        }
+        match ssh.finish(LOGIN_PATIENCE).await {
+            Exit { code: Some(0), .. } => Ok(()),
+            exit => Err(self.failure(exit, "cannot copy worker-pool to", "")),
+        }
+    }
+
+    fn ssh(&self, command: &str) -> Result<Ssh, Failure> {
+        let arguments: Vec<_> = self.options.iter().map(String::as_str).chain([&self.host, command]).collect();
+        Ssh::start(&arguments).map_err(|error| no_ssh(&error))
+    }
+
+    fn no_agent(&self, exit: Exit) -> Failure {
+        match (exit.code, &self.binary) {
+            (_, Some(_)) => {
+                self.failure(exit, "cannot start worker-pool on", " (scripts/static.sh builds it without libraries)")
+            }
+            (Some(NOT_FOUND), None) => Failure::new(
+                Kind::Peer,
+                format!("{} has no worker-pool in its PATH: install it there, or add --bring", self.host),
+            ),
+            (Some(2), None) => self.other_version("a version without --remote"),
+            (_, None) => self.failure(exit, "cannot start worker-pool on", ""),
+        }
+    }
+
+    fn other_version(&self, version: &str) -> Failure {
+        let host = &self.host;
+        Failure::new(
+            Kind::Peer,
+            format!("worker-pool on {host} is {version}, and this is version {VERSION}: add --bring"),
+        )
+    }
+
+    fn failure(&self, Exit { code, message }: Exit, what: &str, hint: &str) -> Failure {
+        let why = message.unwrap_or_else(|| NoLine::Closed.to_string());
+        match code {
+            Some(255) | None => Failure::new(Kind::Unreachable, format!("cannot connect to {}: {why}", self.host)),
+            Some(_) => Failure::new(Kind::Peer, format!("{what} {}: {why}{hint}", self.host)),
+        }
+    }
+}
+
+/// Returns the next event. Skips the text that the start-up files of a remote shell print, which may lack its newline.
+async fn next_event(ssh: &mut Ssh) -> Result<Event, NoLine> {
+    for _ in 0..MAX_NOISE {
+        let line = ssh.output.line(LOGIN_PATIENCE).await?;
+        let start = memchr::memmem::find(&line, br#"{"event":"#).unwrap_or_default();
+        if let Ok(event) = serde_json::from_slice(&line[start..]) {
+            return Ok(event);
+        }
+    }
+    Err(NoLine::Invalid)
+}
+
+fn no_ssh(error: &io::Error) -> Failure {
+    Failure::local(format!("cannot start ssh: {error}"))
+}

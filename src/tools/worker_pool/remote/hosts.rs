@@ -1,0 +1,277 @@
+//! All hosts of a pool: their free slots, and new connections after a loss.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Mutex, watch};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::connect::{Binary, Connector};
+use super::link::{self, Link};
+use super::login::Login;
+use super::messages::{Base64, Setup};
+use super::ssh::{NoLine, Ssh};
+use crate::cli::escape::harmless;
+use crate::cli::{Failure, Kind};
+use crate::pool::groups::Groups;
+use crate::pool::process::{Cancel, Limits};
+use crate::tools::worker_pool::workers::{Relative, processors};
+
+/// Pauses before the attempts to connect again. The last one repeats.
+const RECONNECT_PAUSES: [u64; 6] = [1, 1, 2, 5, 10, 30];
+/// After so many failed attempts, jobs stop waiting for a host.
+const ATTEMPTS_AWAITED: usize = 3;
+/// Heartbeats for which the pool waits longer than the agent, which needs time to end its jobs.
+const HEAD_START: u64 = 5;
+
+/// What the command line says about the hosts.
+#[derive(Clone, Debug)]
+pub(crate) struct Wishes {
+    pub(crate) logins: Vec<Login>,
+    /// Jobs on a host whose login has no number.
+    pub(crate) jobs: Relative,
+    pub(crate) bring: bool,
+    pub(crate) workdir: Option<PathBuf>,
+    pub(crate) limits: Limits,
+}
+
+/// The hosts, as the workers see them.
+#[derive(Debug)]
+pub(crate) struct Hosts {
+    all: watch::Sender<Vec<Host>>,
+    /// Jobs get slots in the order in which they ask.
+    turn: Mutex<()>,
+}
+
+#[derive(Debug)]
+struct Host {
+    name: Arc<str>,
+    slots: usize,
+    running: usize,
+    state: State,
+    was_lost: bool,
+}
+
+#[derive(Debug)]
+enum State {
+    Local,
+    Connected(Link),
+    Connecting,
+    Down,
+}
+
+/// The right to run one job on a host, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Slot<'a> {
+    hosts: &'a Hosts,
+    index: usize,
+    pub(crate) host: Arc<str>,
+    /// `None` for this machine.
+    pub(crate) link: Option<Link>,
+}
+
+/// The connections of the hosts.
+#[derive(Debug, Default)]
+pub(crate) struct Connections {
+    unused: Vec<(usize, Connection)>,
+    tasks: JoinSet<()>,
+    closing: CancellationToken,
+}
+
+#[derive(Debug)]
+struct Connection {
+    connector: Connector,
+    ssh: Ssh,
+    setup: Setup,
+}
+
+/// Connects to all hosts at the same time. A host that cannot be reached is reported with `say` and left out, unless it is the last one.
+pub(crate) async fn connect(wishes: &Wishes, say: impl Fn(&str)) -> Result<(Hosts, Connections), Failure> {
+    let binary = wishes.bring.then(|| Binary::own().map(Arc::new)).transpose();
+    let binary = binary.map_err(|error| Failure::local(format!("--bring cannot read this program: {error}")))?;
+    let (mut all, mut attempts) = (Vec::new(), JoinSet::new());
+    for (index, login) in wishes.logins.iter().enumerate() {
+        let (state, slots) =
+            if login.is_local() { (State::Local, wishes.slots(login, processors())) } else { (State::Down, 0) };
+        all.push(Host { name: login.name.as_str().into(), slots, running: 0, state, was_lost: !login.is_local() });
+        if !login.is_local() {
+            let attempt = wishes.clone().connect(login.clone(), binary.clone());
+            attempts.spawn_local(async move { (index, attempt.await) });
+        }
+    }
+    let mut connections = Connections::default();
+    while let Some(Ok((index, attempt))) = attempts.join_next().await {
+        match attempt {
+            Ok(connection) => {
+                let host = &mut all[index];
+                (host.slots, host.state, host.was_lost) = (connection.setup.jobs, State::Connecting, false);
+                connections.unused.push((index, connection));
+            }
+            Err(failure) if failure.kind != Kind::Unreachable => return Err(failure),
+            Err(failure) if attempts.is_empty() && all.iter().all(|host| host.slots == 0) => return Err(failure),
+            Err(failure) => say(&format!("{}; this host is not used", harmless(&failure.message))),
+        }
+    }
+    Ok((Hosts { all: watch::Sender::new(all), turn: Mutex::default() }, connections))
+}
+
+impl Wishes {
+    fn slots(&self, login: &Login, processors: NonZeroUsize) -> usize {
+        login.jobs.unwrap_or_else(|| self.jobs.on(processors)).get()
+    }
+
+    async fn connect(self, login: Login, binary: Option<Arc<Binary>>) -> Result<Connection, Failure> {
+        let mut connector = Connector::new(&login.name, binary).await?;
+        let setup = |processors| Setup {
+            jobs: self.slots(&login, processors),
+            timeout: self.limits.timeout,
+            grace: self.limits.grace,
+            workdir_base64: self.workdir.as_ref().map(|dir| Base64(dir.as_os_str().as_bytes().to_vec())),
+            patience: connector.patience,
+        };
+        let (ssh, setup) = connector.connect(setup).await?;
+        connector.never_ask();
+        Ok(Connection { connector, ssh, setup })
+    }
+}
+
+impl Hosts {
+    /// Returns the number of jobs that all hosts together run at the same time.
+    pub(crate) fn slots(&self) -> usize {
+        self.all.borrow().iter().map(|host| host.slots).sum()
+    }
+
+    /// Returns the names of the hosts that could not be reached at some time.
+    pub(crate) fn lost(&self) -> BTreeSet<String> {
+        self.all.borrow().iter().filter(|host| host.was_lost).map(|host| host.name.to_string()).collect()
+    }
+
+    /// Waits for a free slot on the host with the least load. Returns `None` if all hosts are down.
+    ///
+    /// A retry avoids the host of the `last` attempt while another host is connected.
+    pub(crate) async fn slot(&self, last: Option<&str>) -> Option<Slot<'_>> {
+        // A retry does not take the turn, because it would keep other jobs from the host that it avoids.
+        let _turn = if last.is_none() { Some(self.turn.lock().await) } else { None };
+        let mut changes = self.all.subscribe();
+        loop {
+            let mut slot = None;
+            self.all.send_if_modified(|all| {
+                slot = choose(all, last).map(|index| {
+                    let host = &mut all[index];
+                    host.running += 1;
+                    let link = if let State::Connected(link) = &host.state { Some(link.clone()) } else { None };
+                    Slot { hosts: self, index, host: Arc::clone(&host.name), link }
+                });
+                false // a slot that is taken helps no other job
+            });
+            if slot.is_some() || self.all.borrow().iter().all(|host| matches!(host.state, State::Down)) {
+                return slot;
+            }
+            changes.changed().await.ok()?;
+        }
+    }
+
+    fn change(&self, index: usize, change: impl FnOnce(&mut Host)) {
+        self.all.send_modify(|all| change(&mut all[index]));
+    }
+}
+
+fn choose(all: &[Host], last: Option<&str>) -> Option<usize> {
+    let is_up = |host: &Host| match &host.state {
+        State::Local => true,
+        State::Connected(link) => link.is_open(),
+        State::Connecting | State::Down => false,
+    };
+    let avoided = last.filter(|last| all.iter().any(|host| is_up(host) && *host.name != **last));
+    let free = all
+        .iter()
+        .enumerate()
+        .filter(|(_, host)| is_up(host) && host.running < host.slots && Some(&*host.name) != avoided);
+    free.min_by(|(_, one), (_, other)| (one.running * other.slots).cmp(&(other.running * one.slots)))
+        .map(|(index, _)| index)
+}
+
+impl Drop for Slot<'_> {
+    fn drop(&mut self) {
+        self.hosts.change(self.index, |host| host.running -= 1);
+    }
+}
+
+impl Connections {
+    /// Starts to carry jobs. The jobs on the hosts are cancelled and paused together with the local ones.
+    pub(crate) fn serve(
+        &mut self,
+        hosts: &Arc<Hosts>,
+        cancel: &Cancel,
+        groups: &Arc<Groups>,
+        say: &(impl Fn(&str) + Clone + 'static),
+    ) {
+        for (index, connection) in self.unused.drain(..) {
+            let (hosts, groups, closing) = (Arc::clone(hosts), Arc::clone(groups), self.closing.clone());
+            let keeper = Keeper { hosts, index, cancel: cancel.clone(), groups, closing, say: say.clone() };
+            self.tasks.spawn_local(keeper.run(connection));
+        }
+    }
+
+    /// Closes the connections, and waits until the ssh processes have ended.
+    pub(crate) async fn close(self) {
+        self.closing.cancel();
+        self.tasks.join_all().await;
+    }
+}
+
+/// Keeps one host connected.
+struct Keeper<S> {
+    hosts: Arc<Hosts>,
+    index: usize,
+    cancel: Cancel,
+    groups: Arc<Groups>,
+    closing: CancellationToken,
+    say: S,
+}
+
+impl<S: Fn(&str)> Keeper<S> {
+    async fn run(self, Connection { connector, mut ssh, setup }: Connection) {
+        let name = Arc::clone(&self.hosts.all.borrow()[self.index].name);
+        loop {
+            let (link, carrier) = link::open(setup.jobs);
+            self.hosts.change(self.index, |host| host.state = State::Connected(link));
+            let carry =
+                carrier.run(&mut ssh, setup.patience.saturating_add(HEAD_START), &self.cancel, self.groups.pauses());
+            let Some(why) = self.closing.run_until_cancelled(carry).await else { return drop(ssh.close().await) };
+            self.hosts.change(self.index, |host| (host.state, host.was_lost) = (State::Connecting, true));
+            let message = ssh.close().await.message.filter(|_| matches!(why, NoLine::Closed));
+            (self.say)(&format!(
+                "lost the connection to {name}: {}",
+                harmless(&message.unwrap_or_else(|| why.to_string()))
+            ));
+            let Some(again) = self.closing.run_until_cancelled(self.reconnect(&connector, &setup)).await else {
+                return;
+            };
+            (self.say)(&format!("connected to {name} again"));
+            ssh = again;
+        }
+    }
+
+    async fn reconnect(&self, connector: &Connector, setup: &Setup) -> Ssh {
+        let mut attempts = 0;
+        loop {
+            sleep(Duration::from_secs(RECONNECT_PAUSES[attempts.min(RECONNECT_PAUSES.len() - 1)])).await;
+            attempts += 1;
+            match connector.connect(|_| setup.clone()).await {
+                Ok((ssh, _)) => return ssh,
+                Err(failure) if attempts == ATTEMPTS_AWAITED => {
+                    (self.say)(&harmless(&failure.message));
+                    self.hosts.change(self.index, |host| host.state = State::Down);
+                }
+                Err(failure) => tracing::debug!("{}", harmless(&failure.message)),
+            }
+        }
+    }
+}

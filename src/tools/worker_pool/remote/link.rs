@@ -1,0 +1,157 @@
+//! The jobs on one connection to an agent.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
+
+use tokio::io::AsyncWriteExt;
+use tokio::net::unix::pipe;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::messages::{self, Base64, Event, HEARTBEAT, MAX_LINE, Order, Request};
+use super::ssh::{NoLine, Output, Ssh};
+use crate::pool::capture::Capture;
+use crate::pool::groups::Pause;
+use crate::pool::process::Cancel;
+use crate::tools::worker_pool::ending::{Ending, Status, Trouble};
+
+/// The side of a connection that the workers use.
+#[derive(Clone, Debug)]
+pub(crate) struct Link(mpsc::Sender<Submission>);
+
+/// The side of a connection that talks to ssh. When it is dropped, the jobs that run on the connection are lost.
+#[derive(Debug)]
+pub(super) struct Carrier {
+    /// Dropped first, so that the retry of a lost job cannot choose this connection.
+    queue: mpsc::Receiver<Submission>,
+    running: RefCell<HashMap<u64, mpsc::Sender<Event>>>,
+}
+
+#[derive(Debug)]
+struct Submission {
+    job: u64,
+    request: Vec<u8>,
+    events: mpsc::Sender<Event>,
+}
+
+/// Returns both sides of a connection for at most `jobs` jobs at a time.
+pub(super) fn open(jobs: usize) -> (Link, Carrier) {
+    let (link, queue) = mpsc::channel(jobs);
+    (Link(link), Carrier { queue, running: RefCell::default() })
+}
+
+impl Link {
+    pub(super) fn is_open(&self) -> bool {
+        !self.0.is_closed()
+    }
+
+    /// Runs a command on the host, and collects its stdout and stderr in `printed`.
+    pub(crate) async fn run(&self, job: u64, command: &[OsString], mut printed: (Capture, Capture)) -> Ending {
+        let argv_base64 = command.iter().map(|word| Base64(word.as_bytes().to_vec())).collect();
+        let request = messages::line(&Request::Run { job, argv_base64 });
+        if request.len() > MAX_LINE {
+            return Ending::new(Status::Failed, Some(Trouble::Remote("the command is too long".to_owned())));
+        }
+        let (events, mut received) = mpsc::channel(2);
+        let _ = self.0.send(Submission { job, request, events }).await; // if the connection has ended, no event follows
+        while let Some(event) = received.recv().await {
+            match event {
+                Event::Output { is_stderr, base64, .. } => {
+                    let capture = if is_stderr { &mut printed.1 } else { &mut printed.0 };
+                    if let Err(error) = capture.push(&base64.0).await {
+                        return Ending::new(Status::Failed, Some(error.into()));
+                    }
+                }
+                Event::Job { status, exit, signal, left_behind, error, .. } => {
+                    return Ending {
+                        status,
+                        exit,
+                        signal,
+                        printed: Some(printed),
+                        left_behind,
+                        trouble: error.map(Trouble::Remote),
+                    };
+                }
+                Event::Ready { .. } | Event::Accepted | Event::Heartbeat => {}
+            }
+        }
+        Ending { printed: Some(printed), ..Ending::new(Status::Lost, None) }
+    }
+}
+
+impl Carrier {
+    /// Carries jobs and results until the connection fails, or is silent for `patience` heartbeats.
+    pub(super) async fn run(
+        mut self,
+        ssh: &mut Ssh,
+        patience: u64,
+        cancel: &Cancel,
+        pauses: watch::Receiver<Pause>,
+    ) -> NoLine {
+        let send = async {
+            send(&mut self.queue, &self.running, &mut ssh.input, cancel, pauses).await;
+            std::future::pending().await // results can still arrive until ssh exits
+        };
+        tokio::select! {
+            why = receive(&self.running, &mut ssh.output, patience) => why,
+            why = send => why,
+        }
+    }
+}
+
+/// Sends jobs and orders until ssh takes no more.
+async fn send(
+    queue: &mut mpsc::Receiver<Submission>,
+    running: &RefCell<HashMap<u64, mpsc::Sender<Event>>>,
+    to: &mut pipe::Sender,
+    cancel: &Cancel,
+    mut pauses: watch::Receiver<Pause>,
+) {
+    let mut heartbeat = interval(HEARTBEAT);
+    heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut is_ended, mut is_killed) = (false, false);
+    let order = |order| messages::line(&Request::Order { order });
+    loop {
+        let line = tokio::select! {
+            biased;
+            Ok(()) = pauses.changed() => order(if pauses.borrow().now { Order::Pause } else { Order::Continue }),
+            () = cancel.end.cancelled(), if !is_ended => {
+                is_ended = true;
+                order(Order::End)
+            }
+            () = cancel.kill.cancelled(), if !is_killed => {
+                is_killed = true;
+                order(Order::Kill)
+            }
+            Some(Submission { job, request, events }) = queue.recv() => {
+                running.borrow_mut().insert(job, events);
+                request
+            }
+            _ = heartbeat.tick() => order(Order::Heartbeat),
+        };
+        if to.write_all(&line).await.is_err() {
+            return queue.close();
+        }
+    }
+}
+
+/// Passes each event to its job. A job whose output is not printed makes all jobs of the host wait.
+async fn receive(running: &RefCell<HashMap<u64, mpsc::Sender<Event>>>, from: &mut Output, patience: u64) -> NoLine {
+    loop {
+        let event = match from.line(patience).await.map(|line| serde_json::from_slice(&line)) {
+            Ok(Ok(event)) => event,
+            Ok(Err(_)) => return NoLine::Invalid,
+            Err(why) => return why,
+        };
+        let job = match &event {
+            Event::Output { job, .. } => running.borrow().get(job).cloned(),
+            Event::Job { job, .. } => running.borrow_mut().remove(job),
+            Event::Ready { .. } | Event::Accepted | Event::Heartbeat => None,
+        };
+        if let Some(job) = job {
+            let _ = job.send(event).await; // a job whose output cannot be stored has failed already
+        }
+    }
+}

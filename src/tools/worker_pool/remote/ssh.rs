@@ -1,0 +1,164 @@
+//! One ssh process with pipes for its three streams.
+
+use std::io;
+use std::process::{Child, Command};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
+use tokio::net::unix::pipe;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::messages::{HEARTBEAT, MAX_LINE};
+use crate::pool::files;
+
+/// ssh stays in the process group of the pool, so that it can ask for a password. It must outlive the signals that this group gets,
+/// because the pool reports the running jobs after them. ssh handles no signal that is ignored at its start.
+const START: &str = r#"trap '' HUP INT QUIT TERM TSTP; exec ssh "$@""#;
+/// How long ssh may take to exit after its input or output has ended.
+const EXIT_PATIENCE: Duration = Duration::from_secs(2);
+/// So many of the last bytes on stderr explain why ssh has ended.
+const KEPT: usize = 1024;
+
+/// A running ssh.
+#[derive(Debug)]
+pub(super) struct Ssh {
+    pub(super) input: pipe::Sender,
+    pub(super) output: Output,
+    process: Process,
+}
+
+/// The stdout of ssh.
+#[derive(Debug)]
+pub(super) struct Output(BufReader<pipe::Receiver>);
+
+/// Why no line arrived.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum NoLine {
+    #[error("the connection was closed")]
+    Closed,
+    #[error("no answer for {0} s")]
+    Silent(u64),
+    #[error("it sent data that is not from worker-pool")]
+    Invalid,
+}
+
+/// How ssh has ended.
+#[derive(Debug)]
+pub(super) struct Exit {
+    /// The exit code of the remote command, or 255 for an error of ssh.
+    pub(super) code: Option<i32>,
+    /// The last lines of stderr, as one line.
+    pub(super) message: Option<String>,
+}
+
+/// Kills ssh when it is dropped.
+#[derive(Debug)]
+struct Process {
+    child: Child,
+    stderr: Arc<Mutex<Vec<u8>>>,
+    stderr_reader: JoinHandle<()>,
+}
+
+impl Ssh {
+    pub(super) fn start(arguments: &[&str]) -> io::Result<Self> {
+        let mut command = Command::new("sh");
+        let (input, output, errors) = files::opening(|| {
+            let ((stdin, input), (output, stdout), (errors, stderr)) = (io::pipe()?, io::pipe()?, io::pipe()?);
+            command.args(["-c", START, "ssh"]).args(arguments).stdin(stdin).stdout(stdout).stderr(stderr);
+            let receiver = |end: io::PipeReader| pipe::Receiver::from_owned_fd(files::keep(end.into()));
+            io::Result::Ok((
+                pipe::Sender::from_owned_fd(files::keep(input.into()))?,
+                receiver(output)?,
+                receiver(errors)?,
+            ))
+        })?;
+        let child = files::starting(|| command.spawn())?;
+        let stderr = Arc::default();
+        let stderr_reader = tokio::spawn(keep_end(errors, Arc::clone(&stderr)));
+        let output = Output(BufReader::with_capacity(64 << 10, output));
+        Ok(Self { input, output, process: Process { child, stderr, stderr_reader } })
+    }
+
+    /// Closes the input, and waits for a short time until ssh exits.
+    pub(super) async fn close(self) -> Exit {
+        let Self { input, output: _output, process } = self;
+        drop(input);
+        process.exit().await
+    }
+
+    /// Closes the input, and waits up to `patience` heartbeats for the remote command to end.
+    pub(super) async fn finish(self, patience: u64) -> Exit {
+        let Self { input, mut output, process } = self;
+        drop(input);
+        while output.line(patience).await.is_ok() {}
+        process.exit().await
+    }
+}
+
+impl Output {
+    /// Reads a line. Fails after `patience` heartbeats without data. They are counted one by one, so that a time in which this process was
+    /// stopped counts as one.
+    pub(super) async fn line(&mut self, patience: u64) -> Result<Vec<u8>, NoLine> {
+        let (mut line, mut missed) = (Vec::new(), 0);
+        while !line.ends_with(b"\n") {
+            let data = match timeout(HEARTBEAT, self.0.fill_buf()).await {
+                Ok(Ok([]) | Err(_)) => return Err(NoLine::Closed),
+                Ok(Ok(_)) if line.len() > MAX_LINE => return Err(NoLine::Invalid),
+                Ok(Ok(data)) => data,
+                Err(_) if missed + 1 >= patience => return Err(NoLine::Silent(patience)),
+                Err(_) => {
+                    missed += 1;
+                    continue;
+                }
+            };
+            let length = memchr::memchr(b'\n', data).map_or(data.len(), |newline| newline + 1);
+            line.extend_from_slice(&data[..length]);
+            self.0.consume(length);
+            missed = 0;
+        }
+        Ok(line)
+    }
+}
+
+impl Process {
+    async fn exit(mut self) -> Exit {
+        let deadline = Instant::now() + EXIT_PATIENCE;
+        let code = loop {
+            match self.child.try_wait() {
+                Ok(None) if Instant::now() < deadline => sleep(Duration::from_millis(2)).await,
+                status => break status.ok().flatten().and_then(|status| status.code()),
+            }
+        };
+        if code != Some(0) {
+            // A master process of ssh (ControlPersist) can keep stderr open.
+            let _ = timeout(Duration::from_millis(100), &mut self.stderr_reader).await;
+        }
+        let stderr = String::from_utf8_lossy(&self.stderr.lock().unwrap_or_else(PoisonError::into_inner)).into_owned();
+        let lines: Vec<_> =
+            stderr.lines().map(|line| line.trim().trim_end_matches('.')).filter(|line| !line.is_empty()).collect();
+        Exit {
+            code,
+            message: Some(lines[lines.len().saturating_sub(2)..].join("; ")).filter(|message| !message.is_empty()),
+        }
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.stderr_reader.abort();
+        let _ = self.child.kill().and_then(|()| self.child.wait()); // it may have exited
+    }
+}
+
+async fn keep_end(mut stderr: pipe::Receiver, end: Arc<Mutex<Vec<u8>>>) {
+    let mut chunk = [0; KEPT];
+    while let Ok(length @ 1..) = stderr.read(&mut chunk).await {
+        tracing::debug!("ssh: {}", chunk[..length].trim_ascii().escape_ascii());
+        let mut end = end.lock().unwrap_or_else(PoisonError::into_inner);
+        end.extend_from_slice(&chunk[..length]);
+        let excess = end.len().saturating_sub(KEPT);
+        end.drain(..excess);
+    }
+}

@@ -1,0 +1,251 @@
+//! `-S`: two real sshd, `a` and `b`, each in its own network namespace.
+
+use std::collections::BTreeSet;
+use std::os::unix::fs::symlink;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::*;
+use crate::common::net::Net;
+use crate::common::{Process, inside, run, signal, write_script};
+
+const SSHD: &str = "/usr/sbin/sshd";
+const HOSTS: [(u8, &str); 2] = [(2, "a"), (3, "b")];
+
+/// The pool runs on machine 1. Jobs find the name of their host in `$WHERE`.
+struct Farm {
+    _servers: Vec<Process>,
+    net: Net,
+    dir: TempDir,
+}
+
+impl Farm {
+    /// `config` is added to the configuration of ssh.
+    fn start(config: &str) -> Option<Self> {
+        if !Path::new(SSHD).exists() {
+            eprintln!("SKIPPED: this test needs openssh-server");
+            return None;
+        }
+        let (net, dir) = (Net::of(3, &["pool", "a", "b"])?, tempfile::tempdir().unwrap());
+        let at = dir.path().display();
+        fs::create_dir_all("/run/sshd").unwrap();
+        let mut keygen = Command::new("ssh-keygen");
+        keygen.args(["-q", "-t", "ed25519", "-N", "", "-f", &format!("{at}/key")]);
+        run(keygen).expect(0);
+        let public = fs::read_to_string(format!("{at}/key.pub")).unwrap();
+        fs::write(format!("{at}/known"), format!("a,b {public}")).unwrap();
+        let client = format!(
+            "{config}\nIdentityFile {at}/key\nUserKnownHostsFile {at}/known\nKexAlgorithms curve25519-sha256\n"
+        );
+        fs::write(format!("{at}/config"), client).unwrap();
+        fs::create_dir(format!("{at}/bin")).unwrap();
+        write_script(&dir.path().join("bin/ssh"), &format!("#!/bin/sh\nexec /usr/bin/ssh -F {at}/config \"$@\"\n"));
+        let server = |(number, host): (u8, &str)| {
+            fs::create_dir(format!("{at}/{host}")).unwrap();
+            symlink(env!("CARGO_BIN_EXE_worker-pool"), format!("{at}/{host}/worker-pool")).unwrap();
+            let settings = format!(
+                "HostKey {at}/key\nAuthorizedKeysFile {at}/key.pub\nStrictModes no\nPidFile none\n\
+                 SetEnv WHERE={host} HOME={at}/{host} PATH={at}/{host}:/usr/bin:/bin\n"
+            );
+            fs::write(format!("{at}/{host}.config"), settings).unwrap();
+            let mut sshd = Command::new(SSHD);
+            sshd.args(["-D", "-e", "-f", &format!("{at}/{host}.config")]);
+            let server = Process::start(net.on(number, &sshd));
+            server.err.line_with("Server listening");
+            server
+        };
+        Some(Self { _servers: HOSTS.map(server).into(), net, dir })
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    /// `worker-pool`, whose jobs run in the directory of the test.
+    fn pool(&self, arguments: &[&str]) -> Command {
+        let mut command = pool(&[&["--workdir", "."], arguments].concat());
+        command.current_dir(self.dir.path()).env("WHERE", "here");
+        command.env("PATH", format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", self.path("bin").display()));
+        self.net.on(1, &command)
+    }
+
+    fn run(&self, arguments: &[&str]) -> Ended {
+        run(self.pool(arguments))
+    }
+
+    /// Returns the process id of the child of sshd that serves the pool. A job must have run [`HANG`] on the host.
+    fn session(&self, host: &str) -> u32 {
+        let agent = &pids(&self.path(&format!("agent.{host}")), 1)[0];
+        let status = fs::read_to_string(format!("/proc/{agent}/status")).unwrap();
+        let sshd = status.lines().find_map(|line| line.strip_prefix("PPid:")).unwrap().trim();
+        assert!(fs::read_to_string(format!("/proc/{sshd}/comm")).unwrap().starts_with("sshd"));
+        sshd.parse().unwrap()
+    }
+
+    /// Returns the number, host and exit value in each line of the job log, sorted by number.
+    fn log(&self) -> Vec<(u32, String, String)> {
+        let log = fs::read_to_string(self.path("log")).unwrap();
+        let lines = log.lines().skip(1).map(|line| line.split('\t').collect::<Vec<_>>());
+        let mut lines: Vec<_> =
+            lines.map(|line| (line[0].parse().unwrap(), line[1].to_owned(), line[6].to_owned())).collect();
+        lines.sort();
+        lines
+    }
+}
+
+/// The first attempt of a job hangs with a daemon. It writes three process ids to `pids`: its own, the daemon's and the agent's.
+const HANG: &str =
+    "if mkdir first.{}; then echo $PPID > agent.$WHERE; setsid sleep 1000 & echo $$ $! $PPID >> pids; wait; fi 2>&-";
+
+fn end_of(mut process: Process) -> Ended {
+    Ended { code: process.ended().code(), stdout: process.out.text(), stderr: process.err.text() }
+}
+
+#[test]
+fn killed_session_and_cut_link_leave_each_job_logged_once() {
+    let Some(farm) = Farm::start("ServerAliveInterval 2") else { return };
+    let jobs = std::env::var("REMOTE_JOBS").map_or(1000, |jobs| jobs.parse().unwrap());
+    fs::write(farm.path("jobs"), seq(jobs)).unwrap();
+    let script = format!("case $((({{}} - 1) / 4)) in {}) {HANG};; esac; echo {{}}", jobs / 8);
+    let arguments = ["-S", "a/2,b/2", "-a", "jobs", "--retries", "3", "--joblog", "log", "--json", "--shell", &script];
+    let process = Process::start(farm.pool(&arguments));
+    let hanging = pids(&farm.path("pids"), 12);
+    signal(farm.session("a"), "KILL");
+    let cut_off = farm.session("b");
+    farm.net.cut(3);
+    let ended = end_of(process).expect(0).says(&[
+        "lost the connection to a",
+        "connected to a again",
+        "lost the connection to b",
+    ]);
+    all_are_gone(&hanging);
+    signal(cut_off, "KILL"); // this sshd waits for TCP to time out
+    let (done, summary) = jobs_and_summary(&ended);
+    assert!(done.iter().all(|job| job["stdout"] == format!("{}\n", job["job"])));
+    assert_eq!(
+        (&summary["ok"], &summary["lost"], &summary["lost_hosts"]),
+        (&jobs.into(), &0.into(), &json!(["a", "b"]))
+    );
+    let log = farm.log();
+    assert!(log.iter().map(|(number, _, exit)| (*number, exit.as_str())).eq((1..=jobs).map(|number| (number, "0"))));
+    assert_eq!(log.iter().map(|(_, host, _)| host.as_str()).collect::<BTreeSet<_>>(), ["a", "b"].into());
+}
+
+#[test]
+fn jobs_of_a_lost_host_are_named_and_can_be_resumed() {
+    let Some(farm) = Farm::start("") else { return };
+    let with = |option| ["-S", "a/2", option, "--joblog", "log", "--shell", HANG, ":::", "x", "y"];
+    let process = Process::start(farm.pool(&with("--resume")));
+    let hanging = pids(&farm.path("pids"), 6);
+    signal(farm.session("a"), "KILL");
+    end_of(process)
+        .expect(1)
+        .says(&["job 2 (y) on a: lost", "0 of 2 jobs succeeded, 2 lost; lost jobs: 1, 2; lost hosts: a"]);
+    all_are_gone(&hanging);
+    assert_eq!(farm.log(), [1, 2].map(|number| (number, "a".to_owned(), "255".to_owned())));
+    farm.run(&with("--resume-failed")).expect(0);
+    assert_eq!(farm.log().len(), 4);
+}
+
+#[test]
+fn run_ends_with_exit_1_when_no_host_is_left() {
+    let Some(farm) = Farm::start("") else { return };
+    let process = Process::start(farm.pool(&["-S", "a/1", "--json", "--shell", HANG, ":::", "x", "y"]));
+    pids(&farm.path("pids"), 3);
+    fs::remove_file(farm.path("a/worker-pool")).unwrap();
+    signal(farm.session("a"), "KILL");
+    let (jobs, summary) = jobs_and_summary(&end_of(process).expect(1));
+    assert_eq!(
+        (&jobs[0]["status"], &summary["lost_jobs"], &summary["not_started"]),
+        (&"lost".into(), &json!([1]), &1.into())
+    );
+}
+
+#[test]
+fn options_work_on_hosts_as_on_this_machine() {
+    let Some(farm) = Farm::start("") else { return };
+    fs::write(farm.path("a/.bashrc"), "printf 'welcome\\nno newline'").unwrap();
+    let large = "head -c 3000000 /dev/zero | tr '\\0' {}; echo {} >&2";
+    let cases: [&[&str]; 6] = [
+        &["-k", "--tag", "printf", "<%s>", ":::", "$(touch pwned)", "a  'b\" \\", "", "*\n;"],
+        &["-k", "--shell", large, ":::", "x", "y"],
+        &["--line-buffer", "--tag", "--shell", "seq 100000; printf {}", ":::", "x"],
+        &["-k", "--timeout", "300ms", "--shell", ":::", "sleep 1000", "kill -9 $$; :"],
+        &["no-such-command", ":::", "x"],
+        &[
+            "--halt",
+            "now",
+            "-k",
+            "--shell",
+            ":::",
+            "touch up; sleep 1000",
+            "until rm up 2>&-; do sleep .1; done; exit 3",
+        ],
+    ];
+    for arguments in cases {
+        let [here, there] = [["-j", "2"], ["-S", "a/2"]].map(|place| farm.run(&[&place, arguments].concat()));
+        assert_eq!((there.code, there.stderr.replace(") on a:", "):")), (here.code, here.stderr), "{arguments:?}");
+        assert!(there.stdout == here.stdout, "{arguments:?}");
+    }
+}
+
+#[test]
+fn each_host_runs_its_share_and_a_retry_changes_the_host() {
+    let Some(farm) = Farm::start("") else { return };
+    let together = "echo $WHERE >> all; until [ $(wc -l < all) = 5 ]; do sleep .1; done; echo $WHERE # {}";
+    let (jobs, _) = jobs_and_summary(
+        &run_with(farm.pool(&["-S", "a,b/1,:", "-j2", "--json", "--shell", together]), seq(5)).expect(0),
+    );
+    let mut places: Vec<_> =
+        jobs.iter().map(|job| format!("{} {}", job["host"], job["stdout"]).replace('"', "")).collect();
+    places.sort();
+    assert_eq!(places, [r": here\n", r": here\n", r"a a\n", r"a a\n", r"b b\n"]);
+    run_with(farm.pool(&["-S", "a/2,b/1", "--retries", "1", "--shell", "[ $WHERE = b ] # {}"]), seq(6)).expect(0);
+
+    let mut bash = Command::new("bash");
+    bash.args(["-c", r#"show() { echo "$WHERE $1"; }; export -f show; exec "$@""#, "bash"]);
+    assert_eq!(run(inside(bash, &farm.pool(&["-S", "b", "show", ":::", "$x y"]))).expect(0).stdout, "b $x y\n");
+}
+
+#[test]
+fn host_without_this_version_is_refused_unless_it_is_brought() {
+    let Some(farm) = Farm::start("") else { return };
+    let echo = |options: &[&str]| farm.run(&[options, &["--joblog", "log", "--resume", "echo", ":::", "x"]].concat());
+    fs::remove_file(farm.path("a/worker-pool")).unwrap();
+    echo(&["-S", "a,b"]).expect(5).says(&["a has no worker-pool", "--bring"]);
+    for other in ["exit 2", r#"echo '{"event":"ready","version":"9.9","processors":1}'"#] {
+        write_script(&farm.path("a/worker-pool"), &format!("#!/bin/sh\n{other}\n"));
+        echo(&["-S", "a"]).expect(5).says(&["worker-pool on a is", "--bring"]);
+    }
+    echo(&["-S", "pool"]).expect(3).says(&["cannot connect to pool", "Connection refused"]);
+    echo(&["-S", "-oProxyCommand=x"]).expect(2).says(&["cannot begin with -"]);
+    assert!(!farm.path("log").exists());
+    assert_eq!(
+        echo(&["-S", "a,pool", "--bring"]).expect(0).says(&["cannot connect to pool", "is not used"]).stdout,
+        "x\n"
+    );
+    assert_eq!(fs::read_dir(farm.path("a/.cache/netbelt")).unwrap().count(), 1);
+}
+
+#[test]
+fn ctrl_c_lets_remote_jobs_finish_and_kill_ends_them() {
+    let Some(farm) = Farm::start("") else { return };
+    fifo(&farm.path("gate"));
+    let mut command = farm.pool(&["-S", "a/1", "--shell", "echo $$ > begun; read _ < gate; echo {}", ":::", "x", "y"]);
+    command.process_group(0);
+    let process = Process::start(command);
+    pids(&farm.path("begun"), 1);
+    let group = rustix::process::Pid::from_raw(process.pid().cast_signed()).unwrap();
+    rustix::process::kill_process_group(group, rustix::process::Signal::INT).unwrap();
+    process.err.line_with("no new jobs start");
+    open_gate(&farm.path("gate"));
+    assert_eq!(end_of(process).expect(130).stdout, "x\n");
+
+    let mut process = Process::start(farm.pool(&["-S", "a", "--shell", HANG, ":::", "x"]));
+    let hanging = pids(&farm.path("pids"), 3);
+    process.kill();
+    all_are_gone(&hanging);
+}

@@ -1,0 +1,89 @@
+//! Standard streams in non-blocking mode, as Node.js and CI runners leave them.
+
+use std::io::{self, Read, Write};
+use std::process::{Child, Command, Stdio};
+use std::thread;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::ioctl_fionbio;
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
+
+use crate::common::{Server, netsim, raft_ctl, run, tcp_echo, udp_listen, udp_send, worker_pool};
+
+fn with(mut command: Command, arguments: &[&str]) -> Command {
+    command.args(arguments);
+    command
+}
+
+/// Gives a process the time to use a pipe that is not ready. A process that waits for the pipe does not end in this time.
+fn let_it_try(child: &Child) {
+    let end = pidfd_open(Pid::from_child(child), PidfdFlags::empty()).unwrap();
+    poll(&mut [PollFd::new(&end, PollFlags::IN)], Some(&Timespec { tv_sec: 1, tv_nsec: 0 })).unwrap();
+}
+
+/// Returns what a command prints to a non-blocking pipe that is full at first, and the exit code.
+fn through_full_pipe(mut command: Command) -> (String, Option<i32>) {
+    let (mut reader, mut writer) = io::pipe().unwrap();
+    ioctl_fionbio(&writer, true).unwrap();
+    while writer.write(&[0; 4096]).is_ok() {}
+    let mut child = command.stdin(Stdio::null()).stdout(writer.try_clone().unwrap()).stderr(writer).spawn().unwrap();
+    drop(command);
+    let_it_try(&child);
+    let mut text = String::new();
+    reader.read_to_string(&mut text).unwrap();
+    (text.trim_start_matches('\0').to_owned(), child.wait().unwrap().code())
+}
+
+#[test]
+fn full_non_blocking_pipe_loses_no_output() {
+    let commands: [fn() -> Command; 7] = [
+        || with(worker_pool(), &["-k", "seq", ":::", "30000", "5"]),
+        || with(worker_pool(), &["-k", "--shell", "seq {} >&2; false", ":::", "30000", "5"]),
+        || with(worker_pool(), &["--line-buffer", "seq", ":::", "30000"]),
+        || with(netsim(), &["raft", "--seed", "1", "--until", "2s", "--trace", "-", "--quiet"]),
+        || with(tcp_echo(), &["--help"]),
+        || with(raft_ctl(), &["--no-such-option"]),
+        || with(udp_listen(), &["--append"]),
+    ];
+    thread::scope(|scope| {
+        for command in commands {
+            scope.spawn(move || {
+                let (wanted, (text, code)) = (run(command()), through_full_pipe(command()));
+                assert_eq!(
+                    (text.len(), code),
+                    (wanted.stdout.len() + wanted.stderr.len(), wanted.code),
+                    "{:?}",
+                    command()
+                );
+            });
+        }
+    });
+}
+
+#[test]
+fn empty_non_blocking_stdin_is_awaited() {
+    let echo = Server::start(with(tcp_echo(), &["serve", "--json", "--listen", "127.0.0.1:0"]));
+    let udp = Server::start(with(udp_listen(), &["--json", "--listen", "127.0.0.1:0"]));
+    let commands = [
+        (with(worker_pool(), &["echo"]), "late\n"),
+        (with(tcp_echo(), &["send", &echo.addr.to_string()]), "late\n"),
+        (with(udp_send(), &[&udp.addr.to_string(), "--json"]), r#""bytes":4"#),
+    ];
+    thread::scope(|scope| {
+        for (mut command, wanted) in commands {
+            scope.spawn(move || {
+                let (reader, mut writer) = io::pipe().unwrap();
+                ioctl_fionbio(&reader, true).unwrap();
+                let child = command.stdin(reader).stdout(Stdio::piped()).spawn().unwrap();
+                let_it_try(&child);
+                writer.write_all(b"late\n").unwrap();
+                drop(writer);
+                let ended = child.wait_with_output().unwrap();
+                assert!(
+                    ended.status.success() && String::from_utf8_lossy(&ended.stdout).contains(wanted),
+                    "{command:?}: {ended:?}"
+                );
+            });
+        }
+    });
+}
