@@ -327,7 +327,11 @@ impl Running {
                     match self.stage {
                         Stage::Running => self.terminate(End::TimedOut, limits),
                         Stage::Terminated(_) => self.kill(limits),
-                        Stage::Leaving | Stage::Killed(_) => {
+                        Stage::Leaving => {
+                            left_behind = self.drain().await;
+                            break;
+                        }
+                        Stage::Killed(_) => {
                             left_behind = true;
                             break;
                         }
@@ -361,6 +365,17 @@ impl Running {
         let (stdout, stderr) = (&mut self.stdout.capture, &mut self.stderr.capture);
         let (stdout, stderr) = (mem::replace(stdout, none()), mem::replace(stderr, none()));
         Outcome { end, status, stdout, stderr, left_behind }
+    }
+
+    /// Takes the output that is still in the pipes, because a slow reader has delayed it. Returns true if a process can write more.
+    async fn drain(&mut self) -> bool {
+        match (self.stdout.drain().await, self.stderr.drain().await) {
+            (Ok(stdout), Ok(stderr)) => stdout || stderr,
+            (Err(error), _) | (_, Err(error)) => {
+                self.stage = Stage::Terminated(End::Lost(error));
+                false
+            }
+        }
     }
 
     /// Waits for the command, which is a zombie until here, so that its number, and its group's, are nobody else's.
@@ -462,6 +477,16 @@ impl Stream {
         let read = files::keep(read.into());
         rustix::io::ioctl_fionbio(&read, true)?;
         Ok((Self { pipe: Some(pipe::Receiver::from_owned_fd_unchecked(read)?), capture }, write.into()))
+    }
+
+    /// Takes the data that is in the pipe. Returns true if the pipe still has a writer.
+    async fn drain(&mut self) -> Result<bool, capture::Error> {
+        let Some(pipe) = self.pipe.take() else { return Ok(false) };
+        let failed = |error: Errno| capture::Error::Read(error.into());
+        let mut rest = vec![0; rustix::io::ioctl_fionread(&pipe).map_err(failed)? as usize];
+        let length = rustix::io::read(&pipe, &mut rest).map_err(failed)?;
+        let is_closed = rustix::io::read(&pipe, &mut [0]) == Ok(0);
+        self.capture.push(&rest[..length]).await.map(|()| !is_closed)
     }
 
     /// Takes all that comes until the pipe is closed; waits for ever once it is. Cancelling it loses nothing.

@@ -14,7 +14,7 @@ pub(super) enum Context {
     Word,
     /// In double quotes or in a here-document. The shell does not split it, and quotes around it would be wrong.
     Text,
-    /// In `$((..))`. Quotes are not special, and the shell evaluates the value.
+    /// In `$((..))` or `((..))`. Quotes are not special, and the shell evaluates the value.
     Arithmetic,
     /// In single quotes. The shell does not expand it.
     SingleQuotes,
@@ -99,6 +99,10 @@ impl Scanner<'_> {
     fn code(&mut self, begins_word: bool) {
         match self.rest {
             [b'"', ..] => self.begin(1, Open::Double),
+            [b'(', b'(', rest @ ..] if is_arithmetic(rest) => {
+                self.open.push(Open::Arithmetic);
+                self.begin(2, Open::Arithmetic);
+            }
             [b'(', ..] => self.begin(1, Open::Parenthesis),
             [b'\'', rest @ ..] => {
                 self.is_command = false;
@@ -186,6 +190,17 @@ impl Scanner<'_> {
     }
 }
 
+/// Returns true if the text after `((` is an arithmetic command of bash, and not two subshells. Such a command ends with `))`.
+fn is_arithmetic(text: &[u8]) -> bool {
+    const LONGEST: usize = 4096;
+    let mut depth = 0;
+    let end = text.iter().take(LONGEST).position(|byte| {
+        depth += i32::from(*byte == b'(') - i32::from(*byte == b')');
+        depth < 0
+    });
+    end.is_some_and(|end| text[end..].starts_with(b"))"))
+}
+
 /// Returns the number of bytes in front of the first of `ends`.
 fn until(text: &[u8], ends: &[u8]) -> usize {
     text.iter().take_while(|byte| !ends.contains(byte)).count()
@@ -202,6 +217,7 @@ mod tests {
     fn each_construct_gives_its_places_their_context() {
         for (script, wanted) in [
             ("echo $(( (@ + 1) << 2 )) @ \"$((@)) @\"", &[Arithmetic, Word, Arithmetic, Text][..]),
+            ("(( x = (@) << 2 ))\necho @; ((echo @) | cat)", &[Arithmetic, Word, Word]),
             ("echo $(( $(wc -l < @) * @ ))", &[Word, Arithmetic]),
             ("echo \"$(case @ in a) echo @;; (b) case x in y) : @; esac;; esac) @\"", &[Word, Word, Word, Text]),
             ("echo \"$(echo case) @ $(if :; then case a in a) : @\nesac; fi) @\"", &[Text, Word, Text]),

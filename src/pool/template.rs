@@ -63,7 +63,7 @@ pub enum Error {
     )]
     QuotedDocument,
     /// A value in an arithmetic expansion that the shell could run as code.
-    #[error("the job is used in $((..)), but it is not a whole number")]
+    #[error("the job is used in arithmetic, but it is not a whole number")]
     NotANumber,
 }
 
@@ -93,7 +93,7 @@ impl Template {
     /// A script for `sh`: the words, joined with spaces. Without words, each job is a script.
     ///
     /// The job never becomes a part of the script: its values are the script's first parameters, and `{}` becomes `"${1}"`, or
-    /// `${1}` where quotes would be wrong. So no job can inject anything, whatever it is made of.
+    /// `${1}` where quotes would be wrong. So a job runs as code only if the script evaluates it, as `eval` does.
     ///
     /// # Errors
     /// When the shell would not replace a place for the job.
@@ -242,7 +242,10 @@ fn is_constant(value: &[u8]) -> bool {
 }
 
 /// Replaces `{name}` by `{2}` if `name` is the second of `names`, `{name.}` by `{2.}`, and so on. In a script, `${name}` stays a variable.
-pub fn number_columns(word: &OsStr, names: &[Vec<u8>], is_script: bool) -> OsString {
+///
+/// # Errors
+/// Returns a name in braces that is not among `names`.
+pub fn number_columns(word: &OsStr, names: &[Vec<u8>], is_script: bool) -> Result<OsString, String> {
     let column = |inside: &[u8]| {
         let named = (1_usize..).zip(names).filter(|(_, name)| !name.is_empty());
         let parts = named.filter_map(|(number, name)| Some((number, inside.strip_prefix(&name[..])?)));
@@ -253,13 +256,23 @@ pub fn number_columns(word: &OsStr, names: &[Vec<u8>], is_script: bool) -> OsStr
     let mut numbered = Vec::new();
     for piece in word.as_bytes().split_inclusive(|byte| *byte == b'{') {
         let is_place = numbered.ends_with(b"{") && !(is_script && numbered.ends_with(b"${"));
-        let end = memchr::memchr(b'}', piece).filter(|_| is_place);
-        match end.and_then(|end| Some((column(&piece[..end])?, &piece[end..]))) {
-            Some((place, rest)) => numbered.extend(place.iter().chain(rest)),
+        let (inside, rest) = piece.split_at(memchr::memchr(b'}', piece).filter(|_| is_place).unwrap_or(0));
+        match column(inside) {
+            Some(place) => numbered.extend(place.iter().chain(rest)),
+            None if is_name(inside) => return Err(String::from_utf8_lossy(inside).into_owned()),
             None => numbered.extend(piece),
         }
     }
-    OsString::from_vec(numbered)
+    Ok(OsString::from_vec(numbered))
+}
+
+/// Returns true if the text in braces looks like the name of a column, with or without a part.
+fn is_name(inside: &[u8]) -> bool {
+    let length = inside
+        .iter()
+        .take_while(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(byte) || !byte.is_ascii())
+        .count();
+    length > 0 && !inside[0].is_ascii_digit() && Part::named(&inside[length..]).is_some()
 }
 
 impl Places {
@@ -432,8 +445,12 @@ mod tests {
     #[test]
     fn column_names_become_their_numbers() {
         let names = values(&["a", "", "a.", "full name"]);
-        let numbered = |word: &str, is_script| number_columns(word.as_ref(), &names, is_script);
-        assert_eq!(numbered("{a}{a.}{a/.} {{full name}} {} {b} {a ${a}", false), "{1}{3}{1/.} {{4}} {} {b} {a ${1}");
+        let numbered = |word: &str, is_script| number_columns(word.as_ref(), &names, is_script).unwrap();
+        assert_eq!(number_columns("x/{A.}".as_ref(), &names, false), Err("A.".to_owned()));
+        assert_eq!(
+            numbered("{a}{a.}{a/.} {{full name}} {} { b } {a ${a}", false),
+            "{1}{3}{1/.} {{4}} {} { b } {a ${1}"
+        );
         assert_eq!(numbered("${a} {a}", true), "${a} {1}");
     }
 

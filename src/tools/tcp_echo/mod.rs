@@ -23,8 +23,8 @@ mod serve;
         tcp-echo bench 127.0.0.1:7000 --conns 50 --size 64 --duration 10s\n\n\
         A server that greets, and a client that reads the greeting:\n  \
         tcp-echo serve --greet 'Hello from server' --hangup --frame lines &\n  \
-        tcp-echo send 127.0.0.1:7000 < /dev/null\n\n\
-        A refused connection (exit code 3), and a connect timeout (exit code 124):\n  \
+        tcp-echo send 127.0.0.1:7000 --retries 3 < /dev/null\n\n\
+        A refused connection (exit code 3) and a connect timeout (124; 3 without a route):\n  \
         tcp-echo send 127.0.0.1:1 hello\n  \
         tcp-echo send 192.0.2.1:7000 hello --connect-timeout 1s\n\n\
         Equivalents of other tools:\n  \

@@ -11,6 +11,7 @@ use tokio::sync::{Mutex, Notify, mpsc};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use crate::cli::events::Events;
 use crate::cli::stdio;
 use crate::defaults::{MAX_BACKOFF, START_PATIENCE, START_PAUSE};
 use crate::pool::capture::{Lines, Live};
@@ -22,7 +23,8 @@ use crate::pool::template::Template;
 
 use super::ending::{Ending, Status, Trouble};
 use super::halt::Halt;
-use super::remote::hosts::Hosts;
+use super::remote::hosts::{Hosts, Slot};
+use super::remote::link::Link;
 use super::workers::{Followed, Pace};
 
 /// A job as it was read.
@@ -40,6 +42,8 @@ pub(super) struct Work {
     pub(super) functions: Functions,
     /// The machines that run the jobs, with `-S`.
     pub(super) hosts: Option<Arc<Hosts>>,
+    /// With `-S`, a thread writes the messages, because the heartbeats must continue while stderr is full.
+    pub(super) notices: Option<Events>,
     pub(super) limits: Limits,
     pub(super) retries: u32,
     pub(super) backoff: Duration,
@@ -204,7 +208,10 @@ impl Work {
                 self.typed.store(true, Ordering::Relaxed);
                 self.stop.cancel();
             }
-            let again = matches!(ending.status, Status::Failed | Status::Timeout | Status::Lost)
+            // If this machine cannot store its output, a remote command continues until the run ends.
+            let may_still_run = self.hosts.is_some() && matches!(ending.trouble, Some(Trouble::Output(_)));
+            let again = !may_still_run
+                && matches!(ending.status, Status::Failed | Status::Timeout | Status::Lost)
                 && finished.attempts < self.retries;
             (finished.attempts, finished.ending) = (finished.attempts.saturating_add(1), ending);
             if !again || self.stop.run_until_cancelled(sleep(pause)).await.is_none() {
@@ -222,20 +229,19 @@ impl Work {
         streams: &Streams,
         finished: &mut Finished,
     ) -> Option<(Start, Ending)> {
-        let slot = match &self.hosts {
-            Some(hosts) => {
-                let slot = self.stop.run_until_cancelled(hosts.slot(finished.host.as_deref())).await?;
-                if slot.is_none() {
-                    self.has_no_hosts.store(true, Ordering::Relaxed);
-                    self.stop.cancel();
-                }
-                Some(slot?)
+        let slot = loop {
+            let slot = match &self.hosts {
+                Some(hosts) => Some(self.slot(hosts, finished.host.as_deref()).await?),
+                None => None,
+            };
+            if let Some(pace) = &self.pace {
+                self.stop.run_until_cancelled(pace.turn()).await?;
             }
-            None => None,
+            // The connection may have ended during the delay.
+            if slot.as_ref().and_then(|slot| slot.link.as_ref()).is_none_or(Link::is_open) {
+                break slot;
+            }
         };
-        if let Some(pace) = &self.pace {
-            self.stop.run_until_cancelled(pace.turn()).await?;
-        }
         let link = slot.as_ref().and_then(|slot| slot.link.as_ref());
         let in_bash = self.functions.resolve(command, self.template.is_script(), link.is_some());
         let command = in_bash.as_deref().unwrap_or(command);
@@ -249,6 +255,16 @@ impl Work {
         };
         finished.host = slot.as_ref().map(|slot| Arc::clone(&slot.host));
         Some(attempt)
+    }
+
+    /// Waits for a slot. Stops the run if all hosts are down.
+    async fn slot<'a>(&self, hosts: &'a Hosts, last: Option<&str>) -> Option<Slot<'a>> {
+        let slot = self.stop.run_until_cancelled(hosts.slot(last)).await?;
+        if slot.is_none() {
+            self.has_no_hosts.store(true, Ordering::Relaxed);
+            self.stop.cancel();
+        }
+        slot
     }
 
     async fn attempt_here(&self, command: &[OsString], streams: &Streams) -> Option<(Start, Ending)> {
@@ -350,7 +366,10 @@ impl Work {
             tracing::debug!("{what}");
         } else {
             let over_bar = if self.bar_shown.load(Ordering::Relaxed) { "\r\x1b[2K" } else { "" };
-            let _ = stdio::stderr().write_all(format!("{over_bar}worker-pool: {what}\n").as_bytes());
+            match &self.notices {
+                Some(notices) => notices.put(format!("{over_bar}worker-pool: {what}")),
+                None => drop(stdio::stderr().write_all(format!("{over_bar}worker-pool: {what}\n").as_bytes())),
+            }
         }
     }
 

@@ -60,7 +60,7 @@ mod workers;
         worker-pool --csv --header -- mail -s {subject} {to} < letters.csv\n  \
         worker-pool -S web1/8,web2,: --workdir . ./resize ::: *.png  # through ssh\n  \
         worker-pool demo --workers 3 --jobs 5        # workers that share a queue\n  \
-        worker-pool -j 2 --first --timeout 3s sleep ::: 1 2  # select with a timeout\n\n\
+        worker-pool -j 2 --first --timeout 3s --shell 'sleep {}; echo {}' ::: 2 1\n\n\
         After Ctrl-C, no new jobs start, and the running jobs finish. A second Ctrl-C ends the running jobs. Ctrl-Z pauses the \
         jobs, and fg continues them.\n\n\
         Most options have the same names as in xargs and GNU parallel. Differences: a line is always one argument, CMD runs \
@@ -107,6 +107,7 @@ impl Tool for Args {
             "--transfer" | "--transferfile" | "--tf" | "--trc" | "--return" | "--basefile" => {
                 "files are not copied: use --workdir with a directory that the hosts share"
             }
+            "--onall" | "--nonall" => "make the hosts the jobs: worker-pool --tag ssh {} CMD ::: web1 web2",
             "--results" => "use --json to get the output of each job, or the name of its file if it is long",
             "--pipe" | "--pipepart" | "--spreadstdin" => {
                 "the stdin of a job is empty: split the file, and pass the names of its parts"

@@ -183,13 +183,15 @@ impl Options {
         };
         let places = Places { job: self.replace.clone().unwrap_or_else(|| "{}".into()), numbered };
         // A wrong command is reported before a header is awaited.
-        self.template(command, &places, &[])?;
+        let mut template = self.template(command, &places)?;
 
         // With -n 0, a line only counts, so a blank line is as good as any other.
         let format = Format { skips_blank: !self.keep_blank && lines > 0, csv, has_header: self.header };
         let inputs = Inputs::open_as(&sources, Shape { separator: self.separator(), lines, columns }, format);
         let inputs = inputs.map_err(|error| Failure::local(error.to_string()))?;
-        let template = self.template(command, &places, inputs.names())?;
+        if !inputs.names().is_empty() {
+            template = self.template(&self.with_columns(command, inputs.names())?, &places)?;
+        }
         let reads_stdin = sources.is_empty() || sources.iter().any(Source::is_stdin);
         let doubt = doubt(behind_dashes && separator.is_some(), &sources);
         let several = sources.len() > 1 || lines != 1 || has_columns;
@@ -213,9 +215,20 @@ impl Options {
         Ok((columns.map_err(|error| Failure::usage(format!("--colsep: {error}")))?, None))
     }
 
-    fn template(&self, command: &[OsString], places: &Places, names: &[Vec<u8>]) -> Result<Template, Failure> {
-        let command: Vec<_> = command.iter().map(|word| number_columns(word, names, self.shell)).collect();
-        let template = if self.shell { Template::script(&command, places) } else { Template::words(&command, places) };
+    /// Returns the command with numbers in place of the names of columns.
+    fn with_columns(&self, command: &[OsString], names: &[Vec<u8>]) -> Result<Vec<OsString>, Failure> {
+        let numbered = command.iter().map(|word| number_columns(word, names, self.shell));
+        numbered.collect::<Result<_, _>>().map_err(|unknown| {
+            let known: Vec<_> = names.iter().map(|name| format!("{{{}}}", String::from_utf8_lossy(name))).collect();
+            Failure::usage(format!(
+                "the header has no column {{{unknown}}}, only {}: check the name, --csv and --colsep, or write {{ {unknown} }} for text",
+                known.join(" ")
+            ))
+        })
+    }
+
+    fn template(&self, command: &[OsString], places: &Places) -> Result<Template, Failure> {
+        let template = if self.shell { Template::script(command, places) } else { Template::words(command, places) };
         template.map_err(|error| match error {
             Error::NoCommand => Failure::usage(
                 "there is no command: add one, as in ls | worker-pool -- wc -l, or use --shell to run each line as a \
@@ -251,6 +264,7 @@ impl Options {
             logins: self.hosts.clone(),
             jobs,
             bring: self.bring,
+            is_live: self.line_buffer,
             workdir,
             limits: self.limits(Spill::Unnamed),
         }))

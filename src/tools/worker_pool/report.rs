@@ -178,8 +178,13 @@ impl Printer {
         }
         if !self.quiet {
             let mut stderr = stdio::stderr();
+            let is_own_trouble = matches!(job.ending.trouble, Some(Trouble::Output(_)));
             let say = |what: String| {
-                let host = job.host.as_deref().filter(|host| *host != LOCAL_HOST).map(|host| format!(" on {host}"));
+                let host = job
+                    .host
+                    .as_deref()
+                    .filter(|host| *host != LOCAL_HOST && !is_own_trouble)
+                    .map(|host| format!(" on {host}"));
                 let (number, host, what) = (job.number, host.unwrap_or_default(), harmless(&what));
                 stderr.write_all(format!("worker-pool: job {number} ({}){host}: {what}\n", shorten(&input)).as_bytes())
             };

@@ -18,10 +18,12 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::cli::events::Events;
+use crate::cli::output::Stream;
 use crate::cli::signals::Signals;
 use crate::cli::stdio;
 use crate::cli::{Common, Failure, Kind, Output};
-use crate::defaults::{MAX_WORKERS, OUTPUT_QUEUE};
+use crate::defaults::{DRAIN, MAX_WORKERS, OUTPUT_QUEUE};
 use crate::pool::capture::Spill;
 use crate::pool::functions::Functions;
 use crate::pool::inputs::Input;
@@ -82,7 +84,10 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         (false, false) => Printing::Collected,
     };
     let count = plan.inputs.counter();
-    let work = Arc::new(Work { hosts, ..work(options, plan.template, followed, printing, common, output)? });
+    let notices = hosts.is_some().then(|| Events::start_on(Stream::Stderr, CancellationToken::new())).transpose();
+    let notices =
+        notices.map_err(|error| Failure::local(format!("cannot start the thread that prints messages: {error}")))?;
+    let work = Arc::new(Work { hosts, notices, ..work(options, plan.template, followed, printing, common, output)? });
     if let Some(hosts) = &work.hosts {
         let on_host = Arc::clone(&work);
         connections.serve(hosts, &work.cancel, &work.groups, &move |what: &str| on_host.say(what));
@@ -145,6 +150,9 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     let mut control = Control { work, signals, urgent, pause, interval, json: output.is_json(), signal: None };
     let printed = control.until(finished).await;
     connections.close().await;
+    if let Some(notices) = &control.work.notices {
+        notices.written_within(DRAIN).await;
+    }
     let Some((printer, outcome)) = printed? else {
         let signal = control.signal.unwrap_or_default();
         return Err(Failure::new(
@@ -221,6 +229,7 @@ fn work(
         template,
         functions: Functions::exported(),
         hosts: None,
+        notices: None,
         limits: options.limits(if output.is_json() { Spill::Named } else { Spill::Unnamed }),
         retries: options.retries(),
         backoff: options.backoff,

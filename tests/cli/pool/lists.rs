@@ -68,6 +68,9 @@ fn header_names_the_columns() {
     let short =
         echo("file,size\na,1\nb\n", &["--csv", "--header"]).expect(6).says(&["1 in line 3, but 2 in the header"]);
     assert_eq!(short.stdout, "1 a\n");
+    let wrong =
+        echo("file;size\na;1\n", &["--csv", "--header"]).expect(2).says(&["no column {size}, only {file;size}"]);
+    assert_eq!(wrong.stdout, "");
     let sources = ["-k", "--header", ":", "echo", "{b}-{a}", "--header", ":", ":::", "a", "1", "2", ":::", "b", "x"];
     assert_eq!(pool_of("", &sources).expect(0).stdout, "x-1 --header :\nx-2 --header :\n");
     assert_eq!(pool_of("a\n", &["echo", "--header", ":"]).expect(0).stdout, "--header : a\n");

@@ -152,3 +152,15 @@ fn lines_that_are_printed_as_they_come_are_all_printed_and_none_is_broken() {
     }
     assert_eq!(ended.stdout.lines().count(), 80_000);
 }
+
+#[test]
+fn line_buffer_loses_nothing_while_the_reader_pauses() {
+    // The first job fills all queues. The second one fits into its pipe, and ends before its output is read.
+    let dir = tempfile::tempdir().unwrap();
+    let script = r#""$0" -j2 --line-buffer --grace 50ms --shell ::: 'yes | head -c 4000000' 'sleep .5; seq 9000; : > over' |
+        { until [ -e over ]; do sleep .1; done; sleep .5; grep -vc y; }"#;
+    let mut command = Command::new("sh");
+    command.args(["-c", script, env!("CARGO_BIN_EXE_worker-pool")]).current_dir(dir.path());
+    let ended = run_with(command, "").expect(0);
+    assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("9000\n", ""));
+}

@@ -169,11 +169,12 @@ fn options_work_on_hosts_as_on_this_machine() {
     let Some(farm) = Farm::start("") else { return };
     fs::write(farm.path("a/.bashrc"), "printf 'welcome\\nno newline'").unwrap();
     let large = "head -c 3000000 /dev/zero | tr '\\0' {}; echo {} >&2";
-    let cases: [&[&str]; 6] = [
+    let cases: [&[&str]; 7] = [
         &["-k", "--tag", "printf", "<%s>", ":::", "$(touch pwned)", "a  'b\" \\", "", "*\n;"],
         &["-k", "--shell", large, ":::", "x", "y"],
         &["--line-buffer", "--tag", "--shell", "seq 100000; printf {}", ":::", "x"],
-        &["-k", "--timeout", "300ms", "--shell", ":::", "sleep 1000", "kill -9 $$; :"],
+        &["-k", "--timeout", "300ms", "--shell", ":::", "sleep 1000"],
+        &["--shell", ":::", "kill -9 $$"],
         &["no-such-command", ":::", "x"],
         &[
             "--halt",
@@ -187,7 +188,11 @@ fn options_work_on_hosts_as_on_this_machine() {
     ];
     for arguments in cases {
         let [here, there] = [["-j", "2"], ["-S", "a/2"]].map(|place| farm.run(&[&place, arguments].concat()));
-        assert_eq!((there.code, there.stderr.replace(") on a:", "):")), (here.code, here.stderr), "{arguments:?}");
+        assert_eq!(
+            (there.code, there.stderr.replace(") on a:", "):").replace("worker-pool: waiting for a\n", "")),
+            (here.code, here.stderr),
+            "{arguments:?}"
+        );
         assert!(there.stdout == here.stdout, "{arguments:?}");
     }
 }
@@ -227,7 +232,11 @@ fn host_without_this_version_is_refused_unless_it_is_brought() {
         echo(&["-S", "a,pool", "--bring"]).expect(0).says(&["cannot connect to pool", "is not used"]).stdout,
         "x\n"
     );
-    assert_eq!(fs::read_dir(farm.path("a/.cache/netbelt")).unwrap().count(), 1);
+    let copies: Vec<_> =
+        fs::read_dir(farm.path("a/.cache/netbelt")).unwrap().map(|copy| copy.unwrap().path()).collect();
+    assert_eq!(copies.len(), 1);
+    write_script(&copies[0], "#!/bin/sh\nkill -SEGV $$\n");
+    assert_eq!(farm.run(&["-S", "a", "--bring", "echo", ":::", "mended"]).expect(0).stdout, "mended\n");
 }
 
 #[test]
@@ -248,4 +257,23 @@ fn ctrl_c_lets_remote_jobs_finish_and_kill_ends_them() {
     let hanging = pids(&farm.path("pids"), 3);
     process.kill();
     all_are_gone(&hanging);
+}
+
+#[test]
+fn slow_login_to_one_host_does_not_lose_the_other() {
+    let Some(farm) = Farm::start("ServerAliveInterval 2\nServerAliveCountMax 2") else { return };
+    fs::write(farm.path("b/.bashrc"), "sleep 7").unwrap();
+    let ended = farm.run(&["-S", "a/1,b/1", "--json", "echo", ":::", "x", "y"]).expect(0).says(&["waiting for "]);
+    assert_eq!(jobs_and_summary(&ended).1["lost_hosts"], json!([]));
+}
+
+#[test]
+fn job_that_waits_for_its_delay_is_not_lost_with_the_host() {
+    let Some(farm) = Farm::start("") else { return };
+    let script = format!("[ {{}} = y ] || {HANG}");
+    let process =
+        Process::start(farm.pool(&["-S", "a/2", "--delay", "4s", "--json", "--shell", &script, ":::", "x", "y"]));
+    pids(&farm.path("pids"), 3);
+    signal(farm.session("a"), "KILL");
+    assert_eq!(jobs_and_summary(&end_of(process).expect(1)).1["lost_jobs"], json!([1]));
 }

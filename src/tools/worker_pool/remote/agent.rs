@@ -6,6 +6,7 @@
 use std::ffi::{OsStr, OsString};
 use std::io::{BufRead, Read, Write};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,14 +18,14 @@ use tokio_util::sync::CancellationToken;
 use super::messages::{self, Base64, Event, HEARTBEAT, MAX_LINE, Order, Request, Setup, VERSION};
 use crate::cli::signals::Signals;
 use crate::cli::{Failure, Kind, stdio};
-use crate::defaults::{OUTPUT_QUEUE, START_PATIENCE, START_PAUSE};
-use crate::pool::capture::{Lines, Live};
+use crate::defaults::{MAX_OUTPUT_MEMORY, OUTPUT_QUEUE, START_PATIENCE, START_PAUSE};
+use crate::pool::capture::{Capture, Lines, Live};
 use crate::pool::files;
 use crate::pool::groups::Groups;
 use crate::pool::process::{self, Cancel, Limits, Running, Streams};
 use crate::threads;
 use crate::tools::entropy;
-use crate::tools::worker_pool::ending::Ending;
+use crate::tools::worker_pool::ending::{Ending, Status};
 use crate::tools::worker_pool::signals::Urgent;
 use crate::tools::worker_pool::workers::processors;
 
@@ -35,9 +36,9 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
     let no_thread = |error| Failure::local(format!("cannot start a thread: {error}"));
     let events = start_writer(closed.clone()).map_err(no_thread)?;
     let mut requests = start_reader().map_err(no_thread)?;
-    let runner = Runner { limits, cancel: Cancel::default(), groups: Arc::default(), events, closed };
+    let runner = Runner { limits, cancel: Cancel::default(), groups: Arc::default(), events, closed, is_live: false };
     runner.send(&Event::Ready { version: VERSION.to_owned(), processors: processors().get() }).await;
-    let mut agent = Agent { runner, jobs: JoinSet::new(), patience: None, paused_at: None };
+    let mut agent = Agent { runner, jobs: JoinSet::new(), patience: None, has_heartbeats: false, paused_at: None };
     let (mut heartbeat, mut missed) = (interval(HEARTBEAT), 0);
     heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let ended = loop {
@@ -50,10 +51,10 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
                 }
             }
             // A pool that is paused sends no heartbeats.
-            _ = heartbeat.tick(), if agent.patience.is_some() && agent.paused_at.is_none() => {
+            _ = heartbeat.tick(), if agent.has_heartbeats && agent.paused_at.is_none() => {
                 let _ = agent.runner.events.try_send(messages::line(&Event::Heartbeat)); // a full queue has other signs of life
                 missed += 1;
-                if Some(missed) > agent.patience {
+                if agent.patience.is_some_and(|patience| missed > patience) {
                     break Err(Failure::new(Kind::Deadline, "the pool has sent no heartbeat"));
                 }
             }
@@ -73,8 +74,10 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
 struct Agent {
     runner: Runner,
     jobs: JoinSet<()>,
-    /// See [`Setup::patience`]. Without a setup, there are no heartbeats.
+    /// See [`Setup::patience`].
     patience: Option<u64>,
+    /// False while the pool waits for other hosts.
+    has_heartbeats: bool,
     paused_at: Option<Instant>,
 }
 
@@ -101,7 +104,7 @@ impl Agent {
         }
         files::raise((setup.jobs as u64).saturating_add(1).saturating_mul(process::FILES));
         (self.runner.limits.timeout, self.runner.limits.grace) = (setup.timeout, setup.grace);
-        self.patience = Some(setup.patience);
+        (self.runner.is_live, self.patience) = (setup.is_live, Some(setup.patience));
         let _ = self.runner.events.try_send(messages::line(&Event::Accepted)); // the queue is empty before the first job
         Ok(())
     }
@@ -109,7 +112,7 @@ impl Agent {
     fn obey(&mut self, order: Order) {
         let Runner { cancel, groups, .. } = &self.runner;
         match order {
-            Order::Heartbeat => {}
+            Order::Heartbeat => self.has_heartbeats = true,
             Order::Pause => {
                 groups.pause(); // it cannot fail, because this thread also starts the jobs
                 self.paused_at.get_or_insert_with(Instant::now);
@@ -130,34 +133,55 @@ struct Runner {
     events: mpsc::Sender<Vec<u8>>,
     /// Cancelled when the connection has ended.
     closed: CancellationToken,
+    /// See [`Setup::is_live`]. Otherwise a slow link would slow the jobs down, and use up their time limit.
+    is_live: bool,
 }
 
 impl Runner {
     async fn run(self, job: u64, command: Vec<OsString>, mark: String) {
         let (to, mut lines) = mpsc::channel(1);
+        let streams =
+            if self.is_live { Streams::Live(Live { job: Arc::new([]), to: to.clone() }) } else { Streams::Collected };
+        let is_over = CancellationToken::new();
         let run = async {
-            let streams = Streams::Live(Live { job: Arc::new([]), to });
-            let mut ending: Ending = match self.start(&command, &mark, &streams).await {
+            let _over = is_over.drop_guard_ref();
+            match self.start(&command, &mark, &streams).await {
                 Ok(running) => running.until_over(&self.limits, &self.cancel).await.into(),
-                Err(error) => error.into(),
-            };
-            // The captures keep the channel open. They contain the last lines if those have no newline.
-            let rest =
-                ending.printed.take().map(|(stdout, stderr)| [stdout, stderr].map(|capture| capture.head().to_vec()));
-            (ending, rest.unwrap_or_default())
+                Err(error) => Ending::from(error),
+            }
         };
         let forward = async {
-            while let Some(Lines { is_stderr, text, .. }) = lines.recv().await {
+            loop {
+                let Lines { is_stderr, text, .. } = tokio::select! {
+                    biased;
+                    Some(lines) = lines.recv() => lines,
+                    () = is_over.cancelled() => return,
+                };
                 self.send(&Event::Output { job, is_stderr, base64: Base64(text) }).await;
             }
         };
-        let ((ending, rest), ()) = tokio::join!(run, forward);
-        for (is_stderr, text) in [false, true].into_iter().zip(rest).filter(|(_, text)| !text.is_empty()) {
-            self.send(&Event::Output { job, is_stderr, base64: Base64(text) }).await;
+        let (Ending { mut status, exit, signal, printed, left_behind, trouble }, ()) = tokio::join!(run, forward);
+        let mut error = trouble.map(|trouble| trouble.to_string());
+        for (is_stderr, capture) in printed.iter().flat_map(|(stdout, stderr)| [(false, stdout), (true, stderr)]) {
+            if let Err(unreadable) = self.send_capture(job, is_stderr, capture).await {
+                (status, error) = (Status::Failed, Some(format!("cannot read its output: {unreadable}")));
+            }
         }
-        let Ending { status, exit, signal, left_behind, trouble, .. } = ending;
-        let error = trouble.map(|trouble| trouble.to_string());
         self.send(&Event::Job { job, status, exit, signal, left_behind, error }).await;
+    }
+
+    /// Sends the output that is left after the end of a job, in parts.
+    async fn send_capture(&self, job: u64, is_stderr: bool, capture: &Capture) -> std::io::Result<()> {
+        let (mut part, mut at) = (capture.head().to_vec(), 0);
+        while !part.is_empty() && !self.closed.is_cancelled() {
+            at += part.len() as u64;
+            self.send(&Event::Output { job, is_stderr, base64: Base64(part) }).await;
+            let Some(file) = capture.file() else { break };
+            part = vec![0; MAX_OUTPUT_MEMORY];
+            let length = file.as_file().read_at(&mut part, at)?;
+            part.truncate(length);
+        }
+        Ok(())
     }
 
     /// Starts a command. At a limit of processes or files, waits while other jobs run.

@@ -23,6 +23,8 @@ const LOGIN_PATIENCE: u64 = 60;
 const MAX_NOISE: usize = 1000;
 /// The exit code of a shell that cannot find a command.
 const NOT_FOUND: i32 = 127;
+/// The exit code of ssh for its own errors.
+const SSH_FAILED: i32 = 255;
 
 /// Connects to one host.
 #[derive(Debug)]
@@ -31,6 +33,8 @@ pub(super) struct Connector {
     /// Options for ssh.
     options: Vec<String>,
     binary: Option<Arc<Binary>>,
+    /// True if ssh may ask for a password, or whether to trust the host.
+    pub(super) may_ask: bool,
     /// Missed heartbeats after which the agent ends its jobs.
     pub(super) patience: u64,
 }
@@ -87,12 +91,7 @@ impl Connector {
         options.extend(number("connecttimeout ").is_none().then(|| "-oConnectTimeout=10".to_owned()));
         // ssh disconnects one interval later. The jobs on a lost host are thus told to end before they are retried on another one.
         let patience = interval.unwrap_or(ALIVE_INTERVAL).saturating_mul(number("serveralivecountmax ").unwrap_or(3));
-        Ok(Self { host: host.to_owned(), options, binary, patience: patience.max(3) })
-    }
-
-    /// Prevents questions at later logins, which would appear among the output of jobs.
-    pub(super) fn never_ask(&mut self) {
-        self.options.push("-oBatchMode=yes".to_owned());
+        Ok(Self { host: host.to_owned(), options, binary, may_ask: false, patience: patience.max(3) })
     }
 
     /// Starts an agent. `setup` gets the number of the host's processors.
@@ -100,7 +99,8 @@ impl Connector {
     /// The failure has the kind `Unreachable` if ssh cannot log in.
     pub(super) async fn connect(&self, setup: impl FnOnce(NonZeroUsize) -> Setup) -> Result<(Ssh, Setup), Failure> {
         let (mut ssh, processors) = match (self.start_agent().await?, &self.binary) {
-            (Err(Exit { code: Some(NOT_FOUND), .. }), Some(binary)) => {
+            // The copy is missing or damaged.
+            (Err(Exit { code: Some(..SSH_FAILED), .. }), Some(binary)) => {
                 self.install(binary).await?;
                 self.start_agent().await?
             }
@@ -117,7 +117,8 @@ impl Connector {
 
     async fn start_agent(&self) -> Result<Result<(Ssh, NonZeroUsize), Exit>, Failure> {
         let program = self.binary.as_ref().map_or("worker-pool", |binary| &binary.path);
-        let mut ssh = self.ssh(&format!("{program} --remote"))?;
+        // With `exit`, the remote shell reports a crash of the copy as an exit code, which ssh passes on.
+        let mut ssh = self.ssh(&format!("{program} --remote{}", if self.binary.is_some() { "; exit" } else { "" }))?;
         match next_event(&mut ssh).await {
             Ok(Event::Ready { version, processors }) if version == VERSION => {
                 Ok(Ok((ssh, NonZeroUsize::new(processors).unwrap_or(NonZeroUsize::MIN))))
@@ -143,7 +144,9 @@ impl Connector {
     }
 
     fn ssh(&self, command: &str) -> Result<Ssh, Failure> {
-        let arguments: Vec<_> = self.options.iter().map(String::as_str).chain([&self.host, command]).collect();
+        let batch = (!self.may_ask).then_some("-oBatchMode=yes");
+        let arguments: Vec<_> =
+            self.options.iter().map(String::as_str).chain(batch).chain([&self.host, command]).collect();
         Ssh::start(&arguments).map_err(|error| no_ssh(&error))
     }
 
@@ -172,7 +175,9 @@ impl Connector {
     fn failure(&self, Exit { code, message }: Exit, what: &str, hint: &str) -> Failure {
         let why = message.unwrap_or_else(|| NoLine::Closed.to_string());
         match code {
-            Some(255) | None => Failure::new(Kind::Unreachable, format!("cannot connect to {}: {why}", self.host)),
+            Some(SSH_FAILED) | None => {
+                Failure::new(Kind::Unreachable, format!("cannot connect to {}: {why}", self.host))
+            }
             Some(_) => Failure::new(Kind::Peer, format!("{what} {}: {why}{hint}", self.host)),
         }
     }

@@ -1,15 +1,18 @@
 //! All hosts of a pool: their free slots, and new connections after a loss.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::num::NonZeroUsize;
 use std::os::unix::ffi::OsStrExt;
+use std::panic::resume_unwind;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::connect::{Binary, Connector};
@@ -20,15 +23,22 @@ use super::ssh::{NoLine, Ssh};
 use crate::cli::escape::harmless;
 use crate::cli::{Failure, Kind};
 use crate::pool::groups::Groups;
-use crate::pool::process::{Cancel, Limits};
+use crate::pool::process::{Cancel, Limits, TERMINAL};
 use crate::tools::worker_pool::workers::{Relative, processors};
 
 /// Pauses before the attempts to connect again. The last one repeats.
 const RECONNECT_PAUSES: [u64; 6] = [1, 1, 2, 5, 10, 30];
 /// After so many failed attempts, jobs stop waiting for a host.
 const ATTEMPTS_AWAITED: usize = 3;
+/// A login that fails later than this has timed out, so a password would not help.
+const PROMPT_REFUSAL: Duration = Duration::from_secs(9);
+/// After this time, the user is told which hosts are still connecting.
+const SLOW_LOGIN: Duration = Duration::from_secs(3);
 /// Heartbeats for which the pool waits longer than the agent, which needs time to end its jobs.
 const HEAD_START: u64 = 5;
+
+/// Held while ssh may use the terminal.
+static ASKING: Mutex<()> = Mutex::const_new(());
 
 /// What the command line says about the hosts.
 #[derive(Clone, Debug)]
@@ -37,6 +47,8 @@ pub(crate) struct Wishes {
     /// Jobs on a host whose login has no number.
     pub(crate) jobs: Relative,
     pub(crate) bring: bool,
+    /// See `--line-buffer`.
+    pub(crate) is_live: bool,
     pub(crate) workdir: Option<PathBuf>,
     pub(crate) limits: Limits,
 }
@@ -105,8 +117,22 @@ pub(crate) async fn connect(wishes: &Wishes, say: impl Fn(&str)) -> Result<(Host
             attempts.spawn_local(async move { (index, attempt.await) });
         }
     }
-    let mut connections = Connections::default();
-    while let Some(Ok((index, attempt))) = attempts.join_next().await {
+    let (mut connections, mut is_told) = (Connections::default(), false);
+    let (mut awaited, mut slow) = (BTreeSet::from_iter(0..all.len()), pin!(sleep(SLOW_LOGIN)));
+    awaited.retain(|index| !wishes.logins[*index].is_local());
+    while !awaited.is_empty() {
+        let (index, attempt) = tokio::select! {
+            biased;
+            Some(attempt) = attempts.join_next() => attempt.unwrap_or_else(|error| resume_unwind(error.into_panic())),
+            () = &mut slow, if !is_told => {
+                is_told = true;
+                let names: Vec<_> = awaited.iter().map(|index| &*all[*index].name).collect();
+                // A question of ssh on the terminal must stay the last line.
+                ASKING.try_lock().iter().for_each(|_| say(&format!("waiting for {}", names.join(", "))));
+                continue;
+            }
+        };
+        awaited.remove(&index);
         match attempt {
             Ok(connection) => {
                 let host = &mut all[index];
@@ -128,15 +154,30 @@ impl Wishes {
 
     async fn connect(self, login: Login, binary: Option<Arc<Binary>>) -> Result<Connection, Failure> {
         let mut connector = Connector::new(&login.name, binary).await?;
+        let patience = connector.patience;
         let setup = |processors| Setup {
             jobs: self.slots(&login, processors),
             timeout: self.limits.timeout,
             grace: self.limits.grace,
             workdir_base64: self.workdir.as_ref().map(|dir| Base64(dir.as_os_str().as_bytes().to_vec())),
-            patience: connector.patience,
+            is_live: self.is_live,
+            patience,
         };
-        let (ssh, setup) = connector.connect(setup).await?;
-        connector.never_ask();
+        let began = Instant::now();
+        let (ssh, setup) = match connector.connect(setup).await {
+            // ssh may have failed because it could not ask. The questions of several hosts must not mix.
+            Err(failure)
+                if failure.kind == Kind::Unreachable
+                    && began.elapsed() < PROMPT_REFUSAL
+                    && File::open(TERMINAL).is_ok() =>
+            {
+                let _turn = ASKING.lock().await;
+                connector.may_ask = true;
+                connector.connect(setup).await?
+            }
+            connected => connected?,
+        };
+        connector.may_ask = false; // a later question would appear among the output of jobs
         Ok(Connection { connector, ssh, setup })
     }
 }

@@ -43,7 +43,7 @@ pub(super) fn open(jobs: usize) -> (Link, Carrier) {
 }
 
 impl Link {
-    pub(super) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         !self.0.is_closed()
     }
 
@@ -116,6 +116,7 @@ async fn send(
     loop {
         let line = tokio::select! {
             biased;
+            _ = heartbeat.tick() => order(Order::Heartbeat),
             Ok(()) = pauses.changed() => order(if pauses.borrow().now { Order::Pause } else { Order::Continue }),
             () = cancel.end.cancelled(), if !is_ended => {
                 is_ended = true;
@@ -129,7 +130,6 @@ async fn send(
                 running.borrow_mut().insert(job, events);
                 request
             }
-            _ = heartbeat.tick() => order(Order::Heartbeat),
         };
         if to.write_all(&line).await.is_err() {
             return queue.close();

@@ -1,7 +1,7 @@
 //! The JSON lines between a pool and its agent.
 //!
-//! The agent sends `ready`. The pool checks the version and sends a `setup`, which the agent confirms. After that, both sides send a
-//! heartbeat each second, because a link that is cut gives no other sign.
+//! The agent sends `ready`. The pool checks the version and sends a `setup`, which the agent confirms. When all hosts are ready, the
+//! pool sends its first heartbeat. From then on, both sides send one each second, because a link that is cut gives no other sign.
 
 use std::time::Duration;
 
@@ -45,6 +45,8 @@ pub(super) struct Setup {
     pub(super) timeout: Option<Duration>,
     pub(super) grace: Duration,
     pub(super) workdir_base64: Option<Base64>,
+    /// Sends lines as they come, instead of all output after the end of a job.
+    pub(super) is_live: bool,
     /// Number of missed heartbeats after which the agent ends its jobs.
     pub(super) patience: u64,
 }

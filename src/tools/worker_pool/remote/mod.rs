@@ -10,7 +10,7 @@
 pub(super) mod agent;
 mod connect;
 pub(super) mod hosts;
-mod link;
+pub(super) mod link;
 pub(super) mod login;
 mod messages;
 mod ssh;

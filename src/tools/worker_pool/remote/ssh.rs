@@ -136,8 +136,11 @@ impl Process {
             let _ = timeout(Duration::from_millis(100), &mut self.stderr_reader).await;
         }
         let stderr = String::from_utf8_lossy(&self.stderr.lock().unwrap_or_else(PoisonError::into_inner)).into_owned();
-        let lines: Vec<_> =
-            stderr.lines().map(|line| line.trim().trim_end_matches('.')).filter(|line| !line.is_empty()).collect();
+        let lines: Vec<_> = stderr
+            .lines()
+            .map(|line| line.trim().trim_end_matches('.'))
+            .filter(|line| !line.is_empty() && !line.starts_with("Warning: Permanently added"))
+            .collect();
         Exit {
             code,
             message: Some(lines[lines.len().saturating_sub(2)..].join("; ")).filter(|message| !message.is_empty()),
