@@ -1,8 +1,11 @@
 #!/bin/sh
 # Compares builds of netbelt with each other. The first build is the reference, and its tools generate the load for all builds.
 # Usage: benches/compare.sh DIR DIR...     (each DIR contains the tools of one build; name the first DIR twice to see the noise)
-# Environment: ROUNDS (15); LOADS (raft replica echo pool netsim); BENCH_DIR, the directory for the data (default: target).
+# Environment: ROUNDS (15); TURNS in each round (6); LOADS (raft replica echo pool netsim); BENCH_DIR, the directory for the data (default: target).
 # With a directory in memory, the writes vary less and depend more on the build.
+#
+# The speed of a shared machine changes within seconds. Therefore the servers of all builds run at the same time, and get their load in
+# short turns. Each round starts new servers, because a process can have a lucky place in memory.
 set -eu
 
 name=compare.sh
@@ -39,18 +42,20 @@ record() {
 rate() { jq "select(.event == \"summary\" and .errors == 0) | .$1"; }
 # Each start has new ports, because the system may keep the previous ones for a while.
 port=$((20000 + $$ % 5000))
-addr() { echo "127.0.0.1:$((port + $1))"; }
+addr() { echo "127.0.0.1:$((port + 3 * build + $1))"; }
 # start_cluster TOOL NODES
 start_cluster() {
-    port=$((port + 3))
     for node in $(seq "$2"); do
         peers=$(for other in $(seq "$2"); do [ "$other" = "$node" ] || echo "--peer n$other=$(addr "$other")"; done)
         # shellcheck disable=SC2086  # several options
-        "$bin/$1" -q --id "n$node" --listen "$(addr "$node")" $peers --data-dir "$dir/data/n$node" >/dev/null &
+        "$bin/$1" -q --id "n$node" --listen "$(addr "$node")" $peers --data-dir "$dir/data/$build/n$node" >/dev/null &
         pids="$pids $!"
     done
-    for node in $(seq "$2"); do
-        within 200 curl -sf "http://$(addr "$node")/readyz" || fail "$bin/$1 is not ready"
+}
+# await_cluster NODES
+await_cluster() {
+    for node in $(seq "$1"); do
+        within 200 curl -sf "http://$(addr "$node")/readyz" || fail "the cluster of $bin is not ready"
     done
 }
 # per_second COUNT COMMAND...: divides COUNT by the duration of the command.
@@ -60,52 +65,77 @@ per_second() {
     "$@" >/dev/null 2>&1 && echo $((count * 1000000000 / (($(date +%s%N) - began) / 1000))) | awk '{ print $1 / 1000 }'
 }
 
-measure_raft() {
-    start_cluster raft-node 3
-    for load in writes:0 reads:1; do
-        for clients in 1 64; do
-            record "raft-node, ${load%:*}, clients: $clients" "$("$reference/raft-ctl" --nodes "$(addr 1),$(addr 2),$(addr 3)" bench \
-                --json --clients $clients --reads "${load#*:}" --value 256 --warm-up 100ms --duration 700ms | rate ops_per_s)"
-        done
+start() {
+    case $load in
+    raft) start_cluster raft-node 3 ;;
+    replica) start_cluster replica-node 2 ;;
+    echo)
+        "$bin/tcp-echo" serve -q --listen "$(addr 1)" >/dev/null &
+        pids="$pids $!"
+        ;;
+    esac
+}
+await() {
+    case $load in
+    raft) await_cluster 3 ;;
+    replica) await_cluster 2 ;;
+    echo) eventually "$reference/tcp-echo" send "$(addr 1)" x || fail "$bin/tcp-echo is not ready" ;;
+    esac
+}
+# measure KIND CLIENTS: one turn.
+measure() {
+    case $load in
+    raft)
+        record "raft-node, $1, clients: $2" "$("$reference/raft-ctl" --nodes "$(addr 1),$(addr 2),$(addr 3)" bench --json \
+            --clients "$2" --reads "$([ "$1" = reads ] && echo 1 || echo 0)" --value 256 --warm-up 20ms --duration 100ms | rate ops_per_s)"
+        ;;
+    replica) record "replica-node, writes, clients: $2" "$("$WRITE_LOAD" replica "$(addr 1)" "$2" 0.1 256 | cut -f 1)" ;;
+    echo)
+        record "tcp-echo, connections: $2" "$("$reference/tcp-echo" bench "$(addr 1)" --json --conns "$2" --size 64 \
+            --warm-up 20ms --duration 100ms | rate msgs_per_s)"
+        ;;
+    pool) record "worker-pool" "$(seq 400 | per_second 400 "$bin/worker-pool" -j 2 -- true)" ;;
+    # This compares speeds only if the builds simulate about the same number of events for a seed.
+    netsim) record "netsim raft" "$(per_second 10 "$bin/netsim" raft --seeds 0..10)" ;;
+    *) fail "LOADS contains $load, which is not a load" ;;
+    esac
+}
+printf '%s\n' "$@" >"$dir/builds"
+builds=$#
+# for_each_build COMMAND...: the order is random, because a build may disturb the next one.
+for_each_build() {
+    for build in $(seq $builds | shuf); do
+        bin=$(sed -n "${build}p" "$dir/builds")
+        "$@"
     done
 }
-measure_replica() {
-    start_cluster replica-node 2
-    for clients in 1 64; do
-        record "replica-node, writes, clients: $clients" "$("$WRITE_LOAD" replica "$(addr 1)" $clients 1 256 | cut -f 1)"
-    done
-}
-measure_echo() {
-    port=$((port + 3))
-    "$bin/tcp-echo" serve -q --listen "$(addr 1)" >/dev/null &
-    pids=$!
-    eventually "$reference/tcp-echo" send "$(addr 1)" x || fail "$bin/tcp-echo is not ready"
-    for conns in 1 64; do
-        record "tcp-echo, connections: $conns" "$("$reference/tcp-echo" bench "$(addr 1)" --json --conns $conns --size 64 \
-            --warm-up 100ms --duration 700ms | rate msgs_per_s)"
-    done
-}
-measure_pool() { record "worker-pool" "$(seq 2000 | per_second 2000 "$bin/worker-pool" -j 2 -- true)"; }
-# This compares speeds only if the builds simulate about the same number of events for a seed.
-measure_netsim() { record "netsim raft" "$(per_second 50 "$bin/netsim" raft --seeds 0..50)"; }
 
 for round in $(seq "${ROUNDS:-15}"); do
-    for measure in $loads; do
-        # The order is random, because a build may disturb the next one.
-        for build in $(seq $# | shuf); do
-            bin=$(printf '%s\n' "$@" | sed -n "${build}p")
-            "measure_$measure"
-            stop_servers
+    for load in $loads; do
+        port=$((port + 3 * builds))
+        case $load in
+        raft) kinds='writes:1 writes:64 reads:1 reads:64' ;;
+        replica | echo) kinds='writes:1 writes:64' ;;
+        *) kinds=jobs:2 ;;
+        esac
+        for_each_build start
+        for_each_build await
+        for kind in $kinds; do
+            for _ in $(seq "${TURNS:-6}"); do for_each_build measure "${kind%:*}" "${kind#*:}"; done
         done
+        stop_servers
     done
 done
 
-echo "Speed divided by that of $reference in the same round: median (lower quartile..upper quartile)"
+echo "Speed divided by that of $reference: geometric mean of the rounds, and twice its standard error"
 shift
 echo "Columns: $*"
 jq -rRn '[inputs | split("\t") | {load: .[0], build: (.[1] | tonumber), round: .[2], rate: (.[3] | tonumber)}]
-    | def at(part): .[(length - 1) * part | round] * 1000 | round / 1000;
-      group_by(.load)[] | (map(select(.build == 1) | {(.round): .rate}) | add) as $reference
+    | def mean: add / length;
+      def shown: . * 1000 | round / 1000;
+      def rounds: group_by(.round) | map(map(.rate) | mean);
+      group_by(.load)[] | (map(select(.build == 1)) | rounds) as $reference
     | [(.[0].load + " " * 40)[:36]]
-      + (group_by(.build)[1:] | map(map(.rate / $reference[.round]) | sort | "\(at(0.5)) (\(at(0.25))..\(at(0.75)))"))
+      + (group_by(.build)[1:] | map([rounds, $reference] | transpose | map(.[0] / .[1] | log) | mean as $mean
+          | "\($mean | exp | shown) +-\((map(pow(. - $mean; 2)) | mean) / ([length - 1, 1] | max) | sqrt * 2 | shown)"))
     | join("\t")' "$dir/rates"

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 const USAGE: &str = "usage: write_load replica|raft|etcd|redis|redis-wait ADDR CLIENTS SECONDS VALUE_BYTES";
 /// Number of different keys.
 const KEYS: u64 = 10_000;
-/// Writes in this first part are not counted, because the connections are still being opened.
+/// Writes in this first part are not counted, because the connections are still being opened. A short run has a shorter part.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// Much longer than the slowest write that succeeds.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -116,8 +116,9 @@ impl Client {
 }
 
 async fn load(server: Server, addr: &str, clients: u64, seconds: f64, size: usize) -> Result<(), Box<dyn Error>> {
-    let begun = Instant::now();
-    let (measure_from, end) = (begun + WARM_UP, begun + WARM_UP + Duration::from_secs_f64(seconds));
+    let duration = Duration::from_secs_f64(seconds);
+    let measure_from = Instant::now() + WARM_UP.min(duration / 2);
+    let end = measure_from + duration;
     let times = Rc::new(RefCell::new(Histogram::<u64>::new_with_bounds(1000, 60_000_000_000, 3)?));
     let mut value = "x".repeat(size);
     if matches!(server, Server::Etcd) {
