@@ -1,6 +1,6 @@
 //! The disk thread: one write and one `fdatasync` a batch, while the machine goes on stepping.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc as blocking};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
@@ -94,7 +94,8 @@ impl<R> Default for RecordKind<R> {
 /// The disk thread's end at the driver.
 #[derive(Debug)]
 pub struct Writer<R> {
-    batches: blocking::Sender<Vec<R>>,
+    /// Not the standard library's channel: it wakes the thread while it holds a lock, for which this thread then waits.
+    batches: mpsc::UnboundedSender<Vec<R>>,
     done: mpsc::UnboundedReceiver<Result<(), disk::Error>>,
     writing: bool,
     metrics: DiskMetrics,
@@ -161,7 +162,7 @@ impl<R: Wire + Send + 'static> Writer<R> {
     /// # Errors
     /// When the system gives no thread.
     pub fn start(log: Log, metrics: DiskMetrics, kind: RecordKind<R>) -> std::io::Result<Self> {
-        let (batches, queue) = blocking::channel();
+        let (batches, queue) = mpsc::unbounded_channel();
         let (report, done) = mpsc::unbounded_channel();
         let thread = Thread {
             log,
@@ -174,7 +175,7 @@ impl<R: Wire + Send + 'static> Writer<R> {
             complete: None,
         };
         let counted = metrics.clone();
-        threads::spawn("disk", move || thread.run(&queue, &report, &counted))?;
+        threads::spawn("disk", move || thread.run(queue, &report, &counted))?;
         Ok(Self { batches, done, writing: false, metrics })
     }
 }
@@ -224,11 +225,11 @@ struct Thread<R> {
 impl<R: Wire> Thread<R> {
     fn run(
         mut self,
-        queue: &blocking::Receiver<Vec<R>>,
+        mut queue: mpsc::UnboundedReceiver<Vec<R>>,
         report: &mpsc::UnboundedSender<Result<(), disk::Error>>,
         metrics: &DiskMetrics,
     ) {
-        while let Ok(records) = queue.recv() {
+        while let Some(records) = queue.blocking_recv() {
             #[expect(clippy::disallowed_methods, reason = "a metric; nothing is decided by it")]
             let started = Instant::now();
             let result = self.write(&records, metrics);
