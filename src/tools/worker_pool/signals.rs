@@ -81,7 +81,7 @@ impl Pause {
             return; // nobody is there who could continue us: the system itself would not stop us either
         }
         let since = Instant::now();
-        // One that is being started is stopped, too, unless its program's disk stands still.
+        // Wait for jobs that are starting, so that they pause, too. The wait is limited, because a disk can hang.
         while !jobs.pause() && since.elapsed() < Duration::from_secs(1) {
             sleep(Duration::from_millis(2)).await;
         }

@@ -70,7 +70,7 @@ fn within_files(
     let files = |jobs: u64, threads: NonZeroUsize| {
         OTHER_FILES + threads.get() as u64 * FILES_PER_THREAD + jobs.saturating_mul(process::FILES)
     };
-    // What is no job's has to be below the limit that commands get.
+    // The pool's own files must fit below the original limit, which the jobs get.
     if files::left() >= files(0, threads) {
         files::raise(files(open, threads));
     }

@@ -32,7 +32,7 @@ const RECONNECT_PAUSES: [u64; 6] = [1, 1, 2, 5, 10, 30];
 const ATTEMPTS_AWAITED: usize = 3;
 /// A login that fails later than this has timed out, so a password would not help.
 const PROMPT_REFUSAL: Duration = Duration::from_secs(9);
-/// After this time, the user is told which hosts are still connecting.
+/// After this time, the pool reports the hosts that are still connecting.
 const SLOW_LOGIN: Duration = Duration::from_secs(3);
 /// Heartbeats for which the pool waits longer than the agent, which needs time to end its jobs.
 const HEAD_START: u64 = 5;

@@ -18,7 +18,7 @@ use crate::pool::files;
 const START: &str = r#"trap '' HUP INT QUIT TERM TSTP; exec ssh "$@""#;
 /// How long ssh may take to exit after its input or output has ended.
 const EXIT_PATIENCE: Duration = Duration::from_secs(2);
-/// So many of the last bytes on stderr explain why ssh has ended.
+/// Number of bytes that are kept from the end of stderr, where ssh reports its error.
 const KEPT: usize = 1024;
 
 /// A running ssh.
