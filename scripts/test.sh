@@ -27,21 +27,31 @@ if [ $# -gt 0 ]; then
 fi
 
 cargo test --locked --no-run
-# The simulations use the processor time that the programs under test leave.
-others=$(mktemp)
-# shellcheck disable=SC2086
-nice -n 15 $clean cargo test --locked --no-fail-fast --lib --test gossip --test protocols --test storms --test tidy >"$others" 2>&1 &
-pid=$!
+# The other tests use the processor time that the programs under test leave. The simulations take longest, so they do not wait for a turn.
+logs=$(mktemp -d)
+pids=''
 # shellcheck disable=SC2317
 end_others() {
-    kill "$pid" 2>/dev/null || true
-    rm -f "$others"
+    # shellcheck disable=SC2086
+    kill $pids 2>/dev/null || true
+    rm -rf "$logs"
 }
 end_with end_others
+# beside NAME ARGUMENT...: runs these tests in the background.
+beside() {
+    log=$logs/$1
+    shift
+    # shellcheck disable=SC2086
+    nice -n 15 $clean cargo test --locked --no-fail-fast "$@" >"$log" 2>&1 &
+    pids="$pids $!"
+}
+beside simulations --test protocols
+beside libraries --lib --test gossip --test storms --test tidy
+beside documentation --doc
 result=0
 # shellcheck disable=SC2086
 RUST_TEST_THREADS=$wait_threads $clean cargo test --locked --test cli || result=$?
-wait "$pid" || result=$?
-cat "$others"
-cargo test --locked --doc || result=$?
+for pid in $pids; do wait "$pid" || result=$?; done
+pids=''
+cat "$logs"/*
 exit "$result"
