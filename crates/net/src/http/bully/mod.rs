@@ -1,15 +1,15 @@
-//! The requests of a node that takes part in an election.
+//! The HTTP API of a `bully-elect` node.
 //!
-//! | request | answer |
+//! | request | response |
 //! |---|---|
 //! | `GET /status` | `{"nodeId","role","term","leaderId","peers":[{"id","alive",..}],..}`, see `status` |
 //! | `GET /leader` | `{"leaderId","term"}`: 200 on the leader, 503 on every other node |
-//! | `GET /health`, `GET /readyz` | 200 when a leader is known, else 503 and why |
-//! | `GET /livez` | 200 as long as the process answers |
+//! | `GET /health`, `GET /readyz` | 200 if a leader is known, otherwise 503 with the reason |
+//! | `GET /livez` | 200 as long as the process responds |
 //! | `GET /metrics` | OpenMetrics |
-//! | `POST /cut` | with `--cut`: ignores peers, see `http::cut` |
+//! | `POST /cut` | with `--cut`: ignores peers, see `http::partition` |
 //!
-//! Errors are `{"error": ...}`. Pages of other hosts get nothing, see `http::origin`.
+//! Errors have the body `{"error": ...}`. Cross-origin browser requests are rejected, see `http::origin`.
 
 mod routes;
 mod speech;

@@ -1,4 +1,4 @@
-//! Which request goes where.
+//! Routes HTTP requests to their handlers.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::http::{cut, origin, replace, upgrade};
 use crate::net::driver::Handle;
 use netbelt_machines::bully::Bully;
 
-/// A node, as its HTTP port sees it.
+/// The HTTP API of a `bully-elect` node.
 #[derive(Clone)]
 pub struct Api(Arc<Node>);
 
@@ -33,13 +33,12 @@ struct Node {
 }
 
 impl Api {
-    /// The API of `node`.
     pub fn new(node: Handle<Bully>, info: NodeInfo) -> Self {
         Self(Arc::new(Node { handle: node, info, memory: Memory::default(), streams: Arc::default() }))
     }
 
-    /// Starts a task that answers requests on `listener` until `stop`. This function has no type parameters, so the compiler builds
-    /// the server in this crate, and not again in each tool.
+    /// Starts a task that serves requests on `listener` until `stop` is cancelled. The function is not generic, so the server is compiled
+    /// once in this crate instead of in each tool.
     pub fn serve(self, listener: TcpListener, stop: CancellationToken) -> JoinHandle<()> {
         tokio::spawn(server::serve(listener, self, stop))
     }
@@ -57,7 +56,7 @@ impl AsyncHandler for Api {
 
 async fn route(node: &Node, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let method = match request.method() {
-        &Method::HEAD => Method::GET, // hyper leaves the body out
+        &Method::HEAD => Method::GET, // hyper omits the body
         method => method.clone(),
     };
     let uri = request.uri().clone();
@@ -78,7 +77,7 @@ async fn route(node: &Node, request: Request<Incoming>) -> Result<Reply, Refusal
             let health = look(&node.handle, move |machine| info.health(machine)).await?;
             Ok(json(code(health == HEALTHY), &object!({ "status": health })))
         }
-        // A node without a leader is not helped by a restart.
+        // Liveness does not depend on a leader, because a restart would not help a node without one.
         (&Method::GET, "/livez") => Ok(json(StatusCode::OK, &object!({ "status": HEALTHY }))),
         (&Method::GET, "/metrics") => {
             let info = node.info.clone();
@@ -105,7 +104,6 @@ async fn route(node: &Node, request: Request<Incoming>) -> Result<Reply, Refusal
     }
 }
 
-/// The status of an answer that says whether something is well.
 const fn code(is_well: bool) -> StatusCode {
     if is_well { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }

@@ -1,14 +1,14 @@
-//! What electors speak with each other, and what they call each other.
+//! The peer protocol of electors, and the conversion between elector ids and node names.
 
 use crate::http::roster::Speech;
 use crate::http::upgrade::PeerProtocol;
 use netbelt_machines::bully::Id;
 use netbelt_machines::node_id::NodeId;
 
-/// The number of what nodes speak with each other.
+/// Version of the peer protocol.
 pub const PROTOCOL: u32 = 1;
 
-/// Bully's messages, among nodes whose names are numbers.
+/// The peer protocol of the bully election. Node names are numbers.
 #[derive(Debug)]
 pub struct BullySpeech;
 
@@ -22,7 +22,7 @@ impl Speech for BullySpeech {
     }
 }
 
-/// The name of the node with that number.
+/// Converts an elector id into a node name.
 pub fn name_of(id: Id) -> NodeId {
     id.to_string().parse().expect("a number is a node id")
 }

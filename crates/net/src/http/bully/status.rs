@@ -1,4 +1,4 @@
-//! What a node reports of itself: `/status`, `/health` (also as `/readyz`), `/metrics`.
+//! Builds the responses to `/status`, `/health`, `/readyz` and `/metrics`.
 
 use std::sync::Arc;
 
@@ -15,36 +15,34 @@ use crate::net::writer::DiskMetrics;
 use netbelt_machines::bully::{Bully, Id, RoleName};
 use netbelt_machines::protocol::Time;
 
-/// The health of a node that knows a leader.
+/// The health status of a node that knows a leader.
 pub(super) const HEALTHY: &str = "ok";
 
-/// What a node knows about itself beside its machine.
+/// Node state that lives outside the machine.
 #[derive(Clone, Debug)]
 pub struct NodeInfo {
-    /// Its number.
     pub id: Id,
-    /// Where it serves.
+    /// The address on which the node serves HTTP.
     pub addr: String,
-    /// The names that it is called by on this machine, beside `localhost`.
+    /// Host names that the node accepts on loopback, in addition to `localhost`.
     pub names: Vec<String>,
-    /// Its peers.
     pub roster: Arc<Roster<BullySpeech>>,
-    /// Whether it can be told to ignore peers.
+    /// Whether `POST /cut` is enabled.
     pub may_cut: bool,
-    /// What runs because it leads.
+    /// The command that this node runs as the leader, while it is running.
     pub command: watch::Receiver<Option<CommandState>>,
-    /// How its disk does, if it has one.
+    /// Disk metrics, or `None` if the node has no data directory.
     pub disk: Option<DiskMetrics>,
-    /// When the machine's time began.
+    /// The instant at which the machine's clock was zero.
     pub epoch: Instant,
 }
 
-/// A command that runs because the node leads.
+/// The command that a node runs while it is the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct CommandState {
-    /// Its process, and its process group.
+    /// The process id, which is also the process group id.
     pub pid: i32,
-    /// Its fencing token.
+    /// The leader's term, which the command uses as a fencing token.
     pub term: u64,
 }
 
@@ -57,7 +55,7 @@ pub(super) struct Status {
     term: u64,
     leader_id: Option<u64>,
     peers: Vec<PeerStatus>,
-    /// The version of netbelt, and the protocol that it speaks with its peers.
+    /// The netbelt version. The next field is the version of the peer protocol.
     netbelt: &'static str,
     protocol: u32,
     rule: &'static str,
@@ -70,17 +68,17 @@ pub(super) struct Status {
     promised: Option<Promised>,
     command: Option<CommandState>,
     health: String,
-    /// What somebody should look after, although there is a leader.
+    /// Problems that need an operator's attention even if a leader is known.
     warnings: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
 struct PeerStatus {
     id: u64,
-    /// Whether it was heard within a time-out.
+    /// Whether the peer sent a message within the timeout.
     alive: bool,
     addr: String,
-    /// Whether this node is connected to it.
+    /// Whether this node's outgoing link to the peer is up.
     connected: bool,
 }
 
@@ -91,7 +89,6 @@ struct Promised {
 }
 
 impl NodeInfo {
-    /// The status.
     pub(super) fn status(&self, machine: &Bully) -> Status {
         let config = machine.config();
         let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
@@ -126,13 +123,13 @@ impl NodeInfo {
         }
     }
 
-    /// Whether it leads now. One that has stood still may not have found out yet that it does not.
+    /// Returns true if this node is the leader and its lease, if any, is still valid. A stalled machine may not have stepped down yet.
     pub(super) fn leads(&self, machine: &Bully) -> bool {
         let now = Time::after_epoch(self.epoch.elapsed());
         machine.role() == RoleName::Leader && machine.leads_until().is_none_or(|until| now < until)
     }
 
-    /// Why no leader is known, or `ok`.
+    /// Returns `ok`, or the reason why the node is unhealthy.
     pub(super) fn health(&self, machine: &Bully) -> String {
         let stands_still = self.disk.as_ref().and_then(DiskMetrics::stands_still);
         match (machine.leader(), stands_still) {
@@ -146,7 +143,7 @@ impl NodeInfo {
         self.roster.reports().into_values().filter_map(|report| report.trouble).collect()
     }
 
-    /// The metrics, as text in the OpenMetrics format.
+    /// Returns the metrics in the OpenMetrics text format.
     pub(super) fn metrics(&self, machine: &Bully) -> String {
         let mut registry = Registry::with_prefix("netbelt_bully");
         if let Some(disk) = &self.disk {
@@ -156,7 +153,7 @@ impl NodeInfo {
     }
 }
 
-/// Numbers read off the machine at the moment of a scrape.
+/// Reads the current metric values from the machine.
 fn numbers_of(info: &NodeInfo, machine: &Bully) -> Numbers {
     let reports = info.roster.reports();
     let links_up = reports.values().filter(|report| report.is_connected).count();
