@@ -1,4 +1,4 @@
-//! What is answered of keys and values.
+//! Builds the responses to key-value requests.
 
 use std::borrow::Cow;
 
@@ -12,36 +12,35 @@ use crate::http::reply::{Reply, error, json};
 use netbelt_machines::kv::command::{Outcome, Versioned};
 use netbelt_machines::kv::store::Page;
 
-/// A key with its value; the version is its entity tag, for `If-Match`.
+/// Returns a response with a key and its value. The version is also sent as the `ETag`, for use in `If-Match`.
 pub(in crate::http) fn item(key: &Bytes, value: &Bytes, version: u64) -> Reply {
     with_tag(json(StatusCode::OK, &Item::new(key, value, version)), version)
 }
 
-/// Adds the version as an entity tag.
+/// Sets the `ETag` header to `version`.
 pub(in crate::http) fn with_tag(mut reply: Reply, version: u64) -> Reply {
     let tag = HeaderValue::try_from(format!("\"{version}\"")).expect("digits in quotes");
     reply.headers_mut().insert(ETAG, tag);
     reply
 }
 
-/// A page of keys with their values.
+/// Returns a response with one page of keys and values.
 pub(in crate::http) fn listing(Page { items, more }: &Page) -> Reply {
     let next = if *more { items.last().map(|(key, _)| text(key)) } else { None };
     let items = items.iter().map(|(key, versioned)| Item::new(key, &versioned.value, versioned.version));
     json(StatusCode::OK, &Listing { items: items.collect(), more: *more, next })
 }
 
-/// There is no such key.
 pub(in crate::http) fn not_found(key: &Bytes) -> Reply {
     json(StatusCode::NOT_FOUND, &KeyError { error: "key not found", key: text(key) })
 }
 
-/// There is no such key now; before there was, or was not.
+/// Returns the response to a successful delete. `existed` is true if the key existed before.
 pub(in crate::http) fn deleted(key: &Bytes, existed: bool) -> Reply {
     json(StatusCode::OK, &Deleted { key: text(key), deleted: existed })
 }
 
-/// The answer to a write that changed nothing.
+/// Returns the error response to a write that changed nothing.
 pub(in crate::http) fn not_written(memory: &Memory, key: &Bytes, outcome: &Outcome) -> Reply {
     let condition_failed = |current: Option<&Versioned>, omitted: bool, earlier| {
         let body = ConditionFailed {
@@ -103,7 +102,7 @@ struct Deleted<'a> {
 struct Listing<'a> {
     items: Vec<Item<'a>>,
     more: bool,
-    /// What to give as `after` for the next page.
+    /// The value to pass as `after` to get the next page.
     next: Option<Cow<'a, str>>,
 }
 
@@ -119,16 +118,16 @@ struct ConditionFailed<'a> {
     key: Cow<'a, str>,
     value: Option<Cow<'a, str>>,
     version: Option<u64>,
-    /// There is a value, and this node has no room to tell it.
+    /// True if the key has a value but the node lacks the memory to include it in the response.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     omitted: bool,
-    /// The request was sent again; it failed when it first came, and what the key held then is not known any more.
+    /// True if this request retries a write whose condition failed. The key's value at that time is not stored.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     earlier: bool,
 }
 
-/// Keys and values come as JSON strings, so they are UTF-8.
+/// Converts a key or value to text. Both arrive as JSON strings, so they are normally valid UTF-8.
 fn text(bytes: &Bytes) -> Cow<'_, str> {
-    // Looks at many bytes at a time, unlike the lossy conversion.
+    // Try `from_utf8` first: it checks many bytes at a time, so it is faster than the lossy conversion.
     std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
 }

@@ -1,4 +1,4 @@
-//! Keys and values in requests, the conditions and names of writes.
+//! Parses the keys, values, conditions and idempotency keys of requests.
 
 use std::borrow::Cow;
 
@@ -12,10 +12,10 @@ use crate::http::request::{Parameters, decoded, from_json};
 use netbelt_machines::defaults::{LIST_LIMIT, MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_LIST_LIMIT, MAX_VALUE_BYTES};
 use netbelt_machines::kv::command::{Condition, SessionId};
 
-/// The header that names a write, so that it may be sent again.
+/// The header that identifies a write, so that a client can retry the write safely.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
-/// The key, the value and the condition of a write in a body; the headers may state the condition, too.
+/// Parses the key, value and condition from the body of a write. `in_headers` is the condition from the headers, if any.
 pub(in crate::http) fn set_in(
     body: &[u8],
     in_headers: Option<Condition>,
@@ -43,12 +43,12 @@ struct SetBody<'a> {
     key: Cow<'a, str>,
     #[serde(borrow)]
     value: Cow<'a, str>,
-    /// Absent: no condition. Null: the key must be absent.
+    /// If this field is missing, the write is unconditional. If it is null, the key must not exist.
     #[serde(borrow, default, deserialize_with = "present")]
     if_value: Option<Option<Cow<'a, str>>>,
 }
 
-/// Tells a null from a field that is not there.
+/// Distinguishes a JSON null from a missing field.
 fn present<'de: 'a, 'a, D>(deserializer: D) -> Result<Option<Option<Cow<'a, str>>>, D::Error>
 where
     D: serde::Deserializer<'de>,
@@ -56,7 +56,7 @@ where
     Deserialize::deserialize(deserializer).map(Some)
 }
 
-/// How many keys a listing has at most.
+/// Parses the `limit` parameter, which is the maximum number of keys in a listing.
 pub(in crate::http) fn limit_of(parameters: &Parameters<'_>) -> Result<usize, Refusal> {
     match parameters.get("limit").map(str::parse::<usize>) {
         None => Ok(LIST_LIMIT),
@@ -90,7 +90,7 @@ pub(in crate::http) fn key_in_path(encoded: &str) -> Result<Bytes, Refusal> {
     checked_key(&decoded("the key", encoded)?)
 }
 
-/// The condition that headers state (RFC 9110 §13.1). Versions are strong entity tags.
+/// Parses the condition in `If-Match` or `If-None-Match` (RFC 9110 §13.1). Versions are strong entity tags.
 pub(in crate::http) fn condition_of(headers: &HeaderMap) -> Result<Option<Condition>, Refusal> {
     let refuse = |message| Err(Refusal::new(StatusCode::BAD_REQUEST, message));
     let all = |name| headers.get_all(name).iter().map(move |value| (name, value));
@@ -116,11 +116,11 @@ pub(in crate::http) fn condition_of(headers: &HeaderMap) -> Result<Option<Condit
     }
 }
 
-/// The name that the header `Idempotency-Key: CLIENT:SEQ` gives a request.
+/// Parses the header `Idempotency-Key: CLIENT:SEQ`, if present.
 pub(in crate::http) fn session_of(headers: &HeaderMap) -> Result<Option<SessionId>, Refusal> {
     let mut values = headers.get_all(IDEMPOTENCY_KEY).iter();
     let Some(value) = values.next() else { return Ok(None) };
-    let value = if values.next().is_none() { value.to_str() } else { Ok("") }; // two names are none
+    let value = if values.next().is_none() { value.to_str() } else { Ok("") }; // a repeated header is invalid
     let parts = value.ok().and_then(|text| text.trim().rsplit_once(':'));
     match parts.map(|(client, sequence)| (client, sequence.parse())) {
         Some((client, Ok(sequence))) if (1..=MAX_CLIENT_BYTES).contains(&client.len()) => {

@@ -1,8 +1,8 @@
-//! What the HTTP ports of all key-value stores share.
+//! HTTP code that all key-value stores share.
 //!
-//! - `keys`: keys, values and conditions in requests;
-//! - `items`: what is answered of them;
-//! - `watchers`: those who watch changes: `teller` tells them all, `pages` encodes.
+//! - `keys`: parses keys, values and conditions in requests.
+//! - `items`: builds the responses.
+//! - `watchers`: registers watchers. `dispatcher` sends the changes to them, and `pages` encodes the changes.
 
 pub(super) mod items;
 pub(super) mod keys;

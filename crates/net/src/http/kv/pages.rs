@@ -1,4 +1,4 @@
-//! What those who watch are sent at a time: a page of events, encoded once for all who are at the same place.
+//! Encodes changes into pages of events. Watchers with the same prefix and position share one encoded page.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -10,33 +10,33 @@ use netbelt_machines::defaults::{WATCH_BLOCK, WATCH_LOOK, WATCH_PAGE_BYTES, WATC
 use netbelt_machines::kv::changes::{Change, Changes, Gone};
 use netbelt_machines::wire::sse;
 
-/// How far somebody is.
+/// A watcher's position in the stream of changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Cursor {
-    /// All changes up to this version are told, or are none of his.
+    /// All changes up to this version were sent, or do not match the watcher's prefix.
     pub(super) after: u64,
-    /// So many bytes of the next one's value, which is a large one.
+    /// Bytes of the next change's value that were already sent. Non-zero only while a large value is being split across pages.
     pub(super) inside: usize,
 }
 
 impl Cursor {
-    /// Between two changes.
+    /// Returns the position directly after the change with `version`.
     pub(super) const fn after(version: u64) -> Self {
         Self { after: version, inside: 0 }
     }
 }
 
-/// Some events, or a piece of a large one.
+/// One or more encoded events, or a piece of one large event.
 #[derive(Clone, Debug)]
 pub(super) struct Page {
-    /// At most [`WATCH_PAGE_BYTES`]; none, when no change up to `end` has the prefix.
+    /// At most [`WATCH_PAGE_BYTES`] of encoded events. Empty if no change up to `end` matches the prefix.
     pub(super) bytes: Bytes,
-    /// Where the next one begins.
+    /// The position at which the next page starts.
     pub(super) end: Cursor,
 }
 
 impl Page {
-    /// The next of the changes up to version `through` whose keys begin with `prefix`.
+    /// Encodes the page that starts at `from`. It contains only changes up to version `through` whose keys start with `prefix`.
     fn of(changes: &Changes, through: u64, prefix: &[u8], from: Cursor) -> Result<Self, Gone> {
         let (mut out, mut end) = (BytesMut::new(), from);
         for change in changes.after(from.after)?.take(WATCH_LOOK).take_while(|change| change.version <= through) {
@@ -55,7 +55,7 @@ impl Page {
                 }
             }
             end = Cursor::after(change.version);
-            // So those who began at different places have the same pages soon.
+            // End pages at multiples of `WATCH_BLOCK`, so that watchers with different start versions soon share pages.
             if !out.is_empty() && change.version % WATCH_BLOCK == 0 {
                 break;
             }
@@ -64,7 +64,7 @@ impl Page {
     }
 }
 
-/// The latest pages, by prefix and beginning, up to [`WATCH_PAGES_BYTES`].
+/// A cache of recent pages by start position and prefix, limited to [`WATCH_PAGES_BYTES`].
 #[derive(Debug, Default)]
 pub(super) struct Pages {
     pages: BTreeMap<(Cursor, Bytes), Page>,
@@ -73,7 +73,7 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    /// The next page; kept for others when it is `shared`.
+    /// Returns the page that starts at `from`. Uses the cache only if `shared` is true.
     pub(super) fn next(
         &mut self,
         changes: &Changes,
@@ -118,10 +118,10 @@ fn put(out: &mut BytesMut, Change { version, key, value }: &Change) {
     sse::put(out, Some(*version), name, &Data { key: String::from_utf8_lossy(key), value, version: *version });
 }
 
-/// Of a value, so much is encoded at a time: JSON writes a byte as six at most.
+/// Bytes of a large value that are encoded per step. JSON escaping expands each byte to at most six.
 const STEP: usize = 1 << 10;
 
-/// Appends the next piece of an event that is larger than a page; says where it ends.
+/// Appends the next piece of an event that is larger than a page. Returns the position after the piece.
 fn put_piece(out: &mut BytesMut, change: &Change, mut at: Cursor) -> Cursor {
     let value = change.value.as_deref().unwrap_or_default();
     if at.inside == 0 {
@@ -133,12 +133,12 @@ fn put_piece(out: &mut BytesMut, change: &Change, mut at: Cursor) -> Cursor {
             return at;
         }
         let mut end = value.len().min(at.inside + STEP);
-        // Not within a character, which has four bytes at most.
+        // Move `end` back to a UTF-8 character boundary. A character has at most four bytes.
         for _ in 0..3 {
             end -= usize::from(value.get(end).is_some_and(|byte| byte & 0xc0 == 0x80));
         }
         let text = serde_json::to_string(&String::from_utf8_lossy(&value[at.inside..end])).expect("a string");
-        out.put_slice(&text.as_bytes()[1..text.len() - 1]); // without its quotes
+        out.put_slice(&text.as_bytes()[1..text.len() - 1]); // strip the quotes
         at.inside = end;
     }
     out.put_slice(format!("\",\"version\":{}}}\n\n", change.version).as_bytes());
@@ -169,7 +169,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
-        fn pages_hold_each_change_of_the_prefix_once_and_are_bounded(
+        fn pages_are_bounded_and_contain_each_matching_change_once(
             all in proptest::collection::vec(("[ab]{1,2}", proptest::option::of(value())), 1..12),
             from in 0u64..12,
             shared: bool,
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn those_who_begin_at_different_places_soon_share_their_pages() {
+    fn watchers_with_different_start_versions_share_pages() {
         let all: Vec<_> = (0..1000).map(|number| (format!("k{number}"), Some("v".to_owned()))).collect();
         let (changes, prefix, mut pages) = (changes_of(&all), Bytes::new(), Pages::default());
         let mut places_from = |after| {

@@ -1,11 +1,12 @@
-//! Who tells changes to all that watch: one task, for a node has one thread, and a thousand tasks that are woken at each
-//! commit would leave little of it for writes.
+//! Sends changes to all watchers from a single task. A node has one thread, and waking a thousand tasks on every commit would leave little
+//! time for writes.
 //!
-//! It looks at new changes once for all watchers, by their prefixes. Those that have something to hear wait in a queue and get a
-//! page each in turn, if they have taken the one before; a watcher whose prefix nobody writes costs nothing.
+//! The task scans new changes once and matches them against the watchers' prefixes. Watchers with matching changes are queued and served
+//! round-robin. In each turn a watcher gets one page, provided that it has consumed the previous page. A watcher whose keys do not change
+//! costs nothing.
 //!
-//! What telling costs, here and in the connections, is measured, and is no more than one part in [`WATCH_SHARE`] of the time that
-//! the node's thread gets: beyond that, changes wait, and several are told in one go. So watchers may fall behind, and writes do not.
+//! The time spent in this task and in the watchers' connections is limited to 1/[`WATCH_SHARE`] of the thread's time. Above that limit,
+//! changes wait and are sent in batches. Watchers may therefore fall behind, but writes do not.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::File;
@@ -31,20 +32,20 @@ use netbelt_machines::kv::changes::{Changes, Gone};
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::sse;
 
-/// Somebody who watches.
+/// A client that watches for changes.
 #[derive(Debug)]
 pub(super) struct Watcher {
-    /// Of which keys.
+    /// The watcher receives only changes to keys with this prefix.
     pub(super) prefix: Bytes,
-    /// Told, or looked at, up to here.
+    /// The position up to which changes were sent or skipped.
     pub(super) at: Cursor,
-    /// Takes a page at a time.
+    /// The channel to the watcher's connection. It holds one page.
     pub(super) parts: mpsc::Sender<Result<Bytes, BrokenOff>>,
-    /// Breaks the connection off.
+    /// Cancelling this token aborts the connection.
     pub(super) cut: CancellationToken,
 }
 
-/// Tells the `changes_of` a machine to those who join, until the node stops or nobody can join any more.
+/// Sends the machine's changes to the watchers that arrive on `joining`. Returns when the node stops or `joining` is closed.
 pub(super) async fn run<P: Protocol + 'static>(
     node: Handle<P>,
     changes_of: fn(&P) -> &Changes,
@@ -81,25 +82,25 @@ pub(super) async fn run<P: Protocol + 'static>(
             teller = returned;
             spent.add(took);
         }
-        // By now the connections have sent what they were given: they were woken before this task was.
+        // `spent` includes the time for sending the new pages, because the connections were woken before this task.
         if let Some(pause) = credit.settle(spent.take(), clock.read()) {
             sleep(pause).await;
         }
     }
 }
 
-/// All watchers, and what they wait for.
+/// All watchers and the queues that schedule them.
 #[derive(Debug, Default)]
 struct Teller {
     watchers: BTreeMap<u64, Entry>,
-    /// Watchers by prefix.
+    /// Watcher ids by prefix.
     groups: BTreeMap<Bytes, BTreeSet<u64>>,
     joined: u64,
-    /// New changes were looked for up to this version. Whoever is in no queue has heard all up to here.
+    /// Version up to which changes were scanned. Watchers that are not queued have received all their changes up to this version.
     looked: u64,
-    /// Those that may have something to hear, each in turn.
+    /// Round-robin queue of the watchers that may have changes to receive.
     ready: VecDeque<u64>,
-    /// Those that have not taken what they were given.
+    /// Watchers that have not consumed their last page yet.
     waiting: Vec<u64>,
     pages: Pages,
     recalled: Option<Instant>,
@@ -109,35 +110,35 @@ struct Teller {
 #[derive(Debug)]
 struct Entry {
     watcher: Watcher,
-    /// When it was last told something.
+    /// When data was last sent to the watcher.
     told: Option<Instant>,
-    /// Since when it has not taken what it was given.
+    /// When the watcher's channel was first found full. `None` once the channel has space again.
     stalled: Option<Instant>,
-    /// It is in one of the queues, and its cursor is where it is.
+    /// Whether the watcher is in `ready` or `waiting`. Its cursor is up to date only while this is true.
     queued: bool,
 }
 
-/// What comes after a turn.
+/// The next step for a watcher after its turn.
 enum Next {
-    /// Another one.
+    /// Queue the watcher for another turn.
     Turn,
-    /// A turn once it has taken what it was given.
+    /// Wait until the watcher has consumed its last page.
     Wait,
-    /// There is nothing more to tell.
+    /// The watcher is up to date.
     Rest,
-    /// It leaves.
+    /// Remove the watcher.
     Leave,
 }
 
 impl Teller {
-    /// Somebody is to get a turn, or there are changes up to version `through` that it has not looked at.
+    /// Returns true if a watcher is ready for a turn, or if changes up to version `through` still need to be scanned.
     fn has_work(&self, through: u64) -> bool {
         !self.ready.is_empty() || (!self.watchers.is_empty() && self.looked < through)
     }
 
     fn join(&mut self, watcher: Watcher, through: u64) {
         if self.watchers.is_empty() {
-            self.looked = through; // nobody wanted to know
+            self.looked = through; // no watcher needed the earlier changes
         }
         let id = self.joined;
         self.joined += 1;
@@ -156,7 +157,7 @@ impl Teller {
         }
     }
 
-    /// Gives a turn to those that have taken what they were given, and to those that are to get a sign of life.
+    /// Queues the watchers that have consumed their page, have stalled for too long, have disconnected or are due for a keep-alive.
     fn recall(&mut self, now: Instant) {
         let passed = |since: Option<Instant>, time| since.is_none_or(|since| now - since >= time);
         let Self { watchers, ready, .. } = self;
@@ -183,10 +184,10 @@ impl Teller {
         }
     }
 
-    /// Looks at new changes up to version `through`, and gives turns, for a short time.
+    /// Scans new changes up to version `through`, then serves ready watchers for one short time slice.
     fn tell(&mut self, changes: &Changes, through: u64, now: Instant) {
         self.look(changes, through);
-        // One each: what a watcher is given in this turn it takes after it.
+        // Give each watcher at most one turn, because it cannot consume its page until this function returns.
         for _ in 0..self.ready.len().min(WATCH_TURNS) {
             let Some(id) = self.ready.pop_front() else { break };
             match self.turn(id, changes, now) {
@@ -201,7 +202,7 @@ impl Teller {
         }
     }
 
-    /// Finds out who has something to hear of the next changes up to version `through`.
+    /// Scans the next changes up to version `through`, and queues the watchers whose prefix matches a changed key.
     fn look(&mut self, changes: &Changes, through: u64) {
         let from = self.looked;
         if from >= through {
@@ -210,12 +211,12 @@ impl Teller {
         let new = changes.after(from).map(|new| {
             let keys = new.take(WATCH_LOOK).take_while(|change| change.version <= through);
             let mut keys: Vec<&[u8]> = keys.map(|change| &*change.key).collect();
-            self.looked = from + keys.len() as u64; // every version has one change
+            self.looked = from + keys.len() as u64; // each version has exactly one change
             keys.sort_unstable();
             keys
         });
         if new.is_err() {
-            self.looked = through; // each of them finds out that something is gone
+            self.looked = through; // the changes were discarded, so all watchers get a turn to detect the gap
         }
         for (prefix, group) in &self.groups {
             let is_theirs = new.as_ref().map_or(true, |keys| {
@@ -263,7 +264,7 @@ impl Teller {
             Ok(page) => {
                 watcher.at = page.end;
                 if watcher.at.after < self.looked {
-                    return Next::Turn; // there is more to look at
+                    return Next::Turn; // more changes remain to be checked
                 }
                 *queued = false;
                 if told.is_some_and(|told| now - told < WATCH_KEEP_ALIVE) {
@@ -273,7 +274,7 @@ impl Teller {
             }
             Err(gone) if watcher.at.inside == 0 => (farewell(gone), Next::Leave),
             Err(_) => {
-                watcher.cut.cancel(); // in the middle of an event nothing else can be said
+                watcher.cut.cancel(); // a `gone` event cannot be sent in the middle of another event
                 return Next::Leave;
             }
         };
@@ -284,7 +285,7 @@ impl Teller {
 }
 
 impl Entry {
-    /// It gets into a queue: all up to version `heard` it has heard.
+    /// Marks the watcher as queued, and advances its cursor to at least `version`.
     fn queue(&mut self, heard: u64) {
         self.queued = true;
         self.watcher.at = self.watcher.at.max(Cursor::after(heard));
@@ -292,7 +293,7 @@ impl Entry {
 }
 
 impl Drop for Teller {
-    /// Who does not take what he was given would not hear of the end either, and keep a node that stops waiting.
+    /// Aborts the connections of stalled watchers. They would never read the end of the stream, and would delay the node's shutdown.
     fn drop(&mut self) {
         for Entry { watcher, .. } in self.watchers.values().filter(|entry| entry.stalled.is_some()) {
             watcher.cut.cancel();
@@ -300,14 +301,14 @@ impl Drop for Teller {
     }
 }
 
-/// Tells how far it is.
+/// Encodes a keep-alive that contains only the watcher's current version as the event id.
 fn sign_of_life(at: Cursor) -> Bytes {
     let mut out = BytesMut::new();
     sse::put_id(&mut out, at.after);
     out.freeze()
 }
 
-/// The last that a watcher hears whose changes are not kept any more. A browser that asks again is recognized by its last id.
+/// Encodes the final `gone` event for a watcher whose changes were discarded. The id `gone` identifies browsers that reconnect afterwards.
 fn farewell(gone: Gone) -> Bytes {
     #[derive(Serialize)]
     struct Data {
@@ -320,10 +321,10 @@ fn farewell(gone: Gone) -> Bytes {
     out.freeze()
 }
 
-/// Tells how much time this thread has had: a node that shares its processors has less than passes.
+/// Measures the time available to this thread: the elapsed time minus the time spent waiting for a processor.
 struct Clock {
     started: Instant,
-    /// Linux's `schedstat` of the thread: nanoseconds on a processor, nanoseconds waited for one, and how often.
+    /// The thread's Linux `schedstat` file. Its second field is the time spent waiting for a processor, in nanoseconds.
     waits: Option<File>,
 }
 
@@ -340,16 +341,16 @@ impl Clock {
     }
 }
 
-/// What telling may still cost.
+/// The time budget for sending changes, implemented as a token bucket.
 #[derive(Debug, Default)]
 struct Credit {
-    /// Nanoseconds; less than nothing while others are to have their time.
+    /// Remaining budget in nanoseconds. A negative value means that the dispatcher must pause.
     left: i64,
     at: Duration,
 }
 
 impl Credit {
-    /// Pays for what was spent until the thread had had the time `now`. A pause, when that was more than there is.
+    /// Refills the budget up to thread time `now` and subtracts `spent`. Returns how long to pause if the budget is overdrawn.
     fn settle(&mut self, spent: Duration, now: Duration) -> Option<Duration> {
         let nanos = |time: Duration| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX);
         let earned = nanos(now.saturating_sub(self.at) / WATCH_SHARE);
@@ -387,7 +388,7 @@ mod tests {
         (ear, cut)
     }
 
-    /// What is heard until there is nothing to do.
+    /// Runs the dispatcher until it is idle, and returns the text that each receiver got.
     fn hear(teller: &mut Teller, ears: &mut [&mut Ear], changes: &Changes, through: u64) -> Vec<String> {
         let mut heard = vec![String::new(); ears.len()];
         loop {
@@ -410,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn each_hears_of_its_prefix_and_who_has_nothing_to_hear_gets_no_turn() {
+    fn only_watchers_with_matching_prefix_are_served() {
         let (mut teller, all) = (Teller::default(), changes(&["a/1", "b/1", "a/2", "b/2", "a/3", "a"]));
         let (mut a, _) = join(&mut teller, "a/", 0, 0);
         let (mut b, _) = join(&mut teller, "b/", 1, 0);
@@ -427,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn many_changes_at_once_are_looked_at_to_the_end() {
+    fn large_batch_of_changes_is_scanned_completely() {
         let (mut teller, mut keys) = (Teller::default(), vec!["other"; 3 * WATCH_LOOK]);
         keys.push("mine");
         let (through, all) = (keys.len() as u64, changes(&keys));
@@ -437,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn who_takes_nothing_holds_nobody_up_and_is_cut_in_the_end() {
+    fn stalled_watcher_is_aborted_without_blocking_others() {
         let (mut teller, all) = (Teller::default(), changes(&["a"; 100]));
         let (deaf, cut) = join(&mut teller, "", 0, 0);
         let (mut keen, _) = join(&mut teller, "", 0, 0);
@@ -451,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watcher_that_is_ahead_of_the_node_waits_until_it_has_caught_up() {
+    fn watcher_ahead_of_node_waits_for_node_to_catch_up() {
         let (mut teller, all) = (Teller::default(), changes(&["a"; 9]));
         let (mut ear, _) = join(&mut teller, "", 5, 2);
         assert_eq!(ids(&hear(&mut teller, &mut [&mut ear], &all, 4)[0]), ["5"]);
@@ -459,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_that_went_before_they_were_looked_at_are_gone_for_all() {
+    fn watcher_gets_gone_event_if_unscanned_changes_are_discarded() {
         let mut teller = Teller::default();
         let (mut ear, _) = join(&mut teller, "other", 0, 0);
         hear(&mut teller, &mut [&mut ear], &Changes::default(), 0);
@@ -469,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn telling_gets_its_share_of_the_time_and_no_more() {
+    fn time_budget_limits_dispatcher_to_its_share() {
         let (mut credit, mut now, mut spent) = (Credit::default(), Duration::ZERO, Duration::ZERO);
         while now < Duration::from_secs(10) {
             let turn = Duration::from_micros(700);

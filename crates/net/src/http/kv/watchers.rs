@@ -1,4 +1,4 @@
-//! Those who watch: their places, and how they join.
+//! Registers watchers and limits their number.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use netbelt_machines::defaults::MAX_WATCHERS;
 use netbelt_machines::kv::changes::Changes;
 use netbelt_machines::protocol::Protocol;
 
-/// What all watchers of a node share.
+/// State that all watchers of a node share.
 #[derive(Debug)]
 pub(in crate::http) struct Watchers {
     announced: watch::Receiver<u64>,
@@ -28,7 +28,7 @@ pub(in crate::http) struct Watchers {
 }
 
 impl Watchers {
-    /// Watchers that are told the `changes_of` the machine behind `node` up to the version in `announced`, until `over`.
+    /// Starts the task that sends the changes of `node` to watchers, up to the version in `announced`. Cancelling `over` stops the task.
     pub(in crate::http) fn new<P>(
         node: Handle<P>,
         changes_of: fn(&P) -> &Changes,
@@ -46,12 +46,12 @@ impl Watchers {
         Self { announced, over, slots: Arc::new(Semaphore::new(MAX_WATCHERS)), joining, spent }
     }
 
-    /// The version up to which changes may be told.
+    /// Returns the latest version that may be sent to watchers.
     pub(in crate::http) fn announced(&self) -> u64 {
         *self.announced.borrow()
     }
 
-    /// A place for one more.
+    /// Reserves a slot for a new watcher. Fails if the node is stopping or has too many watchers.
     pub(in crate::http) fn slot(&self) -> Result<OwnedSemaphorePermit, Refusal> {
         if self.over.is_cancelled() {
             return Err(Stopped.into());
@@ -60,7 +60,7 @@ impl Watchers {
         slot.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many watchers").retry_after(5))
     }
 
-    /// The changes after a version of the keys that begin with `prefix`, to who has a place.
+    /// Returns a response that streams the changes after version `after` to keys that start with `prefix`.
     pub(in crate::http) async fn tell(
         &self,
         prefix: Bytes,
