@@ -1,4 +1,4 @@
-//! What the machine answers, as HTTP answers it.
+//! Converts the Raft machine's errors into HTTP error responses.
 
 use hyper::StatusCode;
 
@@ -6,7 +6,7 @@ use crate::http::reply::Refusal;
 use netbelt_machines::raft;
 use netbelt_machines::raft_kv::{Answer, RequestError};
 
-/// What became of what was asked.
+/// The machine's response to a request.
 pub(super) type Answered = Result<Answer, RequestError>;
 
 impl From<RequestError> for Refusal {
@@ -24,7 +24,7 @@ impl From<RequestError> for Refusal {
     }
 }
 
-/// Why members or leader stay what they are.
+/// Converts a rejected membership change or leadership transfer into an error response.
 fn refused(why: raft::Refusal) -> Refusal {
     use raft::Refusal as Why;
     let refused = |status| Refusal::new(status, &why.to_string());
@@ -37,7 +37,7 @@ fn refused(why: raft::Refusal) -> Refusal {
     }
 }
 
-/// What an answer holds.
+/// Extracts the payload of type `T` from `answer`. Panics if the answer has another type.
 pub(super) fn expected<T: TryFrom<Answer>>(answer: Answer) -> T {
     T::try_from(answer).ok().expect("each kind of request has its kind of answer")
 }

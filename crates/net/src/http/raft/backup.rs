@@ -1,9 +1,9 @@
-//! `GET /snapshot`: a [backup](netbelt_machines::kv::backup) of the whole state, as it was at one moment, which no later write
-//! changes: it holds every write that was acknowledged before it was asked for. With `?consistency=stale` it is the state of this
-//! node as it is, for which no leader is needed; headers say how far that is.
+//! `GET /snapshot` streams a point-in-time [backup](netbelt_machines::kv::backup) of the whole state. The backup contains every write that
+//! was acknowledged before the request. With `?consistency=stale` it contains this node's local state and needs no leader. The response
+//! headers show how current the backup is.
 //!
-//! It is read off a view while the node goes on, a chunk when the one before has been taken. A client that takes nothing is
-//! cut, and its view closed.
+//! The backup is read from a view, so the node keeps serving writes. Each chunk is read only after the client has consumed the previous
+//! chunk. If the client stops reading, it is disconnected and its view is closed.
 
 use std::sync::Arc;
 
@@ -21,12 +21,12 @@ use netbelt_machines::kv::backup::{Header, Writer};
 use netbelt_machines::kv::view::ViewId;
 use netbelt_machines::raft_kv::{Ask, OpenedView, RequestError};
 
-/// The last entry that is in a backup.
+/// Response header with the index of the last log entry that the backup includes.
 pub const THROUGH: HeaderName = HeaderName::from_static("netbelt-through");
-/// The last entry that the node has which the backup is of.
+/// Response header with the index of the last entry in the log of the node that made the backup.
 pub const LAST: HeaderName = HeaderName::from_static("netbelt-last");
 
-/// Answers `GET /snapshot`.
+/// Handles `GET /snapshot`.
 pub(super) async fn start(node: &Arc<Node>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
     let patience = parameters.timeout()?;
@@ -40,7 +40,7 @@ pub(super) async fn start(node: &Arc<Node>, request: &Request<Incoming>) -> Resu
     let (opened, begun) = oneshot::channel();
     let (parts, body) = mpsc::channel(1);
     let node = Arc::clone(node);
-    // A task of its own: whatever becomes of the client, the view is closed.
+    // Use a separate task, so that the view is closed even if the client disconnects.
     tokio::spawn(async move {
         let _slot: OwnedSemaphorePermit = slot;
         match node.ask(ask, patience).await.and_then(|answered| Ok(answered?)) {
@@ -70,7 +70,7 @@ pub(super) async fn start(node: &Arc<Node>, request: &Request<Incoming>) -> Resu
     Ok(reply)
 }
 
-/// Sends all of it; None when the client or the view is gone.
+/// Sends the whole backup. Returns `None` if the client disconnects or stalls, or if the view is closed.
 async fn send(node: &Node, id: ViewId, header: Header, parts: &mpsc::Sender<Result<Bytes, BrokenOff>>) -> Option<()> {
     let part = async |bytes| timeout(CLIENT_STALL, parts.send(Ok(bytes))).await.ok()?.ok();
     let (mut writer, begin) = Writer::begin(header);

@@ -1,4 +1,4 @@
-//! `/kv`: keys set, deleted, read and listed.
+//! Handlers for `/kv`, which set, delete, read and list keys.
 
 use hyper::Request;
 use hyper::body::{Bytes, Incoming};

@@ -1,4 +1,4 @@
-//! The members as `/status` and `/members` tell them.
+//! Builds the member list for `/status` and `/members`.
 
 use serde::Serialize;
 
@@ -9,32 +9,31 @@ use netbelt_machines::node_id::NodeId;
 use netbelt_machines::raft;
 use netbelt_machines::raft_kv::RaftKv;
 
-/// A member, as `/status` and `/members` tell it.
+/// One member in the response to `/status` or `/members`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Member {
     pub(super) id: String,
     pub(super) addr: String,
     pub(super) voter: bool,
-    /// Of peers: whether this node is connected to it.
+    /// Whether this node is connected to the member. `None` for this node itself.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) connected: Option<bool>,
-    /// Of a leader's followers: how far their log is known to match.
+    /// Highest index known to be replicated on the member. Only the leader reports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     match_index: Option<u64>,
-    /// Of those that this node has met since it started.
+    /// The member's netbelt version, if this node has learned it since its last boot.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     version: Option<Version>,
 }
 
 impl Member {
-    /// Whether it is a peer that is not connected.
     pub(super) fn is_away(&self) -> bool {
         self.connected == Some(false)
     }
 }
 
-/// Every member that `machine` knows; this node itself is at `own_addr`.
+/// Returns one row for each member in the machine's configuration. `own_addr` is this node's listening address.
 pub(super) fn rows(machine: &RaftKv, members: &Members, own_addr: &str) -> Vec<Member> {
     let raft = machine.raft();
     let links = members.links().states();

@@ -1,17 +1,18 @@
-//! The requests that tell the members of the cluster, and change them.
+//! Routes that list and change the members of the cluster.
 //!
-//! | request | answer |
+//! | request | response |
 //! |---|---|
 //! | `GET /members?consistency=` | `{"members":[{"id","addr","voter","connected","matchIndex","netbelt","dataFormat"}]}` |
 //! | `POST /members` `{"id","addr","incarnation"?}` | 201, or 200 when there was nothing to change: `{"id","addr","voter","cluster"}` |
 //! | `DELETE /members/ID` | `{"id","removed":true}`, or 404 |
-//! | `POST /members/ID/vouch` | `{"id","vouched":true,"node"}`, or 404: this node alone takes the next start of ID that comes |
-//! | `POST /leader` `{"to":ID}`, or nothing | `{"leader"}`; without `to`, the follower that has most |
+//! | `POST /members/ID/vouch` | `{"id","vouched":true,"node"}`, or 404. Makes only this node accept the next boot of ID |
+//! | `POST /leader` `{"to":ID}`, or no body | `{"leader"}`. Without `to`, selects the most up-to-date follower |
 //!
-//! Any member takes them all, and whom to vouch for is what the asked one remembers, leader or not; a node that is in no cluster says so at once: 503. What is told is as fresh as a linearizable
-//! read, unless `consistency` is `stale`. A member is added as a learner, and votes as soon as it has caught up. Nobody is
-//! added where another member is, a member that is connected is not said to be elsewhere, and none is removed without whom
-//! those that are connected would be no majority: 409.
+//! Every member accepts these requests. A node that is not in a cluster responds with 503 immediately. The member list is linearizable
+//! unless `consistency` is `stale`. A new member starts as a learner, and becomes a voter when it has caught up.
+//!
+//! These changes fail with 409: adding a node at the address of another member, changing the address of a connected member, and removing a
+//! voter if the remaining connected voters would not be a majority.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -30,7 +31,7 @@ use netbelt_machines::node_id::NodeId;
 use netbelt_machines::raft::{Change, Configuration};
 use netbelt_machines::raft_kv::{Administration, Ask, Query, RequestError};
 
-/// Whether a path is that of one of these requests.
+/// Returns true if this module handles `path`.
 pub(super) fn is_theirs(path: &str) -> bool {
     path == "/members" || path == "/leader" || path.starts_with("/members/")
 }
@@ -77,7 +78,7 @@ async fn add_member(node: &Node, request: Request<Incoming>) -> Result<Reply, Re
     let id = node_id(&id)?;
     checked_addr(&addr)?;
     refuse_outside(node).await?;
-    // What this node knows of the members may be old. It is not, after a linearizable read.
+    // This node's configuration may be stale, so perform a linearizable read first.
     barrier(node, timeout).await?;
     let (info, known) = (node.info.clone(), node.info.members.known_peers());
     let (configuration, cluster, rows) = node
@@ -130,8 +131,8 @@ async fn remove_member(node: &Node, request: &Request<Incoming>, id: &str) -> Re
     Ok(json(StatusCode::OK, &serde_json::json!({ "id": id.as_str(), "removed": true })))
 }
 
-/// A person says that the data directory which comes next under a name is the right one. That is for this node alone, and
-/// needs no leader: there may be none until somebody vouches.
+/// Makes this node accept the next data directory that connects under the name `id`. This needs no leader, because the cluster may be
+/// unable to elect one until an operator vouches.
 fn vouch(node: &Node, id: &str) -> Result<Reply, Refusal> {
     let id = id_in_path(id)?;
     match node.info.members.known_peers().vouch(id.as_str()) {
@@ -156,23 +157,23 @@ async fn change_leader(node: &Node, request: Request<Incoming>) -> Result<Reply,
     let to = to.map(|to| node_id(&to)).transpose()?;
     refuse_outside(node).await?;
     administer(node, Administration::Transfer(to), timeout).await?;
-    // It is done, even if the node stops before it can tell who leads.
+    // The transfer has succeeded, so report success even if the node stops before the new leader can be read.
     let leader = node.machine.inspect(|machine| machine.raft().leader()).await.unwrap_or(to);
     Ok(json(StatusCode::OK, &serde_json::json!({ "leader": leader.as_ref().map(NodeId::as_str) })))
 }
 
-/// Asks for what only a leader can do.
+/// Requests a membership change or a leadership transfer from the leader.
 pub(super) async fn administer(node: &Node, what: Administration, timeout: Duration) -> Result<(), Refusal> {
     node.ask(Ask::Administer(what), timeout).await?.map_err(|error| refusal(node, error))
 }
 
-/// Waits until this node has applied all that was committed before.
+/// Waits until this node has applied all entries that were committed before the call.
 async fn barrier(node: &Node, timeout: Duration) -> Result<(), Refusal> {
     let read = node.ask::<u64>(Ask::Read(Query::Version), timeout).await?;
     read.map(drop).map_err(|error| refusal(node, error))
 }
 
-/// Why it is not done. Where there is no leader, somebody may have said why: a node that was removed hears of it so.
+/// Converts `error` into a response. A "no leader" error includes any known cause, for example that this node was removed.
 fn refusal(node: &Node, error: RequestError) -> Refusal {
     match (error, node.info.members.known_peers().refusal()) {
         (RequestError::NoLeader, Some(why)) => {
@@ -182,7 +183,7 @@ fn refusal(node: &Node, error: RequestError) -> Refusal {
     }
 }
 
-/// A node that is in no cluster knows nobody to wait for.
+/// Fails immediately if this node is not in a cluster, because waiting for a leader would be pointless.
 async fn refuse_outside(node: &Node) -> Result<(), Refusal> {
     let info = node.info.clone();
     match node.machine.inspect(move |machine| info.outside(machine)).await? {
@@ -213,7 +214,7 @@ struct Added<'a> {
     cluster: Option<RandomId>,
 }
 
-/// Why no node `id` can be at `addr`, beside these members: two that are dialled at one address are one at most.
+/// Returns an error message if another member has the address `addr`, or if `id` is a connected member at a different address.
 fn taken(configuration: &Configuration, rows: &[Member], id: NodeId, addr: &str) -> Option<String> {
     let is_anywhere = |addr: &str| addr.parse::<SocketAddr>().is_ok_and(|addr| addr.ip().is_unspecified());
     let addrs = configuration.members().iter().map(|(id, member)| (id.as_str(), MemberAddr::of(&member.addr).addr));
@@ -234,8 +235,8 @@ fn taken(configuration: &Configuration, rows: &[Member], id: NodeId, addr: &str)
     })
 }
 
-/// Why `id` cannot go: without it those that are there would be no majority, and nothing could be changed any more, not even
-/// that. Whoever is away can go.
+/// Returns an error message if removing `id` would leave the connected voters without a majority. The cluster could then commit nothing,
+/// not even a change that undoes the removal.
 fn needed(rows: &[Member], id: NodeId) -> Option<String> {
     let (stay, go): (Vec<_>, Vec<_>) = rows.iter().filter(|row| row.voter).partition(|row| row.id != id.as_str());
     let away: Vec<_> = stay.iter().filter(|row| row.connected == Some(false)).map(|row| row.id.as_str()).collect();

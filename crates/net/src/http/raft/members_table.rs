@@ -1,4 +1,4 @@
-//! Who the members are, where they are dialled, and the links to them.
+//! Tracks the members of a Raft cluster, their addresses and the links to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,13 +15,13 @@ use netbelt_machines::defaults::LEAVE_PAUSE;
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::raft::Configuration;
 
-/// Who the members are, and where they are dialled.
+/// The cluster members and their addresses.
 #[derive(Debug)]
 pub struct Members {
     id: NodeId,
     known_peers: Arc<KnownPeers>,
     links: Links<NodeId>,
-    /// Where the peer that was connected to last was told that this node is.
+    /// The address that this node advertised to the peer that it dialled most recently.
     reached: Mutex<Option<String>>,
     view: watch::Sender<View>,
 }
@@ -29,19 +29,19 @@ pub struct Members {
 #[derive(Clone, Debug)]
 struct View {
     configuration: Configuration,
-    /// What is said of where they are beside the configuration.
+    /// Peer addresses from sources other than the configuration, such as the command line.
     addrs: PeerAddrs<NodeId>,
-    /// Those that were members a moment ago, and where: they may have to hear of their removal, and to say who shall lead.
+    /// Addresses of recently removed members. They stay connected briefly to learn of their removal and to transfer the leadership.
     leaving: BTreeMap<NodeId, String>,
-    /// Which netbelt they run, of those that say so.
+    /// The netbelt version of each peer that has reported one.
     versions: BTreeMap<NodeId, Version>,
 }
 
 impl Members {
-    /// Those of node `id`, to which these links lead; some are where the operator has said.
+    /// Creates the member table of node `id`. `given` contains the addresses that the operator specified.
     ///
     /// # Errors
-    /// When the disk refuses to remember who is none any more.
+    /// Fails if the removal of a member cannot be saved to disk.
     pub fn new(
         id: NodeId,
         configuration: Configuration,
@@ -60,10 +60,10 @@ impl Members {
         Ok(members)
     }
 
-    /// These are the members from now on.
+    /// Replaces the cluster configuration.
     ///
     /// # Errors
-    /// When the disk refuses to remember who is none any more.
+    /// Fails if the removal of a member cannot be saved to disk.
     pub fn set_configuration(&self, configuration: Configuration) -> Result<(), PeerRejected> {
         let members = configuration.members();
         if !members.is_empty() {
@@ -86,74 +86,72 @@ impl Members {
         Ok(())
     }
 
-    /// This node.
+    /// Returns the name of this node.
     pub(super) const fn id(&self) -> NodeId {
         self.id
     }
 
-    /// Where the configuration says that a member is, and which data directory it has.
+    /// Returns the address and incarnation of member `id` according to the configuration.
     pub(super) fn member_addr(&self, id: NodeId) -> Option<MemberAddr> {
         self.view.borrow().configuration.members().get(&id).map(|member| MemberAddr::of(&member.addr))
     }
 
-    /// Whom this node has met.
     pub fn known_peers(&self) -> &KnownPeers {
         &self.known_peers
     }
 
-    /// The links to them.
     pub(super) const fn links(&self) -> &Links<NodeId> {
         &self.links
     }
 
-    /// From now on this node neither speaks to these nor hears them, and all others again.
+    /// Disconnects this node from `peers` in both directions, and reconnects it to all other peers.
     pub(super) fn cut(&self, peers: BTreeSet<NodeId>) {
         self.view.send_modify(|view| view.addrs.cut(peers));
     }
 
-    /// Whether this node is to ignore `id`.
+    /// Returns true if `POST /cut` has disconnected this node from `id`.
     pub(super) fn is_cut(&self, id: NodeId) -> bool {
         self.view.borrow().addrs.is_cut(id)
     }
 
-    /// Waits until this node is to ignore `id`.
+    /// Waits until `POST /cut` disconnects this node from `id`.
     pub(super) async fn cut_off(&self, id: NodeId) {
-        let _ = self.view.subscribe().wait_for(|view| view.addrs.is_cut(id)).await; // the sender is part of this
+        let _ = self.view.subscribe().wait_for(|view| view.addrs.is_cut(id)).await; // cannot fail: `self` owns the sender
     }
 
-    /// A node that was let in says where it is.
+    /// Records the address that an accepted peer has advertised.
     pub(super) fn note_addr(&self, from: NodeId, addr: &str) {
         self.view.send_if_modified(|view| view.addrs.called(from, addr));
     }
 
-    /// A peer was told that this node is there.
+    /// Records the address that this node advertised to a peer.
     pub fn reached_at(&self, addr: String) {
         *self.reached.lock().unwrap_or_else(PoisonError::into_inner) = Some(addr);
     }
 
-    /// Where this node is, which listens on `own_addr`, as far as it knows.
+    /// Returns the address that this node last advertised, or the listening address `own_addr` if it has not advertised any.
     pub(super) fn own_addr(&self, own_addr: &str) -> String {
         let reached = self.reached.lock().unwrap_or_else(PoisonError::into_inner);
         reached.clone().unwrap_or_else(|| own_addr.to_owned())
     }
 
-    /// A node that was met runs that netbelt.
+    /// Records the netbelt version of peer `id`.
     pub(super) fn note_version(&self, id: NodeId, version: Option<Version>) {
         self.view.send_if_modified(|view| {
             match version {
                 Some(version) => _ = view.versions.insert(id, version),
                 None => _ = view.versions.remove(&id),
             }
-            false // nobody waits for that
+            false // no task waits for this change
         });
     }
 
-    /// Which netbelt those run that say so.
+    /// Returns the netbelt version of each peer that has reported one.
     pub(super) fn versions(&self) -> BTreeMap<NodeId, Version> {
         self.view.borrow().versions.clone()
     }
 
-    /// Keeps a link to each of them that can be dialled, for ever.
+    /// Maintains a link to every member whose address is known. Never returns.
     pub async fn follow<F>(&self, keep_up: impl Fn(NodeId, String, Arc<Outbox>) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
@@ -165,23 +163,23 @@ impl Members {
             let leaving = views.borrow().leaving.clone();
             let changed = views.changed();
             if leaving.is_empty() {
-                let _ = changed.await; // the sender is part of this
+                let _ = changed.await; // cannot fail: `self` owns the sender
             } else if tokio::time::timeout(LEAVE_PAUSE, changed).await.is_err() {
                 self.view.send_modify(|view| view.leaving.retain(|id, _| !leaving.contains_key(id)));
             }
         }
     }
 
-    /// Waits until `id`, which is a member or is about to be one, is none any more, and has had the time to hear of it.
+    /// Waits until `id` is a member, and then until `id` has been removed and its grace period has ended.
     pub(super) async fn removed(&self, id: NodeId) {
         let mut views = self.view.subscribe();
         for stays in [true, false] {
             let here = |view: &View| view.configuration.contains(id) || view.leaving.contains_key(&id);
-            let _ = views.wait_for(|view| here(view) == stays).await; // the sender is part of this
+            let _ = views.wait_for(|view| here(view) == stays).await; // cannot fail: `self` owns the sender
         }
     }
 
-    /// Whether there are none, as for a node that joins at first.
+    /// Returns true if the configuration has no members, as on a node that has not joined a cluster yet.
     pub fn is_empty(&self) -> bool {
         self.view.borrow().configuration.members().is_empty()
     }

@@ -1,24 +1,27 @@
-//! The requests of a Raft key-value node.
+//! The HTTP API of a Raft key-value node.
 //!
-//! | request | answer |
+//! | request | response |
 //! |---|---|
 //! | `POST /kv` `{"key","value","if_value"?}` | `{"key","value","version"}` |
 //! | `GET /kv/KEY` | `{"key","value","version"}`, or 404 |
 //! | `DELETE /kv/KEY` | `{"key","deleted"}` |
 //! | `GET /kv?prefix=&after=&limit=` | `{"items":[{"key","value","version"}],"more","next"}` |
 //! | `/members`, `/leader` | see `members` |
-//! | `POST /snapshot` | writes a snapshot into this node's log, and forgets the entries it replaces: `{"snapshotIndex"}` |
+//! | `POST /snapshot` | writes a snapshot into this node's log and discards the entries that it replaces: `{"snapshotIndex"}` |
 //! | `GET /snapshot` | a backup, see [`backup`] |
-//! | `GET /watch?prefix=&after=` | changes as they come, see `watch` |
+//! | `GET /watch?prefix=&after=` | a stream of changes, see `watch` |
 //! | `GET /status`, `GET /debug`, `GET /health`, `GET /readyz`, `GET /metrics` | see `status` |
-//! | `GET /livez` | 200 as long as the process answers |
+//! | `GET /livez` | 200 as long as the process responds |
 //!
-//! `Idempotency-Key: CLIENT:SEQ` names a write, so that it may be sent again, through any node, and is carried out once. A
-//! CLIENT that ends in `;since=VERSION` says since which version of the store it has been in use.
-//! Conditions of a write are `if_value` in the body, `If-Match: "VERSION"` or `If-None-Match: *`; 412 tells the current
-//! value when one fails, or that it is `omitted` for want of `memory`. Errors are `{"error": ...}`: 4xx and 503 say that
-//! nothing was done, 504 that nobody knows, and so does 409 of an Idempotency-Key that was forgotten. `?timeout=` says how long to try, `?consistency=stale` reads this node as it is.
-//! Pages of other hosts get nothing, see `http::origin`.
+//! `Idempotency-Key: CLIENT:SEQ` identifies a write, so that it is executed only once even if it is retried through another node. A CLIENT
+//! that ends in `;since=VERSION` gives the store version at which the client name was first used.
+//!
+//! A write can have one condition: `if_value` in the body, `If-Match: "VERSION"` or `If-None-Match: *`. If the condition fails, the 412
+//! response contains the current value, or `omitted` if the node lacks memory. `?timeout=` limits how long the node tries.
+//! `?consistency=stale` reads this node's local state.
+//!
+//! Errors have the body `{"error": ...}`. After 4xx or 503, the request had no effect. After 504, or after 409 for a forgotten
+//! Idempotency-Key, the outcome is unknown. Cross-origin browser requests are rejected, see `http::origin`.
 
 mod answers;
 pub mod backup;

@@ -1,4 +1,4 @@
-//! A node as all its requests see it: what it is asked goes through here.
+//! State that all request handlers of a Raft node share, and their access to the machine.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::net::driver::Handle;
 use netbelt_machines::defaults::MAX_BACKUPS;
 use netbelt_machines::raft_kv::{Answer, Ask, Command, Query, RaftKv, RequestError, RequestId};
 
-/// The answer to a stale read or backup of a node that was never in a cluster. An empty answer could be taken for the data of the cluster.
+/// Returns the error for a stale read or backup on a node that never joined a cluster. An empty result could be mistaken for real data.
 pub(super) fn has_no_data() -> Refusal {
     let why = "this node has no data, because it has not joined its cluster: /health shows the reason";
     Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).retry_after(1)
@@ -53,7 +53,7 @@ impl Node {
         }
     }
 
-    /// Asks the machine for what is answered with a `T`.
+    /// Sends a request to the machine and extracts a result of type `T`.
     pub(super) async fn ask<T: TryFrom<Answer>>(
         &self,
         ask: Ask,
@@ -73,7 +73,7 @@ impl Node {
         Ok(self.machine.ask(command, may_have, timeout).await?.map(expected))
     }
 
-    /// Reads as the parameters `consistency` and `timeout` say.
+    /// Runs `query` with the `consistency` and `timeout` from `parameters`.
     pub(super) async fn read<T: TryFrom<Answer>>(
         &self,
         query: Query,
@@ -82,10 +82,10 @@ impl Node {
         let ask = match parameters.get("consistency") {
             None | Some("linearizable") => Ask::Read(query),
             Some("stale") => {
-                // What waits for the disk need not keep anybody from what does not.
+                // Try to read durable state directly, so that a stale read does not wait behind unrelated disk writes.
                 let (announced, read) = (self.watchers.announced(), query.clone());
                 let durable = self.machine.inspect(move |machine| {
-                    // The first write can be older than the number of the cluster.
+                    // Also check the store version, because the first write can precede the cluster id.
                     let state = machine.state();
                     let has_data =
                         state.cluster().is_some() || state.store().version() > 0 || matches!(read, Query::Version);

@@ -1,8 +1,6 @@
-//! Who peers are to each other, and whom they take, when they [upgrade](crate::http::upgrade) a
-//! connection to a link.
+//! Dials and admits Raft peers during a connection [upgrade](crate::http::upgrade).
 //!
-//! Either side looks whether the other is who it was before it sends or takes a message: see
-//! [`meeting`].
+//! Each side verifies the identity of the other before any message is exchanged. See [`handshake`].
 
 use std::sync::Arc;
 
@@ -22,22 +20,21 @@ use crate::net::session::Session;
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::raft_kv::PROTOCOL;
 
-/// Who dials.
+/// The data that a node needs to dial its peers.
 #[derive(Clone, Debug)]
 pub struct Dialler {
-    /// Its name.
+    /// The name of this node.
     pub id: NodeId,
-    /// Where it can be dialled in turn.
+    /// The address at which peers can dial this node.
     pub place: Place,
-    /// The members it knows.
     pub members: Arc<Members>,
 }
 
-/// Dials `to` at `addr`. Nothing, when either of them has not begun, and when who answers is not the one that the dialler has met
-/// under that name, which it says in the log.
+/// Dials peer `to` at `addr`. Returns `None` if either node is still new, or if the peer's identity differs from the recorded one. An
+/// identity mismatch is logged.
 ///
 /// # Errors
-/// When nobody answers there, or somebody who is not `to`, or who does not take the dialler.
+/// Fails if no node responds, if the responding node is not `to`, or if it rejects this node.
 pub async fn dial(addr: &str, from: &Dialler, to: NodeId) -> Result<Option<(TcpStream, Session)>, DialError> {
     let known = from.members.known_peers();
     let call = Patient { from, meeting: Meeting::new(known, to), to };
@@ -45,7 +42,7 @@ pub async fn dial(addr: &str, from: &Dialler, to: NodeId) -> Result<Option<(TcpS
     if meeting::note(known, to, &dialled) { Ok(None) } else { dialled }
 }
 
-/// A call by one that has a data directory.
+/// One attempt to dial a Raft peer, including the identity handshake.
 struct Patient<'a> {
     from: &'a Dialler,
     to: NodeId,
@@ -105,7 +102,7 @@ impl Admission for Members {
         let known = self.known_peers();
         if let Err(rejected) = meeting::meet(known, from, hello, self.member_addr(from).as_ref()) {
             if matches!(rejected, PeerRejected::NotAMember { .. }) && self.is_empty() {
-                // The members often hear of a new one before it hears of them. It is nobody's mistake, and soon over.
+                // Members often dial a new node before it has received the configuration. This is normal and temporary.
                 let why = format!("{id} does not know its cluster yet");
                 return Err(refuse(StatusCode::SERVICE_UNAVAILABLE, &why));
             }

@@ -1,4 +1,4 @@
-//! Which request goes where.
+//! Routes HTTP requests to their handlers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,12 +26,12 @@ use netbelt_machines::mutant;
 use netbelt_machines::raft::RoleName;
 use netbelt_machines::raft_kv::{Administration, Ask, RaftKv};
 
-/// A node, as its HTTP port sees it.
+/// The HTTP API of a Raft node.
 #[derive(Clone)]
 pub struct Api(pub(super) Arc<Node>);
 
 impl Api {
-    /// The API of `node`. `first_request` must be larger than any number of an earlier life of this node.
+    /// Creates the API of `node`. `first_request` must exceed every request id from earlier boots of this node.
     pub fn new(
         node: Handle<RaftKv>,
         info: NodeInfo,
@@ -42,10 +42,10 @@ impl Api {
         Self(Arc::new(Node::new(node, info, subscribers, first_request, halted)))
     }
 
-    /// Lets another node lead, if this one does; waits for that no longer than `timeout`.
+    /// Transfers the leadership to another voter if this node is the leader. Waits at most `timeout`.
     pub async fn transfer_leadership(&self, timeout: Duration) {
         if self.0.machine.halted.get().is_some() {
-            return; // it leads nobody
+            return; // a halted node is not a leader
         }
         let leads = self.0.machine.handle.inspect(|machine| {
             let configuration = machine.raft().configuration();
@@ -61,21 +61,21 @@ impl Api {
         }
     }
 
-    /// Has the node write a snapshot into its log. False when that is not possible just now.
+    /// Makes the node write a snapshot into its log. Returns false if that is currently impossible.
     ///
     /// # Errors
-    /// When the node has stopped, or stands still.
+    /// Fails if the node has stopped or halted.
     pub async fn compact(&self) -> Result<bool, Stopped> {
         match self.0.ask::<()>(Ask::Snapshot, REQUEST_TIMEOUT).await {
             Ok(answered) => Ok(answered.is_ok()),
             Err(_) if self.0.machine.halted.get().is_some() => Err(Stopped),
-            // It takes longer than a request waits, say: what became of it shows when it is asked for again.
+            // The snapshot may just be slower than the request timeout. Return false; the next call shows the result.
             Err(_) => self.0.machine.handle.inspect(|_| false).await,
         }
     }
 
-    /// Starts a task that answers requests on `listener` until `stop`. This function has no type parameters, so the compiler builds
-    /// the server in this crate, and not again in each tool.
+    /// Starts a task that serves requests on `listener` until `stop` is cancelled. The function is not generic, so the server is compiled
+    /// once in this crate instead of in each tool.
     pub fn serve(self, listener: TcpListener, stop: CancellationToken) -> JoinHandle<()> {
         tokio::spawn(server::serve(listener, self, stop))
     }
@@ -88,7 +88,7 @@ impl AsyncHandler for Api {
         if let Err(refusal) = origin::check(&request, on_loopback, &info.addr, &info.names, Members::PROTOCOL) {
             return refusal.into_reply();
         }
-        // What a write did is not undone by a refusal: only a read is refused when there is no room for its answer.
+        // Only reads may be rejected for lack of response memory, because a write has already taken effect by then.
         let may_refuse = matches!(*request.method(), Method::GET | Method::HEAD);
         let reply = route(node, request).await.unwrap_or_else(Refusal::into_reply);
         if !may_refuse && !mutant!("refused_after_proposal") {
@@ -100,7 +100,7 @@ impl AsyncHandler for Api {
 
 async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let method = match request.method() {
-        &Method::HEAD => Method::GET, // hyper leaves the body out
+        &Method::HEAD => Method::GET, // hyper omits the body
         method => method.clone(),
     };
     let uri = request.uri().clone();
@@ -119,7 +119,7 @@ async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Re
         (&Method::GET, "/status") => status(node, false).await,
         (&Method::GET, "/debug") => status(node, true).await,
         (&Method::GET, "/health" | "/readyz") => health(node).await,
-        // A machine without a leader, or with a disk that stands still, is not helped by a restart.
+        // Liveness ignores a missing leader and a stalled disk, because a restart would fix neither.
         (&Method::GET, "/livez") => Ok(json(StatusCode::OK, &serde_json::json!({ "status": HEALTHY }))),
         (&Method::GET, "/metrics") => metrics(node).await,
         (&Method::GET, upgrade::PATH) => {
@@ -151,7 +151,7 @@ async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Re
 async fn snapshot(node: &Node, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
     node.ask::<()>(Ask::Snapshot, parameters.timeout()?).await??;
-    // It is done, even if the node stops before it can tell up to where.
+    // The snapshot is saved, so report success even if the node stops before its index can be read.
     let index = node.machine.inspect(|machine| machine.raft().snapshot().index.0).await.ok();
     Ok(json(StatusCode::OK, &serde_json::json!({ "snapshotIndex": index })))
 }

@@ -1,4 +1,4 @@
-//! What a node reports of itself: `/status`, `/debug`, `/health` (also as `/readyz`), `/metrics`.
+//! Builds the responses to `/status`, `/debug`, `/health`, `/readyz` and `/metrics`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,27 +19,24 @@ use netbelt_machines::node_id::NodeId;
 use netbelt_machines::raft_kv::PROTOCOL;
 use netbelt_machines::raft_kv::RaftKv;
 
-/// The health of a node that can serve.
+/// The health status of a node that can serve requests.
 pub(super) const HEALTHY: &str = "ok";
 
-/// What a node knows about itself beside its machine.
+/// Node state that lives outside the machine.
 #[derive(Clone)]
 pub struct NodeInfo {
-    /// Its name.
     pub id: NodeId,
-    /// Where it serves.
+    /// The address on which the node serves HTTP.
     pub addr: String,
-    /// The names that it is called by on this machine, beside `localhost`.
+    /// Host names that the node accepts on loopback, in addition to `localhost`.
     pub names: Vec<String>,
-    /// The members, the links to them, and whom it has met.
     pub members: Arc<Members>,
-    /// Whether it can be told to ignore peers.
+    /// Whether `POST /cut` is enabled.
     pub may_cut: bool,
-    /// Stale reads that were answered.
+    /// Number of stale reads that were served directly from durable state.
     pub stale_reads: Counter,
-    /// How its disk does.
     pub disk: DiskMetrics,
-    /// What its log keeps back for a full disk.
+    /// The disk space that the log reserves in case the disk fills up.
     pub reserve: Reserve,
 }
 
@@ -48,7 +45,7 @@ pub struct NodeInfo {
 #[serde(rename_all = "camelCase")]
 pub struct Status {
     node_id: String,
-    /// The version of netbelt, the format of its data directory, and the protocol that it speaks with its peers.
+    /// The netbelt version.
     netbelt: &'static str,
     data_format: u32,
     protocol: u32,
@@ -59,20 +56,20 @@ pub struct Status {
     log_length: usize,
     first_index: u64,
     last_index: u64,
-    /// The term of that entry. After a lost majority, it counts more than the index.
+    /// Term of the last log entry. When nodes are compared after the loss of a majority, it takes precedence over `last_index`.
     last_term: u64,
     commit_index: u64,
     last_applied: u64,
     snapshot_index: u64,
-    /// The cluster's random number, once it is known, and this data directory's.
+    /// The random id of the cluster, once it is known.
     cluster_id: Option<RandomId>,
     incarnation: RandomId,
     members: Vec<Member>,
     health: String,
-    /// What somebody should look after, although the node can serve.
+    /// Problems that need an operator's attention although the node can serve requests.
     warnings: Vec<String>,
     keys: usize,
-    /// Of the store.
+    /// The version of the key-value store.
     version: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     state_machine: Option<BTreeMap<String, String>>,
@@ -81,13 +78,13 @@ pub struct Status {
 }
 
 impl NodeInfo {
-    /// The status; with the beginning of the store, if asked for.
+    /// Returns the node's status. If `with_store` is true, the status includes the first keys and values of the store.
     pub fn status(&self, machine: &RaftKv, halted: Option<&str>, with_store: bool) -> Status {
         let raft = machine.raft();
         let log = raft.log();
         let name = |id: NodeId| id.as_str().to_owned();
         let (state_machine, state_machine_truncated) = with_store.then(|| store_of(machine)).unzip();
-        // A halted machine stands still: whatever role it had, it plays it no more.
+        // A halted machine keeps its last role but does not act in it, so report "halted" instead.
         let (state, leader) = if halted.is_some() { ("halted", None) } else { (raft.role().as_str(), raft.leader()) };
         Status {
             node_id: name(self.id),
@@ -117,7 +114,7 @@ impl NodeInfo {
         }
     }
 
-    /// The metrics, as text in the OpenMetrics format.
+    /// Returns the metrics in the OpenMetrics text format.
     pub fn metrics(&self, machine: &RaftKv) -> String {
         let mut registry = Registry::with_prefix("netbelt_raft");
         let disk = self.disk.clone();
@@ -132,7 +129,7 @@ impl NodeInfo {
         metrics::text(registry, numbers_of(self, machine))
     }
 
-    /// Why the node is in no cluster, if it is in none, as far as it knows.
+    /// Returns the reason why this node is not in a cluster, or `None` if it is a member or knows a leader.
     pub fn outside(&self, machine: &RaftKv) -> Option<String> {
         let raft = machine.raft();
         if raft.leader().is_some() || raft.configuration().contains(self.id) {
@@ -148,7 +145,7 @@ impl NodeInfo {
         })
     }
 
-    /// What a node needs that has not heard of members yet.
+    /// Returns advice for a node that has not received a configuration yet.
     fn lacks(&self) -> String {
         match self.members.known_peers().cluster() {
             Some(cluster) => format!(
@@ -160,7 +157,7 @@ impl NodeInfo {
         }
     }
 
-    /// The members that are not connected, or refuse this node.
+    /// Returns warnings about disconnected members, rejected connections and a missing disk reserve.
     fn warnings(&self, machine: &RaftKv) -> Vec<String> {
         let known = self.members.known_peers();
         let (refusals, turned_away) = (known.refusals(), known.turned_away());
@@ -168,7 +165,7 @@ impl NodeInfo {
             let (id, addr) = (member.id.as_str(), &member.addr);
             match (refusals.get(id), turned_away.get(id)) {
                 (Some(why), _) => Some(format!("{id} at {addr} refuses this node: {why}")),
-                // One that is connected is not the one that was refused under its name.
+                // Ignore the rejection if the member is connected: the rejected process was a different one with the same name.
                 (None, Some(why)) if member.is_away() => Some(format!("{id} at {addr} is refused: {why}")),
                 (None, _) if member.is_away() => Some(format!("{id} at {addr} is not connected")),
                 (None, _) => None,
@@ -181,7 +178,7 @@ impl NodeInfo {
         warnings
     }
 
-    /// What keeps the node from serving, or `ok`.
+    /// Returns `ok`, or the reason why the node cannot serve requests.
     pub fn health(&self, machine: &RaftKv, halted: Option<&str>) -> String {
         let configuration = machine.raft().configuration();
         let stands_still = self.disk.stands_still();
@@ -200,7 +197,7 @@ impl NodeInfo {
     }
 }
 
-/// The first keys and values of the store, and whether more follow.
+/// Returns the first keys and values of the store, and true if the store has more.
 fn store_of(machine: &RaftKv) -> (BTreeMap<String, String>, bool) {
     let page = machine.store().list(b"", None, MAX_LIST_LIMIT);
     let mut bytes = 0;
@@ -216,7 +213,7 @@ fn store_of(machine: &RaftKv) -> (BTreeMap<String, String>, bool) {
     (map, page.more)
 }
 
-/// Numbers read off the machine at the moment of a scrape.
+/// Reads the current metric values from the machine.
 fn numbers_of(info: &NodeInfo, machine: &RaftKv) -> Numbers {
     let raft = machine.raft();
     let is_leader = raft.role() == netbelt_machines::raft::RoleName::Leader;

@@ -1,4 +1,4 @@
-//! Who waits for what the driver tells.
+//! Forwards the driver's events to pending requests and watchers.
 
 use std::sync::Arc;
 
@@ -10,18 +10,18 @@ use crate::http::pending::PendingRequests;
 use netbelt_machines::raft::RoleName;
 use netbelt_machines::raft_kv::Event;
 
-/// Requests that wait for their answers, and watchers that wait for changes. The driver's events go here. Cheap to clone.
+/// Receives the driver's events and forwards them to pending requests and watchers. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Subscribers {
     pub(super) requests: Arc<PendingRequests<Answered>>,
-    /// The version up to which changes may be told.
+    /// The latest version that may be sent to watchers.
     pub(super) announced: Arc<watch::Sender<u64>>,
-    /// Nothing will be announced any more.
+    /// Cancelled when no more changes will be published.
     pub(super) over: CancellationToken,
 }
 
 impl Subscribers {
-    /// Passes an event on to whom it concerns.
+    /// Forwards `event` to the pending request or the watchers that it concerns, or logs it.
     pub fn on_event(&self, event: Event) {
         match event {
             Event::Answered { id, answer } => self.requests.answer(id.0, answer),
@@ -40,13 +40,13 @@ impl Subscribers {
         }
     }
 
-    /// Nobody will be answered any more.
+    /// Fails all pending requests and ends all watch streams.
     pub fn give_up(&self) {
         self.requests.give_up();
         self.dismiss_watchers();
     }
 
-    /// Those who watch are to go on elsewhere.
+    /// Ends all watch streams, so that the clients reconnect to another node.
     pub fn dismiss_watchers(&self) {
         self.over.cancel();
     }

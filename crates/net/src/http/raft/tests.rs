@@ -1,5 +1,4 @@
-//! The layer between HTTP and the machine, on three real nodes in one process: no answer says "not done" of what is in the
-//! history, however a request came to be refused.
+//! Tests the HTTP layer with three real nodes in one process. A request that was rejected, for any reason, must not have taken effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -39,7 +38,7 @@ use netbelt_machines::raft_kv::{self, Ask, Event, Query, RequestId};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A node as `raft-node` puts it together.
+/// A node that is assembled in the same way as in `raft-node`.
 struct Node {
     id: NodeId,
     addr: SocketAddr,
@@ -132,7 +131,7 @@ impl Node {
         client.ask(method, path, Bytes::from(body.to_owned()), &name, PATIENCE).await.ok()
     }
 
-    /// Asks until the answer is 200.
+    /// Repeats the request until it succeeds, and returns the JSON body.
     async fn answers(&self, method: Method, path: &str, body: &str) -> Value {
         let asked = tokio::time::timeout(PATIENCE, async {
             loop {
@@ -147,12 +146,12 @@ impl Node {
         asked.await.unwrap_or_else(|_| panic!("{method} {path} at {} has no good answer", self.id))
     }
 
-    /// Hears none of these any more, and all others.
+    /// Disconnects this node from `peers`, and reconnects it to all other nodes.
     fn cut(&self, peers: impl IntoIterator<Item = NodeId>) {
         self.members.cut(peers.into_iter().collect());
     }
 
-    /// Takes all memory for answers, or for bodies.
+    /// Reserves all remaining memory of the response budget or of the request body budget.
     fn take(&self, memory: Memory) -> Option<OwnedSemaphorePermit> {
         let (bodies, answers) = self.api.0.memory.all();
         let (all, size) = match memory {
@@ -170,7 +169,7 @@ enum Memory {
     Bodies,
 }
 
-/// What was asked, each with something in it that nothing else has.
+/// A write request. The number is unique, so the write can be found in the history.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Deed {
     Set(u64),
@@ -178,7 +177,7 @@ enum Deed {
     AddMember(u64),
 }
 
-/// A deed that was asked once or more often, and what was answered each time.
+/// An HTTP request and the response to each attempt to send it.
 #[derive(Debug)]
 struct Asked {
     method: Method,
@@ -188,7 +187,7 @@ struct Asked {
     answers: Vec<Option<Response>>,
 }
 
-/// What became of a cluster, from all its nodes.
+/// The changes and the members of a cluster, merged from its nodes.
 struct History {
     changes: BTreeMap<u64, Change>,
     members: BTreeSet<NodeId>,
@@ -199,11 +198,11 @@ impl History {
         Self { changes: BTreeMap::new(), members: BTreeSet::new() }
     }
 
-    /// What one node knows now.
+    /// Adds the changes that `node` has, and copies its current members.
     async fn gather(&mut self, node: &Node) {
         let seen = node.handle.inspect(|machine| {
             let changes = machine.changes();
-            // A node that was given a snapshot does not know what it replaced; another one does.
+            // A node that installed a snapshot lacks the older changes, but another node has them.
             let all: Vec<_> = changes.after(0).into_iter().flatten().cloned().collect();
             (all, machine.raft().configuration().members().keys().copied().collect::<Vec<_>>())
         });
@@ -227,22 +226,21 @@ impl History {
     }
 }
 
-/// Says that it is done.
 fn is_done(answer: &Response) -> bool {
     answer.status.is_success()
 }
 
-/// Says that it is not done, and never will be.
+/// Returns true if the response guarantees that the request had no effect and never will.
 fn is_refused(answer: &Response) -> bool {
     !is_done(answer) && answer.status != StatusCode::GATEWAY_TIMEOUT
 }
 
-/// A chaos of requests, refusals and partitions.
+/// Sends random requests to a cluster with injected faults, and records the responses.
 struct Chaos {
     nodes: Vec<Node>,
     rng: ChaCha8Rng,
     asked: BTreeMap<Deed, Asked>,
-    /// The kinds of answers: status and the beginning of the reason.
+    /// The kinds of responses seen so far, each as the status code and the first two words of the error.
     kinds: BTreeSet<String>,
     next: u64,
 }
@@ -257,7 +255,7 @@ impl Chaos {
         self.rng.next_u32() as usize % end
     }
 
-    /// A request that nobody has made before.
+    /// Generates a new, unique request.
     fn fresh(&mut self) -> (Deed, Asked) {
         let number = self.next;
         self.next += 1;
@@ -274,7 +272,7 @@ impl Chaos {
         if number.is_multiple_of(4) {
             return (Deed::Delete(number), asked(Method::DELETE, &format!("/kv/d{number}"), Value::Null));
         }
-        // Some answers are small, some are larger than a small body, some are larger than the request by far.
+        // Vary the value size to cover small bodies, bodies that need a memory reservation, and large responses.
         let value = format!("{number}:{}", "\u{1}".repeat([1, 5 << 10, 40 << 10][self.below(3)]));
         let mut body = json!({ "key": format!("k{}", self.below(3)), "value": value });
         match self.below(5) {
@@ -286,13 +284,13 @@ impl Chaos {
         (Deed::Set(number), asked(Method::POST, "/kv", body))
     }
 
-    /// Makes a few requests at the same time at nodes of chance, some of them again.
+    /// Sends a few concurrent requests to random nodes. Some of the requests are retries.
     async fn ask_some(&mut self) {
         let mut batch = Vec::new();
         for _ in 0..4 {
             let known: Vec<_> = self.asked.keys().cloned().collect();
             let deed = if !known.is_empty() && self.below(4) == 0 {
-                known[self.below(known.len())].clone() // unless it has a name, it may well be done twice
+                known[self.below(known.len())].clone() // without an idempotency key, a retry may be applied twice
             } else {
                 let (deed, asked) = self.fresh();
                 if let Deed::Delete(number) = deed {
@@ -319,13 +317,13 @@ impl Chaos {
         }
     }
 
-    /// Asks for what nobody else asks for; the kind of answer is noted.
+    /// Sends a POST request to node `at` and records only the kind of its response.
     async fn ask_one(&mut self, at: usize, path: &str, body: &str) {
         let answer = self.nodes[at].ask(Method::POST, path, body, None).await.expect("an answer");
         self.note(&answer);
     }
 
-    /// What chance may have missed.
+    /// Triggers the memory and size errors that the random requests may have missed.
     async fn refuse_for_want_of_memory(&mut self) {
         let set = |value: &str, more: Value| {
             let mut body = json!({ "key": "large", "value": value });
@@ -337,7 +335,7 @@ impl Chaos {
         let large = format!("{number}:{}", "\u{1}".repeat(40 << 10));
         self.nodes[0].answers(Method::GET, "/kv", "").await;
         let answers = self.nodes[0].take(Memory::Answers);
-        // Done, and too long for what is left: the answer must not deny it.
+        // The write is applied although no memory is left for its response. The response must not report a failure.
         let (method, path, body) = (Method::POST, "/kv?timeout=5s".to_owned(), set(&large, Value::Null));
         let told = vec![self.nodes[0].ask(method.clone(), &path, &body, None).await];
         self.asked.insert(Deed::Set(number), Asked { method, path, body, name: None, answers: told });
@@ -358,7 +356,7 @@ impl Chaos {
         self.kinds.insert(format!("{} {}{omitted}", answer.status.as_u16(), words.join(" ")));
     }
 
-    /// Everything that was said, beside everything that happened.
+    /// Checks that all recorded responses are consistent with `history`.
     fn check(&self, history: &History) {
         for (deed, asked) in &self.asked {
             let Asked { path, name, answers, .. } = asked;
@@ -383,7 +381,7 @@ impl Chaos {
     }
 }
 
-/// Waits for all of them, at the same time.
+/// Runs all `futures` concurrently and returns their outputs.
 async fn join_all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output> {
     let mut futures: Vec<_> = futures.map(|future| (Box::pin(future), None)).collect();
     std::future::poll_fn(|context| {
@@ -403,7 +401,7 @@ async fn join_all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output>
 }
 
 #[tokio::test]
-async fn no_answer_says_not_done_of_what_is_in_the_history() {
+async fn rejected_writes_never_take_effect() {
     const SEED: u64 = 9_002;
     let mut chaos = Chaos::new(SEED).await;
     let ids: Vec<_> = chaos.nodes.iter().map(|node| node.id).collect();
@@ -432,7 +430,7 @@ async fn no_answer_says_not_done_of_what_is_in_the_history() {
 
     chaos.refuse_for_want_of_memory().await;
 
-    // A node that has all it can do refuses, too.
+    // Overload a node, so that it rejects requests.
     let overloaded = &chaos.nodes[0];
     overloaded.cut([ids[1], ids[2]]);
     wait_until(overloaded, |machine| machine.raft().leader().is_none()).await;
@@ -447,7 +445,7 @@ async fn no_answer_says_not_done_of_what_is_in_the_history() {
     chaos.ask_some().await;
     chaos.nodes[0].cut([]);
 
-    // So does one whose disk is full, and one that is stopped in the middle of its work.
+    // Provoke more rejections: halt one node as if its disk were full, and stop another node during a batch.
     chaos.nodes[1].halted.set("no space".to_owned()).unwrap();
     chaos.ask_some().await;
     chaos.ask_some().await;

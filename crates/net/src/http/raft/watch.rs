@@ -1,4 +1,4 @@
-//! `GET /watch`: changes as they come, as server-sent events (WHATWG HTML, "Server-sent events").
+//! `GET /watch` streams changes as server-sent events (WHATWG HTML, "Server-sent events").
 //!
 //! ```text
 //! GET /watch?prefix=user/&after=41
@@ -14,19 +14,19 @@
 //! data: {"key":"user/7","version":44}
 //! ```
 //!
-//! A change is told once it is committed, applied and durable here, in the order of versions, each once. Without `after` and
-//! without the header `Last-Event-ID` (which wins), the stream begins after every write that was acknowledged before it
-//! was asked for. Versions are the same on all nodes: whoever loses its stream goes on at any node after the last id it
-//! has seen; ids without an event move it along while other keys change.
+//! Each change is sent once, in version order, after it is committed, applied and durable on this node. The header `Last-Event-ID`
+//! overrides `after`. Without either, the stream starts after all writes that were acknowledged before the request. Versions are the same
+//! on all nodes, so a client can resume on any node after the last id that it received. Ids without an event advance the client's position
+//! while only other keys change.
 //!
-//! A node keeps the latest changes only. Who asks for older ones, or takes so little that it falls behind them, gets
-//! `event: gone` with `{"error","oldest"}`, and the end: it reads the keys anew and watches on from there. Behind that comes
-//! `id: gone`: a browser's EventSource connects anew whenever a stream ends, with the last id, and to this one the answer is 204,
-//! which stops it for good. Who falls behind in the middle of a large event is broken off, and hears of it when it comes again.
+//! A node keeps only the latest changes. If a client requests older changes or falls too far behind, the stream ends with `event: gone` and
+//! `{"error","oldest"}`. The client must then read the keys again and start a new watch. A final `id: gone` follows that event. A browser's
+//! EventSource reconnects with this id and gets a 204 response, which stops it permanently. A client that falls behind in the middle of a
+//! large event is disconnected, and gets `gone` when it reconnects.
 //!
-//! Telling costs at most an eighth of the node's time (`http::kv::teller`), and a watcher's memory is bounded whatever it does:
-//! three pages, and what [`WATCH_SEND_BUFFER`](netbelt_machines::defaults::WATCH_SEND_BUFFER) lets the kernel keep. Its place is taken until
-//! its connection is gone. Who closes the connection, or his half of it, has left, and his place is free at once.
+//! Sending changes takes at most an eighth of the node's time (`http::kv::dispatcher`). A watcher's memory is limited to three pages plus
+//! the kernel's [`WATCH_SEND_BUFFER`](netbelt_machines::defaults::WATCH_SEND_BUFFER). A watcher holds its slot until its connection closes.
+//! If the client closes or half-closes the connection, the slot is released immediately.
 
 use hyper::body::{Bytes, Incoming};
 use hyper::{Request, StatusCode};
@@ -37,7 +37,7 @@ use crate::http::reply::{Refusal, Reply};
 use crate::http::request::Parameters;
 use netbelt_machines::raft_kv::Query;
 
-/// Answers `GET /watch`.
+/// Handles `GET /watch`.
 pub(super) async fn start(node: &Node, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["prefix", "after", "timeout"])?;
     let slot = node.watchers.slot()?;
@@ -48,7 +48,7 @@ pub(super) async fn start(node: &Node, request: &Request<Incoming>) -> Result<Re
         Some(version) => version,
         None => node.read(Query::Version, &parameters).await??,
     };
-    // A version of the future is of another cluster, or of this one before a restore: to wait for it would hide all until then.
+    // Reject a future version: it comes from another cluster or from before a restore. Waiting for it would hide all changes until then.
     if after > node.watchers.announced() {
         let latest: u64 = node.read(Query::Version, &parameters).await??;
         if after > latest {
