@@ -1,4 +1,4 @@
-//! What the machine answers, as HTTP answers it.
+//! Converts the replica machine's errors into HTTP error responses.
 
 use hyper::StatusCode;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use crate::http::reply::Refusal;
 use netbelt_machines::replica::RequestError;
 
 impl Node {
-    /// Why it was not carried out, or not to its end.
+    /// Builds the error response for a request that failed or did not complete.
     pub(super) fn refusal(&self, error: &RequestError) -> Refusal {
         let said = |code, more: Value| {
             let mut body = json!({ "error": error.to_string() });

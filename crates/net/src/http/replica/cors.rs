@@ -1,5 +1,5 @@
-//! What pages of other hosts may do (WHATWG Fetch, "HTTP-CORS protocol"): read; and where `--allow-origin`
-//! names them, everything. Whoever else sends a write from a page is refused before it is done, as everywhere (`http::origin`).
+//! The CORS policy (WHATWG Fetch, "HTTP-CORS protocol"). Any origin may read, but only origins in `--allow-origin` may write.
+//! `http::origin` rejects other cross-origin writes before they are executed.
 
 use hyper::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
@@ -10,12 +10,12 @@ use hyper::{Method, Request, Response, StatusCode};
 
 use crate::http::reply::{Body, Refusal, Reply};
 
-/// What a page of anybody may do.
+/// The methods that any origin may use.
 const READ: [&str; 3] = ["GET", "HEAD", "OPTIONS"];
-/// How long a browser need not ask again, in seconds.
+/// How long a browser may cache a preflight response, in seconds.
 const MAX_AGE: &str = "600";
 
-/// Whether a page may do this, whatever host it is of.
+/// Returns true if the request is a read, or if its origin is in `allowed`.
 pub(super) fn may<B>(request: &Request<B>, allowed: &[String]) -> bool {
     matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS) || is_allowed(request.headers(), allowed)
 }
@@ -27,14 +27,14 @@ fn is_allowed(headers: &HeaderMap, allowed: &[String]) -> bool {
         .is_some_and(|origin| allowed.iter().any(|allowed| origin.as_bytes().eq_ignore_ascii_case(allowed.as_bytes())))
 }
 
-/// Lets a page of another host see the answer to what it may ask.
+/// Adds the headers that let a cross-origin page read the response.
 pub(super) fn open(reply: &mut Reply) {
     let headers = reply.headers_mut();
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
     headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("etag, retry-after"));
 }
 
-/// Answers a question before a request (a preflight), or plain `OPTIONS`, about a path that takes these methods.
+/// Responds to a preflight or a plain `OPTIONS` request for a path that supports `methods`.
 pub(super) fn options<B>(request: &Request<B>, allowed: &[String], methods: &'static str) -> Result<Reply, Refusal> {
     let is_named = is_allowed(request.headers(), allowed);
     let may: Vec<_> = methods.split(", ").filter(|method| is_named || READ.contains(method)).collect();
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn every_page_may_read_and_only_one_that_was_named_may_write() {
+    fn any_origin_may_read_but_only_allowed_origins_may_write() {
         let named = ["http://app.example:3000".to_owned()];
         let (page, other) = ("http://app.example:3000", "http://other.example");
         assert!(may(&request("GET", other, None), &named) && may(&request("PUT", page, None), &named));

@@ -1,4 +1,4 @@
-//! `GET /keys?prefix=`: the keys with their values as they are at one moment, with a line of JSON for each.
+//! `GET /keys?prefix=` streams a point-in-time copy of the keys and values, with one line of JSON per key.
 
 use std::sync::Arc;
 
@@ -23,13 +23,13 @@ struct Item<'a> {
     value: &'a RawValue,
 }
 
-/// Answers `GET /keys`.
+/// Handles `GET /keys`.
 pub(super) async fn start(node: &Node, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["prefix"])?;
     let prefix = parameters.get("prefix").unwrap_or_default().to_owned();
     let slot = Arc::clone(&node.dumps).try_acquire_owned();
     let slot = slot.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many dumps").retry_after(5))?;
-    // The list shares the memory of the values, so it is made at once.
+    // Collect all items in one step. This is cheap, because the values are reference-counted and not copied.
     let items = node.machine.inspect(move |machine: &Replica| {
         let items = machine.store().with_prefix(prefix.as_bytes(), None);
         (!machine.differs()).then(|| items.map(|(key, item)| (key.clone(), item.value.clone())).collect::<Vec<_>>())
@@ -45,7 +45,7 @@ pub(super) async fn start(node: &Node, request: &Request<Incoming>) -> Result<Re
     Ok(reply)
 }
 
-/// Sends all of it, unless the client stops reading.
+/// Sends all `items` as JSON lines. Aborts if the client stops reading.
 async fn send(items: Vec<(Bytes, Bytes)>, parts: &mpsc::Sender<Result<Bytes, BrokenOff>>) {
     let mut lines = Vec::new();
     let mut items = items.into_iter().peekable();
@@ -53,7 +53,7 @@ async fn send(items: Vec<(Bytes, Bytes)>, parts: &mpsc::Sender<Result<Bytes, Bro
         let start = lines.len();
         let line = Item { key: &text(&key), value: &json_of(&value) };
         serde_json::to_writer(&mut lines, &line).expect("it is written to memory");
-        // A value can have line breaks between its parts. JSON means the same without them.
+        // Raw JSON can contain line breaks between tokens. Replace them with spaces to keep one item per line.
         lines[start..].iter_mut().filter(|byte| matches!(**byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
         lines.push(b'\n');
         if lines.len() < CHUNK_BYTES && items.peek().is_some() {

@@ -1,4 +1,4 @@
-//! `GET /events`: what the node tells, as it happens, as server-sent events (WHATWG HTML, "Server-sent events").
+//! `GET /events` streams the node's events as server-sent events (WHATWG HTML, "Server-sent events").
 //!
 //! ```text
 //! id: 1764099000000001
@@ -6,9 +6,9 @@
 //! data: {"event":"role","role":"leader","term":3,"leader":"node-1","reason":"heartbeat-timeout"}
 //! ```
 //!
-//! The data is what the node prints with `--json`. A stream begins with what happens next; one that broke off goes on after the
-//! last id that it has seen (`Last-Event-ID`, or `?after=`). A node keeps the latest [`FEED_EVENTS`]: who asks for older ones, or
-//! takes so little that it falls behind them, gets `event: gone` and the end, and looks at `/status` before it comes again.
+//! The data is the same as the node's output with `--json`. A new stream starts with the next event. A client resumes an interrupted stream
+//! with `Last-Event-ID` or `?after=`. The node keeps the latest [`FEED_EVENTS`] events. If a client requests older events or falls too far
+//! behind, the stream ends with `event: gone`. The client should then read `/status` before it reconnects.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,11 +29,11 @@ use crate::net::driver::Stopped;
 use netbelt_machines::defaults::{CLIENT_STALL, FEED_EVENTS, MAX_WATCHERS, WATCH_KEEP_ALIVE};
 use netbelt_machines::wire::sse;
 
-/// What a node tells. Cheap to clone: all clones are the same.
+/// The node's recent events. Clones are cheap and share the same state.
 #[derive(Clone, Debug)]
 pub struct Feed {
     latest: Arc<Mutex<Latest>>,
-    /// The number of the latest event.
+    /// Id of the latest event.
     told: Arc<watch::Sender<u64>>,
     places: Arc<Semaphore>,
     over: CancellationToken,
@@ -41,16 +41,16 @@ pub struct Feed {
 
 #[derive(Debug)]
 struct Latest {
-    /// The number of the first of these.
+    /// Id of the first event in `events`.
     first: u64,
     events: VecDeque<Bytes>,
 }
 
-/// There are older ones, and they are forgotten.
+/// Error: the requested events were discarded or belong to another boot.
 struct Gone;
 
 impl Feed {
-    /// The numbers begin at `first`.
+    /// Creates an empty feed whose event ids start at `first`.
     pub fn new(first: u64) -> Self {
         Self {
             latest: Arc::new(Mutex::new(Latest { first, events: VecDeque::new() })),
@@ -60,7 +60,7 @@ impl Feed {
         }
     }
 
-    /// Tells something; `event` is its name in `json`.
+    /// Publishes an event with the name `event` and the data `json`.
     pub fn tell(&self, event: &str, json: &Value) {
         let mut latest = self.latest();
         let id = latest.first + latest.events.len() as u64;
@@ -75,12 +75,12 @@ impl Feed {
         self.told.send_replace(id);
     }
 
-    /// Whoever listens is to go on elsewhere.
+    /// Ends all event streams and rejects new ones.
     pub fn end(&self) {
         self.over.cancel();
     }
 
-    /// Answers `GET /events`.
+    /// Handles `GET /events`.
     pub(super) fn start(&self, request: &Request<Incoming>) -> Result<Reply, Refusal> {
         let parameters = Parameters::parse(request.uri().query(), &["after"])?;
         if self.over.is_cancelled() {
@@ -145,13 +145,13 @@ impl Feed {
         }
     }
 
-    /// The events after that one, in one piece, and the number of the last of them.
+    /// Returns the concatenated events after id `after`, and the id of the last event.
     fn after(&self, after: u64) -> Result<(Bytes, u64), Gone> {
         let latest = self.latest();
         let next = latest.first + latest.events.len() as u64;
         let missed = after.saturating_add(1);
         if missed < latest.first || missed > next {
-            return Err(Gone); // forgotten, or of another life
+            return Err(Gone); // discarded, or from another boot
         }
         let mut out = BytesMut::new();
         latest.events.iter().skip((missed - latest.first) as usize).for_each(|event| out.extend_from_slice(event));
@@ -166,7 +166,7 @@ impl Feed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ended {
     Told,
-    /// The other takes nothing.
+    /// The client stopped reading.
     Slow,
 }
 
@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_go_on_after_any_that_is_kept_and_older_ones_are_gone() {
+    fn feed_resumes_only_from_retained_events() {
         let feed = Feed::new(100);
         assert!(feed.after(99).is_ok_and(|(part, through)| part.is_empty() && through == 99));
         for number in 0..FEED_EVENTS + 2 {

@@ -1,4 +1,4 @@
-//! `/key/KEY`: read, written and deleted. A value is any JSON, and is kept as the text that it came as.
+//! Handlers for `/key/KEY`. A value can be any JSON, and is stored with its original formatting.
 
 use std::borrow::Cow;
 
@@ -17,7 +17,7 @@ use netbelt_machines::defaults::MAX_VALUE_BYTES;
 use netbelt_machines::kv::command::{Operation, Outcome, SessionRequest, Versioned};
 use netbelt_machines::replica::{Answer, Ask, Offset, Term};
 
-/// `PUT /key/KEY`.
+/// Handles `PUT /key/KEY`.
 pub(super) async fn put(node: &Node, request: Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["term", "timeout"])?;
@@ -40,7 +40,7 @@ pub(super) async fn put(node: &Node, request: Request<Incoming>, key: &str) -> R
     Ok(node.memory.with_room_of(room, with_tag(json(StatusCode::OK, &written), version)))
 }
 
-/// `DELETE /key/KEY`.
+/// Handles `DELETE /key/KEY`.
 pub(super) async fn delete(node: &Node, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["term", "timeout"])?;
     let (key, term) = (key_in_path(key)?, term_of(&parameters)?);
@@ -55,7 +55,7 @@ pub(super) async fn delete(node: &Node, request: &Request<Incoming>, key: &str) 
     Ok(json(StatusCode::OK, &Written { success: true, key, value: None, leader_id, term, offset, acks }))
 }
 
-/// `GET /key/KEY`.
+/// Handles `GET /key/KEY`.
 pub(super) async fn get(node: &Node, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["after", "timeout"])?;
     let key = key_in_path(key)?;
@@ -75,7 +75,7 @@ pub(super) async fn get(node: &Node, request: &Request<Incoming>, key: &str) -> 
     Ok(with_tag(json(StatusCode::OK, &found), version))
 }
 
-/// A write that was acknowledged.
+/// The result of an acknowledged write.
 struct Write {
     outcome: Outcome,
     term: u64,
@@ -100,7 +100,7 @@ async fn write(
     }
 }
 
-/// The JSON value that a body is.
+/// Validates `body` as one JSON value within the size limit.
 fn value_in(body: &[u8]) -> Result<&RawValue, Refusal> {
     let value: &RawValue = serde_json::from_slice(body).map_err(|error| {
         let why = serde_json::json!({ "error": "Invalid JSON", "detail": error.to_string() });
@@ -125,7 +125,7 @@ fn number(parameters: &Parameters<'_>, name: &str, what: &str) -> Result<Option<
     number.map_err(|_| Refusal::new(StatusCode::BAD_REQUEST, &format!("{name} must be {what}, not {text:?}")))
 }
 
-/// The write changed nothing. The answer has no value, because there may be no memory for it.
+/// Builds the 412 response. It omits the current value, because there may be no memory for a large response.
 fn condition_failed(key: &Bytes, outcome: &Outcome) -> Reply {
     let version = match outcome {
         Outcome::ConditionFailed { current: Some(Versioned { version, .. }) } => Some(version),
@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_any_json_and_stays_the_text_that_it_was() {
+    fn any_valid_json_value_is_kept_verbatim() {
         for text in ["1.0", "1e400", r#"{"b":1,"a":2,"b":3}"#, "null", r#""é\u00e9\ud800""#, "-0", "[ 1 ,2]"] {
             assert_eq!(value_in(format!(" {text}\n").as_bytes()).ok().unwrap().get(), text);
             assert_eq!(json_of(text.as_bytes()).get(), text);

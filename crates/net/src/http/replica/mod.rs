@@ -1,23 +1,23 @@
-//! The requests of a node that replicates one leader's writes.
+//! The HTTP API of a node that uses single-leader replication.
 //!
-//! | request | answer |
+//! | request | response |
 //! |---|---|
 //! | `GET /key/KEY?after=OFFSET&timeout=` | `{"key","value","nodeRole","offset","lagMs"}`, or 404 |
 //! | `PUT /key/KEY?term=`, any JSON value as the body | `{"success","key","value","leaderId","term","offset","acks"}` |
 //! | `DELETE /key/KEY?term=` | `{"success","key","leaderId","term","offset","acks"}`, or 404 |
 //! | `GET /keys?prefix=` | see `dump` |
 //! | `GET /status`, `GET /health`, `GET /readyz`, `GET /metrics` | see `status` |
-//! | `GET /livez` | 200 as long as the process answers |
-//! | `GET /leader`, `GET /replica?lag=SIZE` | 200 or 503, for load balancers, see `operate` |
-//! | `POST /step-down`, `POST /promote`, `POST /verify` | see `operate` |
-//! | `GET /rejected?after=&limit=` | writes that were taken out of this node's state, see `pages` and [`rejected`] |
-//! | `GET /events` | what the node tells, as it happens, see [`feed`] |
+//! | `GET /livez` | 200 as long as the process responds |
+//! | `GET /leader`, `GET /replica?lag=SIZE` | 200 or 503, for load balancers, see `admin` |
+//! | `POST /step-down`, `POST /promote`, `POST /verify` | see `admin` |
+//! | `GET /rejected?after=&limit=` | writes that this node rolled back, see `pages` and [`rejected`] |
+//! | `GET /events` | a stream of the node's events, see [`feed`] |
 //! | `POST /replace` | accepts a peer that has lost its data, see `http::replace` |
-//! | `POST /cut` | with `--cut`: ignores peers, see `http::cut` |
+//! | `POST /cut` | with `--cut`: ignores peers, see `http::partition` |
 //!
-//! A key is what stands behind `/key/`, slashes and all, percent-encoded where it must be. Errors are `{"error": ...}`: 4xx and 503
-//! say that nothing was done; 504 that a write may come through yet, or that nobody knows. Who is not the leader says who is.
-//! Pages of other hosts may read, and do more where `--allow-origin` says so, see `cors`.
+//! The key is the percent-encoded rest of the path after `/key/`, and may contain slashes. Errors have the body `{"error": ...}`. After 4xx
+//! or 503, the request had no effect. After 504, a write may still take effect. A node that is not the leader names the leader in its
+//! error. Cross-origin pages may read, but may write only if `--allow-origin` lists them, see `cors`.
 
 mod answers;
 mod cors;
@@ -43,7 +43,7 @@ use super::upgrade::PeerProtocol;
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::replica::PROTOCOL;
 
-/// A replica's messages, among nodes that have names.
+/// The peer protocol of replica nodes.
 #[derive(Debug)]
 pub struct ReplicaSpeech;
 

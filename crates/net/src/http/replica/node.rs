@@ -1,4 +1,4 @@
-//! A node as all its requests see it: what it is asked goes through here.
+//! State that all request handlers of a replica node share, and their access to the machine.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub(super) struct Node {
     pub(super) subscribers: Subscribers,
     pub(super) memory: Memory,
     pub(super) streams: Arc<Streams>,
-    /// Room for answers that list all keys.
+    /// Limits the number of concurrent `GET /keys` responses.
     pub(super) dumps: Arc<Semaphore>,
 }
 
@@ -44,7 +44,7 @@ impl Node {
         }
     }
 
-    /// Asks the machine.
+    /// Sends a request to the machine, and converts a failure into an error response.
     pub(super) async fn ask(&self, ask: Ask, timeout: Duration) -> Result<Answer, Refusal> {
         let may_have = match ask {
             Ask::Write { .. } | Ask::StepDown { .. } | Ask::Promote { .. } => MayHave::Changed,

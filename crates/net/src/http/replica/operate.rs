@@ -1,15 +1,15 @@
-//! What operators and load balancers ask.
+//! Routes for operators and load balancers.
 //!
-//! | request | answer |
+//! | request | response |
 //! |---|---|
 //! | `GET /leader` | `{"leaderId","term"}`: 200 on the leader, 503 elsewhere |
-//! | `GET /replica?lag=1MiB` | 200 on a follower that hears its leader and is at most so many bytes behind; 503 elsewhere |
-//! | `POST /step-down` `{"to":"node-2"}`, or nothing | another node leads: `{"success","leaderId"}` |
-//! | `POST /promote` `{"force":false}` | this node leads: `{"success","term","mayLose"}`; 409 when another has more |
-//! | `POST /verify` | hashes of the state everywhere: `{"at","hash","same","complete","followers":[{"id","same"}],"silent":[..]}` |
+//! | `GET /replica?lag=1MiB` | 200 on a follower that has a leader and is at most `lag` bytes behind, 503 elsewhere |
+//! | `POST /step-down` `{"to":"node-2"}`, or no body | transfers the leadership: `{"success","leaderId"}` |
+//! | `POST /promote` `{"force":false}` | makes this node the leader: `{"success","term","mayLose"}`, or 409 if another node is ahead |
+//! | `POST /verify` | compares state hashes: `{"at","hash","same","complete","followers":[{"id","same"}],"silent":[..]}` |
 //!
-//! `same` is false when one differs, true when every other node has answered and is the same, and null when none differs and not
-//! all have answered; `complete` says whether all have.
+//! `complete` is true if all nodes responded. `same` is false if any hash differs, and true if all nodes responded with the same hash.
+//! Otherwise `same` is null.
 
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
@@ -24,7 +24,7 @@ use netbelt_machines::defaults::REPLICA_LAG;
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::replica::{Answer, Ask, Replica, RoleName};
 
-/// `GET /leader`.
+/// Handles `GET /leader`.
 pub(super) async fn leader(node: &Node) -> Result<Reply, Refusal> {
     let (now, halted) = (node.info.clock(), node.machine.halted.get().is_some());
     let of = move |machine: &Replica| (machine.leads(now.read()), machine.leader(), machine.term());
@@ -33,7 +33,7 @@ pub(super) async fn leader(node: &Node) -> Result<Reply, Refusal> {
     Ok(json(code(leads && !halted), &object!({ "leaderId": leader, "term": term.0 })))
 }
 
-/// `GET /replica?lag=SIZE`.
+/// Handles `GET /replica?lag=SIZE`.
 pub(super) async fn replica(node: &Node, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["lag"])?;
     let most = match parameters.get("lag") {
@@ -62,7 +62,7 @@ pub(super) async fn replica(node: &Node, request: &Request<Incoming>) -> Result<
     Ok(json(code(why.is_none()), &object!({ "lagBytes": bytes, "lagMs": ms, "error": why })))
 }
 
-/// A size such as `64KiB`.
+/// Parses a size such as `64KiB`.
 fn size(text: &str) -> Result<u64, Refusal> {
     let refuse =
         |_| Refusal::new(StatusCode::BAD_REQUEST, &format!("lag must be a size such as 64KiB or 1MiB, not {text:?}"));
@@ -75,7 +75,7 @@ struct StepDown {
     to: Option<String>,
 }
 
-/// `POST /step-down`.
+/// Handles `POST /step-down`.
 pub(super) async fn step_down(node: &Node, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["timeout"])?;
@@ -95,7 +95,7 @@ struct Promote {
     force: bool,
 }
 
-/// `POST /promote`.
+/// Handles `POST /promote`.
 pub(super) async fn promote(node: &Node, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["timeout"])?;
@@ -115,7 +115,7 @@ fn or_default<'a, T: Default + Deserialize<'a>>(body: &'a [u8]) -> Result<T, Ref
     if body.trim_ascii().is_empty() { Ok(T::default()) } else { from_json(body) }
 }
 
-/// `POST /verify`.
+/// Handles `POST /verify`.
 pub(super) async fn verify(node: &Node, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
     match node.ask(Ask::Verify, parameters.timeout()?).await? {
@@ -136,7 +136,7 @@ pub(super) async fn verify(node: &Node, request: &Request<Incoming>) -> Result<R
     }
 }
 
-/// Whether all are the same, as far as that can be said of those that have answered.
+/// Returns `Some(false)` if any node's hash differs, `Some(true)` if all nodes responded and match, and `None` otherwise.
 fn verdict(mut answers: impl Iterator<Item = bool>, is_complete: bool) -> Option<bool> {
     if answers.any(|same| !same) { Some(false) } else { is_complete.then_some(true) }
 }
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_are_the_same_when_all_have_said_so_and_one_is_enough_to_differ() {
+    fn verdict_is_true_only_if_all_nodes_respond_and_match() {
         assert_eq!(verdict([true, true].into_iter(), true), Some(true));
         assert_eq!(verdict([true, false].into_iter(), false), Some(false));
         assert_eq!(verdict([true].into_iter(), false), None, "one is silent");
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lag_is_a_size() {
+    fn lag_parameter_is_parsed_as_byte_size() {
         for (text, bytes) in [("0", 0), ("17", 17), ("64KiB", 65_536), ("1MiB", 1 << 20)] {
             assert_eq!(size(text).ok(), Some(bytes), "{text}");
         }

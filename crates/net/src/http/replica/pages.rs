@@ -1,5 +1,5 @@
-//! `GET /rejected?after=&limit=`: the writes that were taken out of this node's state, oldest first, a page at a time:
-//! `{"files","writes":[..],"more","next"}`; `next` is what to give as `after` for more.
+//! `GET /rejected?after=&limit=` returns one page of the writes that this node rolled back, oldest first. The body is
+//! `{"files","writes":[..],"more","next"}`. Pass `next` as `after` to get the next page.
 
 use std::io::ErrorKind;
 
@@ -14,7 +14,7 @@ use crate::http::request::Parameters;
 use crate::threads;
 use netbelt_machines::defaults::LIST_LIMIT;
 
-/// `GET /rejected`.
+/// Handles `GET /rejected`.
 pub(super) async fn list(node: &Node, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["after", "limit"])?;
     let limit = if parameters.get("limit").is_some() { limit_of(&parameters)? } else { LIST_LIMIT };

@@ -1,16 +1,17 @@
-//! Writes that were taken out of a node's state, in files: `DIR/rejected/TERM-OFFSET.jsonl`, named by the first of them.
+//! Saves the writes that a node rolls back in `DIR/rejected/TERM-OFFSET.jsonl`. Each file is named after its first write.
 //!
 //! ```text
 //! {"term":3,"offset":12,"history":"9f..","key":"a","value":{"any":"json"},"acknowledged":true}
 //! {"term":3,"offset":13,"history":"9f..","key":"b","deleted":true,"acknowledged":null}
 //! ```
 //!
-//! `acknowledged`: whether a client was told that it had been written; null, where this node does not know. A file whose first
-//! line is `{"complete":false,..}` lacks writes: they were in the log no more.
+//! `acknowledged` shows whether the write was acknowledged to a client, and is null if this node does not know. A first line
+//! `{"complete":false,..}` means that some writes are missing, because they had already been removed from the log.
 //!
-//! A file is written whole and durable under another name, `.saving`, before the machine may cut its log, and gets its own when
-//! that has been done, or a whole copy has taken the log's place. So a node that crashes between the two finds out by its log: what is still in it was not cut, and is told
-//! again. Nothing is lost, and nothing is in a file that is in the state, too.
+//! A file is first written durably with the suffix `.saving`. Only then may the machine truncate its log. The file gets its final name
+//! after the log was truncated or replaced by a full copy. After a crash between these steps, the node checks its log: writes that are
+//! still there were not rolled back, and will be reported again. So no write is lost, and no write is both in a final file and in the
+//! state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -27,29 +28,29 @@ use netbelt_machines::defaults::REJECTED_PAGE_BYTES;
 use netbelt_machines::kv::command::Operation;
 use netbelt_machines::replica::{Epoch, Offset, Position, Rejected, RejectedWrite, Term};
 
-/// The folder in a data directory.
+/// The subdirectory of the data directory that contains the rejected writes.
 const FOLDER: &str = "rejected";
 const WHOLE: &str = ".jsonl";
 const SAVING: &str = ".saving";
 const PART: &str = ".part";
 
-/// The files of one node.
+/// The files that contain a node's rejected writes.
 #[derive(Clone, Debug)]
 pub struct RejectedFiles {
     dir: PathBuf,
 }
 
-/// Writes that are in a file, and may be in the log, too.
+/// Rejected writes that are saved in a temporary file and may still be in the log.
 #[derive(Debug)]
 pub struct Saved {
-    /// Where they fork.
+    /// The position at which this node's log diverges from the leader's log.
     pub fork: Position,
-    /// The file that will have them.
+    /// The final path of the file.
     pub file: PathBuf,
     saving: PathBuf,
 }
 
-/// A line of a file.
+/// One rejected write, as a line in a file.
 #[derive(Serialize)]
 struct Line<'a> {
     term: u64,
@@ -63,7 +64,7 @@ struct Line<'a> {
     acknowledged: Option<bool>,
 }
 
-/// What of a line tells which write it is.
+/// The fields of a line that identify the write, and its acknowledgement state.
 #[derive(Deserialize)]
 struct Which {
     term: u64,
@@ -79,7 +80,7 @@ impl Which {
     }
 }
 
-/// Of a file that lacks writes, the first line.
+/// The first line of a file from which some rejected writes are missing.
 #[derive(Serialize)]
 struct Incomplete<'a> {
     complete: bool,
@@ -91,15 +92,14 @@ const LACKS: &str =
     "some rejected writes after the fork are missing here, because a snapshot had already replaced them in the log";
 
 impl RejectedFiles {
-    /// Those in this data directory.
     pub fn of(data_dir: &Path) -> Self {
         Self { dir: data_dir.join(FOLDER) }
     }
 
-    /// Puts in order what a crash has left: `is_in_log` tells whether the log still has a write.
+    /// Finishes or discards the files that a crash left behind. `is_in_log` returns true if the log still contains a position.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Returns any I/O error.
     pub fn settle(&self, is_in_log: impl Fn(Position) -> bool) -> io::Result<()> {
         for name in self.names()? {
             let path = self.dir.join(&name);
@@ -107,7 +107,7 @@ impl RejectedFiles {
                 fs::remove_file(&path)?;
             } else if let Some(whole) = name.strip_suffix(SAVING) {
                 if first_of(&path)?.is_some_and(&is_in_log) {
-                    fs::remove_file(&path)?; // it was not cut, and is told again
+                    fs::remove_file(&path)?; // the log was not truncated, so the writes will be reported again
                 } else {
                     fs::rename(&path, self.dir.join(whole))?;
                 }
@@ -120,10 +120,10 @@ impl RejectedFiles {
         }
     }
 
-    /// Writes them into a file, durably. What is known from an earlier time of the same writes stays known.
+    /// Saves `rejected` durably in a temporary file. Merges in the contents of an earlier file for the same writes.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Returns any I/O error.
     pub fn save(&self, rejected: &Rejected) -> io::Result<Saved> {
         let made = !self.dir.try_exists()?;
         fs::create_dir_all(&self.dir)?;
@@ -148,22 +148,22 @@ impl RejectedFiles {
         Ok(Saved { fork: rejected.fork, file: self.dir.join(name), saving })
     }
 
-    /// They have been cut off: the file has its own name from now on.
+    /// Gives the file its final name. Call this after the writes were truncated from the log.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Returns any I/O error.
     pub fn keep(&self, saved: &Saved) -> io::Result<()> {
         match fs::rename(&saved.saving, &saved.file) {
-            Err(error) if error.kind() == ErrorKind::NotFound && saved.file.try_exists()? => {} // done before
+            Err(error) if error.kind() == ErrorKind::NotFound && saved.file.try_exists()? => {} // already renamed
             renamed => renamed?,
         }
         File::open(&self.dir)?.sync_all()
     }
 
-    /// They were not cut off, since another leader has come: they are still in the log.
+    /// Deletes the temporary file. Call this if the leader changed and the writes stay in the log.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Returns any I/O error.
     pub fn discard(&self, saved: &Saved) -> io::Result<()> {
         match fs::remove_file(&saved.saving) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
@@ -171,15 +171,15 @@ impl RejectedFiles {
         }
     }
 
-    /// The names of the files, oldest writes first.
+    /// Returns the paths of the final files, oldest writes first.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Returns any I/O error.
     pub fn files(&self) -> io::Result<Vec<PathBuf>> {
         Ok(self.whole()?.into_iter().map(|name| self.dir.join(name)).collect())
     }
 
-    /// `TERM-OFFSET.jsonl`, with the history where another leadership of that term has that name.
+    /// Returns `TERM-OFFSET.jsonl`, or `TERM-OFFSET-HISTORY.jsonl` if the writes of another leader in the same term already use that name.
     fn name_for(&self, fork: Position, first: Option<Position>) -> io::Result<String> {
         let first = first.unwrap_or(Position { offset: fork.offset.next(), ..fork });
         let stem = format!("{}-{}", first.epoch.term.0, first.offset.0);
@@ -198,7 +198,7 @@ impl RejectedFiles {
         entries.map(name).filter_map(Result::transpose).collect()
     }
 
-    /// By term and offset, which are numbers.
+    /// Returns the names of the final files, sorted numerically by term and offset.
     fn whole(&self) -> io::Result<Vec<String>> {
         let mut names = self.names()?;
         names.retain(|name| key_of(name).is_some());
@@ -206,7 +206,7 @@ impl RejectedFiles {
         Ok(names)
     }
 
-    /// At most `limit` lines from there on, and about [`REJECTED_PAGE_BYTES`] bytes.
+    /// Returns the page that starts at `after`, with at most `limit` lines and about [`REJECTED_PAGE_BYTES`] bytes.
     pub(super) fn page(&self, after: Option<&Cursor>, limit: usize) -> io::Result<Page> {
         let names = self.whole()?;
         let mut page = Page { files: names.len(), writes: Vec::new(), more: false, next: None };
@@ -237,7 +237,7 @@ impl RejectedFiles {
     }
 }
 
-/// `after`: a file, and a place in it.
+/// The parsed `after` parameter: a file name and a byte offset in that file.
 pub(super) struct Cursor {
     file: String,
     at: u64,
@@ -253,11 +253,11 @@ impl FromStr for Cursor {
     }
 }
 
-/// What no page has as `next`.
+/// Error: the text is not a valid page cursor.
 #[derive(Debug)]
 pub(super) struct NoCursor;
 
-/// What there is from a place on.
+/// One page of rejected writes, which is the body of `GET /rejected`.
 #[derive(Serialize)]
 pub(super) struct Page {
     files: usize,
@@ -266,7 +266,7 @@ pub(super) struct Page {
     next: Option<String>,
 }
 
-/// Term and offset in the name of a whole file.
+/// Parses the term and the offset from the name of a final file.
 fn key_of(name: &str) -> Option<(u64, u64)> {
     let mut parts = name.strip_suffix(WHOLE)?.split('-');
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
@@ -276,7 +276,7 @@ fn lines(file: impl BufRead) -> impl Iterator<Item = io::Result<String>> {
     file.lines()
 }
 
-/// The first write in a file.
+/// Returns the position of the first write in a file.
 fn first_of(path: &Path) -> io::Result<Option<Position>> {
     for line in lines(BufReader::new(File::open(path)?)).take(2) {
         if let Ok(which) = serde_json::from_str::<Which>(&line?) {
@@ -286,7 +286,7 @@ fn first_of(path: &Path) -> io::Result<Option<Position>> {
     Ok(None)
 }
 
-/// All of these, and of the lines of an earlier time those that are of other writes.
+/// Writes all `rejected` writes to `out`, merged in log order with the lines of an `earlier` file.
 fn write_all(out: &mut impl Write, rejected: &Rejected, earlier: &[String]) -> io::Result<()> {
     let mut known = BTreeMap::new();
     for line in earlier {
@@ -318,7 +318,7 @@ fn put(out: &mut impl Write, write: &RejectedWrite, acknowledged: Option<bool>) 
     let (key, value) = match &write.operation {
         Operation::Set { key, value, .. } => (key, Some(json_of(value))),
         Operation::Delete { key, .. } => (key, None),
-        Operation::InitCluster { .. } => return Ok(()), // a replica has none
+        Operation::InitCluster { .. } => return Ok(()), // replicas never log this operation
     };
     let line = Line {
         term: write.position.epoch.term.0,
@@ -329,7 +329,7 @@ fn put(out: &mut impl Write, write: &RejectedWrite, acknowledged: Option<bool>) 
         deleted: value.is_none(),
         acknowledged,
     };
-    // A value may have been put with line breaks between its parts: JSON means the same without them.
+    // Raw JSON can contain line breaks between tokens. Replace them with spaces to keep one write per line.
     let mut bytes = serde_json::to_vec(&line)?;
     bytes.iter_mut().filter(|byte| matches!(**byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
     bytes.push(b'\n');
@@ -364,7 +364,7 @@ mod tests {
                          {\"term\":3,\"offset\":13,\"history\":\"000000000000000a\",\"key\":\"c\",\"deleted\":true,\"acknowledged\":null}\n";
 
     #[test]
-    fn a_file_has_a_line_a_write_and_its_name_once_they_are_cut() {
+    fn file_has_one_line_per_write_and_appears_after_truncation() {
         let dir = tempfile::tempdir().unwrap();
         let files = RejectedFiles::of(dir.path());
         let writes = vec![set(at(3, 10, 12), "{\"x\":\n1.0}", Some(true)), delete(at(3, 10, 13))];
@@ -376,13 +376,13 @@ mod tests {
         assert_eq!(files.files().unwrap(), [dir.path().join("rejected/3-12.jsonl")]);
         assert_eq!(content(&saved.file), LINES);
 
-        // After a crash the node knows less of the same writes; what it knew stays.
+        // After a crash, the node saves the same writes with less information. The earlier information must be kept.
         let forgets = vec![set(at(3, 10, 12), "{\"x\":\n1.0}", None)];
         let again = files.save(&Rejected { writes: forgets, ..rejected.clone() }).unwrap();
         files.keep(&again).unwrap();
         assert_eq!(content(&again.file), LINES);
 
-        // Another leadership of that term, at the same place.
+        // A write of another leader with the same term and offset gets a separate file.
         let other = Rejected { writes: vec![set(at(3, 11, 12), "1", None)], ..rejected };
         let other = files.save(&other).unwrap();
         files.keep(&other).unwrap();
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_crash_left_is_kept_if_it_was_cut_and_else_told_again() {
+    fn crash_recovery_keeps_file_only_if_log_was_truncated() {
         let dir = tempfile::tempdir().unwrap();
         let files = RejectedFiles::of(dir.path());
         files.settle(|_| true).unwrap();
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_go_through_all_files_in_the_order_of_their_writes() {
+    fn pages_cover_all_files_in_log_order() {
         let dir = tempfile::tempdir().unwrap();
         let files = RejectedFiles::of(dir.path());
         for term in [10, 9] {

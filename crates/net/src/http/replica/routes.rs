@@ -1,4 +1,4 @@
-//! Which request goes where.
+//! Routes HTTP requests to their handlers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,12 +24,12 @@ use crate::net::driver::{Handle, Stopped};
 use netbelt_machines::defaults::REQUEST_TIMEOUT;
 use netbelt_machines::replica::{Ask, Command, Replica, RequestId, RoleName};
 
-/// A node, as its HTTP port sees it.
+/// The HTTP API of a replica node.
 #[derive(Clone)]
 pub struct Api(Arc<Node>);
 
 impl Api {
-    /// The API of `node`. `first_request` must be larger than any number of an earlier life of this node.
+    /// Creates the API of `node`. `first_request` must exceed every request id from earlier boots of this node.
     pub fn new(
         node: Handle<Replica>,
         info: NodeInfo,
@@ -40,11 +40,11 @@ impl Api {
         Self(Arc::new(Node::new(node, info, subscribers, first_request, halted)))
     }
 
-    /// Lets another node lead, if this one does and there is one; waits for that no longer than `timeout`.
+    /// Transfers the leadership if this node is the leader and a peer is alive. Waits at most `timeout`.
     pub async fn hand_over(&self, timeout: Duration) {
         let machine = &self.0.machine;
         if machine.halted.get().is_some() {
-            return; // it leads nobody
+            return; // a halted node is not a leader
         }
         let leads =
             machine.handle.inspect(|machine| machine.role() == RoleName::Leader && machine.peers().any(|peer| peer.1));
@@ -60,23 +60,23 @@ impl Api {
         }
     }
 
-    /// Has the node write a snapshot into its log. False when that is not possible just now.
+    /// Makes the node write a snapshot into its log. Returns false if that is currently impossible.
     ///
     /// # Errors
-    /// When the node has stopped, or stands still.
+    /// Fails if the node has stopped or halted.
     pub async fn compact(&self) -> Result<bool, Stopped> {
         let machine = &self.0.machine;
         let command = |id| Command::Ask { id: RequestId(id), ask: Ask::Snapshot, timeout: REQUEST_TIMEOUT };
         match machine.ask(command, MayHave::Saved, REQUEST_TIMEOUT).await {
             Ok(answered) => Ok(answered.is_ok()),
             Err(_) if machine.halted.get().is_some() => Err(Stopped),
-            // It takes longer than a request waits, say: what became of it shows when it is asked for again.
+            // The snapshot may just be slower than the request timeout. Return false; the next call shows the result.
             Err(_) => machine.handle.inspect(|_| false).await,
         }
     }
 
-    /// Starts a task that answers requests on `listener` until `stop`. This function has no type parameters, so the compiler builds
-    /// the server in this crate, and not again in each tool.
+    /// Starts a task that serves requests on `listener` until `stop` is cancelled. The function is not generic, so the server is compiled
+    /// once in this crate instead of in each tool.
     pub fn serve(self, listener: TcpListener, stop: CancellationToken) -> JoinHandle<()> {
         tokio::spawn(server::serve(listener, self, stop))
     }
@@ -87,14 +87,14 @@ impl AsyncHandler for Api {
         let Self(node) = self;
         let info = &node.info;
         let is_open = cors::may(&request, &info.allow_origin);
-        // Whoever asks what a page may do is told, even if he is none.
+        // Responses to `OPTIONS` get CORS headers even if the request has no `Origin`.
         let is_asked = request.headers().contains_key(ORIGIN) || *request.method() == Method::OPTIONS;
         let checked = if is_open {
             origin::check_host(&request, on_loopback, &info.addr, &info.names, ReplicaSpeech::PROTOCOL)
         } else {
             origin::check(&request, on_loopback, &info.addr, &info.names, ReplicaSpeech::PROTOCOL)
         };
-        // What a write did is not undone by a refusal: only a read is refused when there is no room for its answer.
+        // Only reads may be rejected for lack of response memory, because a write has already taken effect by then.
         let may_refuse = matches!(*request.method(), Method::GET | Method::HEAD);
         let reply = match checked {
             Ok(()) => route(node, request).await.unwrap_or_else(Refusal::into_reply),
@@ -114,7 +114,7 @@ impl AsyncHandler for Api {
 
 async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let method = match request.method() {
-        &Method::HEAD => Method::GET, // hyper leaves the body out
+        &Method::HEAD => Method::GET, // hyper omits the body
         method => method.clone(),
     };
     let uri = request.uri().clone();
@@ -138,7 +138,7 @@ async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Re
         (&Method::GET, "/rejected") => pages::list(node, &request).await,
         (&Method::GET, "/events") => node.subscribers.feed.start(&request),
         (&Method::GET, "/health" | "/readyz") => health(node).await,
-        // A node without a leader, or with a disk that stands still, is not helped by a restart.
+        // Liveness ignores a missing leader and a stalled disk, because a restart would fix neither.
         (&Method::GET, "/livez") => Ok(json(StatusCode::OK, &object!({ "status": HEALTHY }))),
         (&Method::GET, "/metrics") => {
             let info = node.info.clone();
@@ -173,12 +173,12 @@ async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Re
     }
 }
 
-/// Of a path that is asked.
+/// The methods allowed on read-only paths.
 const QUESTION: &str = "GET, HEAD, OPTIONS";
-/// Of a path that is told to do something.
+/// The methods allowed on paths that trigger an action.
 const ORDER: &str = "OPTIONS, POST";
 
-/// What may be done with a path. None: there is nothing.
+/// Returns the methods allowed on `path`, or `None` if the path does not exist.
 fn methods(path: &str, may_cut: bool) -> Option<&'static str> {
     match path {
         "/keys"

@@ -1,4 +1,4 @@
-//! What a node reports of itself: `/status`, `/health` (also as `/readyz`), `/metrics`.
+//! Builds the responses to `/status`, `/health`, `/readyz` and `/metrics`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,49 +23,44 @@ use netbelt_machines::protocol::Time;
 use netbelt_machines::quorum::majority;
 use netbelt_machines::replica::{FollowerStatus, PROTOCOL, Replica, Replication, RoleName, Rule};
 
-/// The health of a node that can serve.
+/// The health status of a node that can serve requests.
 pub(super) const HEALTHY: &str = "ok";
 
-/// The status of an answer that says whether something is well.
 pub(super) const fn code(is_well: bool) -> StatusCode {
     if is_well { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }
 
-/// The machine's time.
+/// A clock that returns the time since the machine's epoch.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock(Instant);
 
 impl Clock {
-    /// Now.
     pub(super) fn read(self) -> Time {
         Time::after_epoch(self.0.elapsed())
     }
 }
 
-/// What a node knows about itself beside its machine.
+/// Node state that lives outside the machine.
 #[derive(Clone, Debug)]
 pub struct NodeInfo {
-    /// Its name.
     pub id: NodeId,
-    /// Where it serves.
+    /// The address on which the node serves HTTP.
     pub addr: String,
-    /// The names that it is called by on this machine, beside `localhost`.
+    /// Host names that the node accepts on loopback, in addition to `localhost`.
     pub names: Vec<String>,
-    /// Its peers.
     pub roster: Arc<Roster<ReplicaSpeech>>,
-    /// Whether it can be told to ignore peers.
+    /// Whether `POST /cut` is enabled.
     pub may_cut: bool,
-    /// The pages of other hosts that may do more than read, by their origins.
+    /// The origins whose web pages may write as well as read.
     pub allow_origin: Vec<String>,
-    /// When the machine's time began.
+    /// The instant at which the machine's clock was zero.
     pub epoch: Instant,
-    /// How its disk does.
     pub disk: DiskMetrics,
-    /// What its log keeps back for a full disk.
+    /// The disk space that the log reserves in case the disk fills up.
     pub reserve: Reserve,
-    /// The writes that were taken out of its state.
+    /// The files with the writes that this node rolled back.
     pub rejected: RejectedFiles,
-    /// Why those cannot be saved that are to be taken out now, if they cannot.
+    /// The error that currently prevents saving rejected writes, if any.
     pub not_saved: watch::Receiver<Option<String>>,
 }
 
@@ -82,17 +77,17 @@ pub(super) struct Status {
     keys: Vec<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     keys_truncated: bool,
-    /// Up to where readers see the log.
+    /// Offset of the last entry that reads can see.
     offset: u64,
-    /// Up to where this node has it.
+    /// Offset of the last entry in this node's log.
     last_offset: u64,
-    /// On the leader: how each follower does.
+    /// The lag of each follower. Only the leader reports it.
     lag: Vec<Lag>,
-    /// On a follower: how this node does.
+    /// This node's lag behind the leader. `None` on the leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     behind: Option<Behind>,
     guarantee: String,
-    /// The version of netbelt, and the protocol that it speaks with its peers.
+    /// The netbelt version. The next field is the version of the peer protocol.
     netbelt: &'static str,
     protocol: u32,
     rule: &'static str,
@@ -102,17 +97,17 @@ pub(super) struct Status {
     lag_timeout_ms: Option<u64>,
     heartbeat_ms: u64,
     election_timeout_ms: [u64; 2],
-    /// `sync`: who must have a write.
+    /// With `sync` replication, the nodes that must have a write before it is acknowledged.
     #[serde(skip_serializing_if = "Option::is_none")]
     in_sync: Option<Vec<String>>,
     peers: Vec<PeerStatus>,
-    /// Writes of this node that were taken out since it started.
+    /// Number of writes that this node has rolled back since its last boot.
     rejected_writes: u64,
     health: String,
-    /// A leader that nobody has voted for goes on with less than half of the nodes.
+    /// Set if this node is a leader without votes and is not connected to a majority.
     #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<String>,
-    /// What somebody should look after, although the node can serve.
+    /// Problems that need an operator's attention although the node can serve requests.
     warnings: Vec<String>,
 }
 
@@ -124,7 +119,7 @@ struct Lag {
     bytes: u64,
     ms: Option<u64>,
     in_sync: bool,
-    /// It gets a whole copy.
+    /// Whether the follower is receiving a full copy.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     resyncs: bool,
 }
@@ -138,12 +133,12 @@ struct Behind {
 
 #[derive(Debug, Serialize)]
 struct PeerStatus {
-    /// None: it has not told its name.
+    /// `None` if the peer has not reported its name yet.
     id: Option<String>,
     addr: String,
-    /// Whether it was heard within a time-out.
+    /// Whether the peer sent a message within the election timeout.
     alive: bool,
-    /// Whether this node is connected to it.
+    /// Whether this node's outgoing link to the peer is up.
     connected: bool,
 }
 
@@ -155,7 +150,7 @@ fn name(id: NodeId) -> String {
     id.as_str().to_owned()
 }
 
-/// What there is to be said of a leader that nobody has voted for, and that hears less than half of the nodes.
+/// Returns a split-brain warning if this node is the leader under a rule without votes and is not connected to a majority.
 pub fn goes_on_alone(rule: Rule, leads: bool, living: usize, nodes: usize) -> Option<String> {
     if rule == Rule::Vote || !leads || living + 1 >= majority(nodes) {
         return None;
@@ -178,17 +173,16 @@ impl NodeInfo {
         Clock(self.epoch)
     }
 
-    /// Where a node is reached.
+    /// Returns the address of `node`, if known.
     pub(super) fn addr_of(&self, node: NodeId) -> Option<String> {
         if node == self.id { Some(self.addr.clone()) } else { self.roster.peers().get(&node).cloned() }
     }
 
-    /// The status.
     pub(super) fn status(&self, machine: &Replica, halted: Option<&str>) -> Status {
         let (config, now) = (machine.config(), self.clock().read());
         let is_leader = machine.role() == RoleName::Leader;
         let (start, end) = (ms(*config.election_timeout.start()), ms(*config.election_timeout.end()));
-        // A halted machine stands still: whatever role it had, it plays it no more.
+        // A halted machine keeps its last role but does not act in it, so report "halted" instead.
         let (role, leader) =
             if halted.is_some() { ("halted", None) } else { (machine.role().as_str(), machine.leader()) };
         let lag = |follower: FollowerStatus| Lag {
@@ -255,7 +249,7 @@ impl NodeInfo {
         goes_on_alone(config.rule, machine.role() == RoleName::Leader, living, config.nodes())
     }
 
-    /// Why it does not serve, or `ok`.
+    /// Returns `ok`, or the reason why the node cannot serve requests.
     pub(super) fn health(&self, machine: &Replica, halted: Option<&str>) -> String {
         let stands_still = self.disk.stands_still();
         if let Some(why) = halted.or(stands_still.as_deref()) {
@@ -273,7 +267,7 @@ impl NodeInfo {
         }
     }
 
-    /// Whose names are not known.
+    /// Returns a health message that lists the peers whose names are unknown, if there are any.
     fn asks(&self) -> Option<String> {
         let unnamed: Vec<_> = self.roster.unnamed().into_keys().collect();
         (!unnamed.is_empty())
@@ -298,7 +292,7 @@ impl NodeInfo {
         warnings
     }
 
-    /// The metrics, as text in the OpenMetrics format.
+    /// Returns the metrics in the OpenMetrics text format.
     pub(super) fn metrics(&self, machine: &Replica) -> String {
         let mut registry = Registry::with_prefix("netbelt_replica");
         let disk = self.disk.clone();
@@ -312,11 +306,11 @@ impl NodeInfo {
 
 type PeerGauge = fn(&FollowerStatus) -> u64;
 
-/// What is to be said of waiting for copies where whoever lacks them may lead.
+/// Warning for semi-sync replication with a rule that lets a node without the latest writes become the leader.
 pub const SEMI_SYNC_WITHOUT_VOTE: &str = "--replication semi-sync can lose acknowledged writes without --rule vote: a node \
                                           that does not have such a write can become the leader";
 
-/// Numbers read off the machine at the moment of a scrape.
+/// Reads the current metric values from the machine.
 fn numbers_of(info: &NodeInfo, machine: &Replica) -> Numbers {
     let reports = info.roster.reports();
     let links_up = reports.values().filter(|report| report.is_connected).count();
@@ -415,7 +409,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_leader_that_nobody_has_voted_for_goes_on_with_less_than_half() {
+    fn only_unelected_leader_without_majority_gets_warning() {
         assert!(
             goes_on_alone(Rule::Lowest, true, 0, 3)
                 .is_some_and(|said| said.contains("connected to none of its 2 peers"))

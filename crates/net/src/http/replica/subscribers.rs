@@ -1,4 +1,4 @@
-//! Who waits for what the driver tells.
+//! Forwards the driver's events to pending requests and event streams.
 
 use std::sync::Arc;
 
@@ -6,29 +6,28 @@ use super::feed::Feed;
 use crate::http::pending::PendingRequests;
 use netbelt_machines::replica::{Answer, RequestError, RequestId};
 
-/// What became of what was asked.
+/// The machine's response to a request.
 pub(super) type Answered = Result<Answer, RequestError>;
 
-/// Requests that wait for their answers, and those who follow the events. Cheap to clone.
+/// The pending requests and the event feed of a node. Cheap to clone.
 #[derive(Clone)]
 pub struct Subscribers {
     pub(super) requests: Arc<PendingRequests<Answered>>,
-    /// What the node tells.
     pub feed: Feed,
 }
 
 impl Subscribers {
-    /// Nobody yet. Events are numbered from `first`, which must be larger than any number of an earlier life of this node.
+    /// Event ids start at `first`, which must exceed every event id from earlier boots of this node.
     pub fn new(first: u64) -> Self {
         Self { requests: Arc::default(), feed: Feed::new(first) }
     }
 
-    /// Passes an answer on to who waits for it.
+    /// Delivers the response to the pending request `id`.
     pub fn answer(&self, id: RequestId, answer: Result<Answer, RequestError>) {
         self.requests.answer(id.0, answer);
     }
 
-    /// Nobody will be answered any more.
+    /// Fails all pending requests and ends all event streams.
     pub fn give_up(&self) {
         self.requests.give_up();
         self.feed.end();

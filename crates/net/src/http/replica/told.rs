@@ -1,4 +1,4 @@
-//! What a node tells, as JSON: the same on stdout and in `GET /events`.
+//! Encodes a node's events as JSON, for both stdout and `GET /events`.
 
 use std::fmt::Display;
 
@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::replica::{Event, Position};
 
-/// The name and the JSON of an event, if it is told as it is: answers go to who asked, and writes that are to be rejected are told
-/// [when they are in a file](rejected).
+/// Returns the name and the JSON of `event`. Returns `None` for responses to requests, and for rejected writes, which are reported [after
+/// they are saved](rejected).
 pub fn of(event: &Event) -> Option<(&'static str, Value)> {
     let name = |id: &NodeId| id.as_str().to_owned();
     let (event, mut json) = match event {
@@ -33,28 +33,28 @@ pub fn of(event: &Event) -> Option<(&'static str, Value)> {
     Some((event, json))
 }
 
-/// Writes of this node that its leader has not are in a file, and will be taken out.
+/// Builds the event that reports that writes missing on the leader were saved to `file` and will be rolled back.
 pub fn rejected(fork: Position, writes: usize, complete: bool, file: &dyn Display) -> Value {
     let json = json!({ "writes": writes, "fork": place(fork), "complete": complete, "file": file.to_string() });
     named("rejected", json)
 }
 
-/// They cannot be written.
+/// Builds the event that reports that rejected writes cannot be saved to a file.
 pub fn not_saved(why: &str) -> Value {
     named("not_saved", json!({ "why": why }))
 }
 
-/// Somebody should look after this, or need not any more.
+/// Builds the event that raises a warning, or clears it if `what` is `None`.
 pub fn warning(what: Option<&str>) -> Value {
     named("warning", json!({ "warning": what }))
 }
 
-/// A place in a log.
+/// Encodes a log position as JSON.
 pub(super) fn place(position: Position) -> Value {
     json!({ "term": position.epoch.term.0, "history": history(position), "offset": position.offset.0 })
 }
 
-/// A history as text: its numbers are larger than those that JSON carries safely.
+/// Formats the history id as a hexadecimal string, because JSON numbers cannot safely hold 64 bits.
 pub(super) fn history(position: Position) -> String {
     format!("{:016x}", position.epoch.history)
 }
@@ -64,7 +64,7 @@ fn named(event: &str, mut json: Value) -> Value {
     json
 }
 
-/// The name stands first.
+/// Inserts the event name as the first field of `json`.
 fn put_name(json: &mut Value, event: &str) {
     if let Some(fields) = json.as_object_mut() {
         fields.shift_insert(0, "event".to_owned(), event.into());

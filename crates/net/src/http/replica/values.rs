@@ -1,10 +1,10 @@
-//! Keys and values as they are written.
+//! Converts stored keys and values for JSON output.
 
 use std::borrow::Cow;
 
 use serde_json::value::RawValue;
 
-/// A value as the JSON that it is; as a string, if somebody else has written what is none.
+/// Returns `value` as raw JSON. A value that is not valid JSON is returned as a JSON string.
 pub(super) fn json_of(value: &[u8]) -> Cow<'_, RawValue> {
     serde_json::from_slice(value).map_or_else(
         |_| {
@@ -15,7 +15,7 @@ pub(super) fn json_of(value: &[u8]) -> Cow<'_, RawValue> {
     )
 }
 
-/// Keys come as text.
+/// Converts a key to text, replacing invalid UTF-8.
 pub(super) fn text(key: &[u8]) -> Cow<'_, str> {
     String::from_utf8_lossy(key)
 }
