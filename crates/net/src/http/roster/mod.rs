@@ -1,18 +1,18 @@
-//! Peers that are the same for ever: those that the command line of every node names.
+//! A fixed list of peers, which every node gets from its command line.
 //!
 //! ```text
-//! netbelt-settings: nodes=1,2,3; rule=highest; timeout=1500ms   what must be the same on every node
-//! netbelt-boot: 5e..                                            drawn anew at each start
-//! netbelt-belongs-to: 5e..; empty                               of nodes whose directories know their cluster
+//! netbelt-settings: nodes=1,2,3; rule=highest; timeout=1500ms   settings that must be the same on every node
+//! netbelt-boot: 5e..                                            a random id for each boot
+//! netbelt-belongs-to: 5e..; empty                               the cluster id, if the data directory stores one
 //! ```
 //!
-//! and, of nodes with a data directory, what `meeting` adds. Whose settings are others is told which, by the node that it dials;
-//! so is who calls by the name of a node that answers at its place: there are two of that name. A node that is refused for one
-//! of these before it has taken part does [not start](Roster::may_start); one that runs warns.
+//! Nodes with a data directory also send the headers of `handshake`. A node rejects a dialler whose settings differ, and lists the
+//! differences. It also rejects a dialler if another process with the same name responds at that peer's address. A node that gets one of
+//! these rejections during start-up does [not start](Roster::may_start). A running node logs a warning instead.
 //!
-//! Of some the command line may say only where they are. They are [asked](Roster::ask_names) for their names, and are peers from
-//! then on. One that has this node's own name is this node, or there are two of that name: the boot tells. What must be the same
-//! on every node is then how many there are, and their names, once both know them.
+//! The command line may give only the address of a peer. The roster then [queries](Roster::ask_names) the peer's name. If the name is this
+//! node's own, the boot id shows whether the peer is this node or a duplicate. With such peers, the settings include the number of nodes,
+//! and also their names once both sides know all names.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -52,20 +52,19 @@ const SETTINGS: HeaderName = HeaderName::from_static("netbelt-settings");
 const BOOT: HeaderName = HeaderName::from_static("netbelt-boot");
 const CLUSTER: HeaderName = HeaderName::from_static("netbelt-belongs-to");
 
-/// How long a peer that has connected to this node waits until this node has connected to it: longer than several attempts take.
+/// How long an incoming peer connection waits for this node's outgoing connection to that peer. Long enough for several dial attempts.
 const REACH_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often this node checks whether it is connected.
+/// Interval between checks whether the outgoing connection to a peer is up.
 const REACH_INTERVAL: Duration = Duration::from_millis(10);
 
-/// What the nodes of a roster speak with each other.
+/// The peer protocol that the nodes of a roster use.
 pub trait Speech: Send + Sync + 'static {
-    /// On their links.
     const PROTOCOL: PeerProtocol;
 
-    /// What it calls a peer.
+    /// The protocol's type for peer ids.
     type Peer: Copy + Ord + Debug + Send + 'static;
 
-    /// What it calls the node of that name, which is on the roster.
+    /// Converts the name of a node on the roster into the protocol's peer id.
     fn peer(name: NodeId) -> Self::Peer;
 }
 
@@ -75,31 +74,31 @@ pub struct Roster<S: Speech> {
     id: NodeId,
     settings: Settings,
     boot: RandomId,
-    /// Whom a node with a data directory has met.
+    /// Identities of the known peers. `None` if this node has no data directory.
     known: Option<Arc<KnownPeers>>,
-    /// Of which cluster it is, where that is compared.
+    /// This node's cluster id. `None` if the protocol does not compare cluster ids.
     cluster: Option<Arc<Cluster>>,
     links: Links<S::Peer>,
-    /// Whether how many nodes there are, and their names, are settings.
+    /// Whether the settings include the number and the names of the nodes.
     are_counted: bool,
     view: watch::Sender<View>,
     state: Mutex<BTreeMap<NodeId, Peer>>,
     speech: PhantomData<S>,
 }
 
-/// What others wait for.
+/// The part of the roster's state that tasks watch for changes.
 #[derive(Clone, Debug)]
 struct View {
-    /// Where the peers are.
+    /// Addresses of the peers whose names are known.
     peers: BTreeMap<NodeId, String>,
-    /// Where those are that have not told their names, and what came of asking.
+    /// Addresses of the peers whose names are unknown, each with the error of the last name query.
     unnamed: BTreeMap<String, Option<String>>,
-    /// Whether those were asked that were there.
+    /// Whether the first round of name queries has finished.
     were_asked: bool,
     addrs: PeerAddrs<NodeId>,
-    /// By which start each peer answered last at its place.
+    /// The boot id that each peer returned when this node last dialled it.
     answered: BTreeMap<NodeId, RandomId>,
-    /// What the first call to each peer came to.
+    /// Outcome of the latest dial to each peer.
     calls: BTreeMap<NodeId, Came>,
     has_started: bool,
 }
@@ -111,53 +110,46 @@ impl View {
     }
 }
 
-/// What is known of a peer.
 #[derive(Clone, Debug, Default)]
 struct Peer {
-    /// The start of the one that is heard.
+    /// The boot id that the peer sent on its latest accepted incoming connection.
     heard: Option<RandomId>,
-    /// What it says, which does not take this node.
+    /// The reason why the peer rejects this node, if it does.
     refuses: Option<String>,
-    /// What it was told, which this node does not take.
+    /// The reason why this node rejects the peer, if it does.
     refused: Option<String>,
 }
 
-/// What came of asking whoever is at an address for its name.
+/// The result of querying the name of the node at an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Told {
-    /// A peer has this name.
+    /// The address belongs to a new peer with this name.
     Name(NodeId),
-    /// It is this node.
+    /// The address belongs to this node.
     Own,
-    /// It is a peer that is known by this name already.
+    /// The address belongs to a peer that is already known under another address.
     Again(NodeId),
-    /// Another node has the name of this one.
+    /// The address belongs to another node that has this node's name.
     Duplicate,
-    /// It does not tell its name.
-    Other {
-        /// The status of its answer.
-        status: StatusCode,
-        /// What it says.
-        why: String,
-    },
+    /// The server at the address rejected the name query.
+    Other { status: StatusCode, why: String },
 }
 
-/// How a peer does, for a report.
+/// The state of a peer, for status reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerReport {
-    /// Where it is dialled.
     pub addr: String,
-    /// Whether this node is connected to it.
+    /// Whether this node's outgoing link to the peer is up.
     pub is_connected: bool,
-    /// Messages to it that were dropped.
+    /// Number of messages to the peer that were dropped.
     pub dropped: u64,
-    /// What keeps the two apart, where that is known.
+    /// A description of the connection problem, if there is one.
     pub trouble: Option<String>,
 }
 
 impl<S: Speech> Roster<S> {
-    /// Of node `id`, which draws `boot` at each start: its peers are there, and have the same settings. `known` is whom it has
-    /// met, if it has a data directory.
+    /// Creates the roster of node `id` with the peers in `addrs`. `boot` is the random id of this boot. `known` is `None` if the node has
+    /// no data directory.
     pub fn new(
         id: NodeId,
         settings: Settings,
@@ -179,8 +171,7 @@ impl<S: Speech> Roster<S> {
         Self { id, settings, boot, known, cluster: None, links, are_counted: false, view, state, speech: PhantomData }
     }
 
-    /// The same, with those at these addresses, whose names are not known yet. Nobody is taken before they were asked, see
-    /// [`Roster::were_asked`].
+    /// Adds peers whose names are not known yet, by address. The roster accepts no connection until [`Roster::were_asked`] is called.
     #[must_use]
     pub fn and_unnamed(self, unnamed: impl IntoIterator<Item = String>) -> Self {
         self.view.send_modify(|view| {
@@ -190,20 +181,20 @@ impl<S: Speech> Roster<S> {
         Self { are_counted: true, ..self }
     }
 
-    /// The same, and only with peers of this cluster.
+    /// Restricts the roster to peers that belong to `cluster`.
     #[must_use]
     pub fn of(self, cluster: Arc<Cluster>) -> Self {
         Self { cluster: Some(cluster), ..self }
     }
 
-    /// Asks `peer` of which cluster it is; this node is at `place`.
+    /// Queries the cluster id of `peer`. `place` is this node's address.
     pub async fn cluster_of(&self, peer: NodeId, place: &Place) -> Option<Word> {
         let addr = self.peers().remove(&peer).filter(|_| !self.view.borrow().addrs.is_cut(peer))?;
         upgrade::ask(&addr, S::PROTOCOL, (self.id, place)).await.ok().and_then(|(_, said)| cluster_in(&said))
     }
 
-    /// Asks all who have not told their names, once; this node is at `place`. What is learned is to be told to the machine before
-    /// it is told to the roster, with [`Roster::name`] or [`Roster::forget`].
+    /// Sends one name query to each unnamed peer. `place` is this node's address. The caller must pass each result to the machine first,
+    /// and only then to [`Roster::name`] or [`Roster::forget`].
     pub async fn ask_names(&self, place: &Place) -> Vec<(String, Told)> {
         let mut asked = JoinSet::new();
         for addr in self.unnamed().into_keys() {
@@ -232,12 +223,12 @@ impl<S: Speech> Roster<S> {
         told
     }
 
-    /// Whoever was there has been asked, so that it is known how many nodes there are.
+    /// Marks the first round of name queries as finished. The number of nodes is then known.
     pub fn were_asked(&self) {
         self.view.send_modify(|view| view.were_asked = true);
     }
 
-    /// The one at `addr` has this name, and is a peer from now on.
+    /// Records that the peer at `addr` is called `name`.
     pub fn name(&self, addr: &str, name: NodeId) {
         self.state().entry(name).or_default();
         self.view.send_modify(|view| {
@@ -246,17 +237,17 @@ impl<S: Speech> Roster<S> {
         });
     }
 
-    /// There is no other node at `addr`.
+    /// Removes the unnamed address `addr`, which does not belong to an additional node.
     pub fn forget(&self, addr: &str) {
         self.view.send_modify(|view| drop(view.unnamed.remove(addr)));
     }
 
-    /// Where those are that have not told their names, and what came of asking them last.
+    /// Returns the addresses of the unnamed peers, each with the error of the last name query.
     pub fn unnamed(&self) -> BTreeMap<String, Option<String>> {
         self.view.borrow().unnamed.clone()
     }
 
-    /// The peers whose names are known, and where they are.
+    /// Returns the addresses of the peers whose names are known.
     pub fn peers(&self) -> BTreeMap<NodeId, String> {
         self.view.borrow().peers.clone()
     }
@@ -266,16 +257,16 @@ impl<S: Speech> Roster<S> {
             if let Some(said) = view.unnamed.get_mut(addr) {
                 *said = Some(why);
             }
-            false // nobody waits for that
+            false // no task waits for this change
         });
     }
 
-    /// Whom this node has met, if it has a data directory.
+    /// Returns the identities of the known peers, or `None` if this node has no data directory.
     pub fn known_peers(&self) -> Option<&KnownPeers> {
         self.known.as_deref()
     }
 
-    /// Keeps a link to every peer, for ever; this node is at `place`.
+    /// Maintains a link to every peer and never returns. `place` is this node's address.
     pub async fn follow(self: Arc<Self>, place: Place) {
         let mut views = self.view.subscribe();
         loop {
@@ -292,14 +283,14 @@ impl<S: Speech> Roster<S> {
                     link::keep_up(&name, &outbox, || dial(&addr, &roster, &place, to)).await;
                 }
             });
-            let _ = views.changed().await; // the sender is part of this
+            let _ = views.changed().await; // cannot fail: `self` owns the sender
         }
     }
 
-    /// Waits until each peer has been called, or `patience` is over.
+    /// Waits until every peer has been dialled once, or until `timeout` expires.
     ///
     /// # Errors
-    /// Why the node must not take part: what a peer says whose settings are others, or that knows another node by this name.
+    /// Returns the reason why this node must not start: a peer has other settings, or knows another node with this name.
     pub async fn may_start(&self, patience: Duration) -> Result<(), String> {
         let mut views = self.view.subscribe();
         let (begun, mut deadline) = (Instant::now(), Instant::now() + patience);
@@ -315,7 +306,7 @@ impl<S: Speech> Roster<S> {
                 }
             }
             match duplicate {
-                // The connection of an earlier life may take a while to end.
+                // The apparent duplicate may be a connection from this node's previous boot, so wait for it to close.
                 Some(why) if begun.elapsed() >= DUPLICATE_PATIENCE => return Err(why),
                 Some(_) => deadline = deadline.max(begun + DUPLICATE_PATIENCE),
                 None if view.peers.keys().all(|peer| calls.contains_key(peer)) => break,
@@ -328,14 +319,14 @@ impl<S: Speech> Roster<S> {
         Ok(())
     }
 
-    /// Waits until another node of this one's name is at its place, as a peer has said for a while: what that says. The
-    /// connection of an earlier life may take a while to end, and a peer that is not there says nothing.
+    /// Waits until peers have reported a duplicate of this node for `DUPLICATE_PATIENCE`, and returns a peer's message. The delay lets
+    /// connections from the previous boot close. Unreachable peers do not count.
     pub async fn until_duplicate(&self) -> String {
         let mut views = self.view.subscribe();
         let says =
             |view: &View| view.calls.iter().find_map(|(peer, came)| Some(view.says_no(*peer, came.duplicate()?)));
         loop {
-            let _ = views.wait_for(|view| says(view).is_some()).await; // the sender is part of this
+            let _ = views.wait_for(|view| says(view).is_some()).await; // cannot fail: `self` owns the sender
             let patience = tokio::time::timeout(DUPLICATE_PATIENCE, views.wait_for(|view| says(view).is_none()));
             if patience.await.is_err()
                 && let Some(why) = says(&self.view.borrow())
@@ -345,17 +336,17 @@ impl<S: Speech> Roster<S> {
         }
     }
 
-    /// The node takes part from now on: before that it takes no peer.
+    /// Starts accepting peer connections. Until this call, all peers are rejected.
     pub fn start(&self) {
         self.view.send_modify(|view| view.has_started = true);
     }
 
-    /// From now on this node neither speaks to these nor hears them, and all others again.
+    /// Disconnects this node from `peers` in both directions, and reconnects it to all other peers.
     pub fn cut(&self, peers: BTreeSet<NodeId>) {
         self.view.send_modify(|view| view.addrs.cut(peers));
     }
 
-    /// How each peer does.
+    /// Returns the state of each named peer.
     pub fn reports(&self) -> BTreeMap<NodeId, PeerReport> {
         let links = self.links.states();
         let known = self.known.as_ref().map(|known| (known.refusals(), known.turned_away())).unwrap_or_default();
@@ -378,14 +369,14 @@ impl<S: Speech> Roster<S> {
         self.peers().iter().map(report).collect()
     }
 
-    /// Why this node takes no part yet, or a peer does not take it, as far as that is known.
+    /// Returns the reason why this node cannot take part yet or why a peer rejects it, if known.
     pub fn refusal(&self) -> Option<String> {
         let of_known = self.known.as_ref().and_then(|known| known.refusal());
         let refused = |(name, peer): (&NodeId, &Peer)| Some(format!("refused by {name}: {}", peer.refuses.as_ref()?));
         of_known.or_else(|| self.state().iter().find_map(refused))
     }
 
-    /// Adds to headers what every node says of itself.
+    /// Writes this node's settings, boot id and cluster id into `headers`.
     fn introduce(&self, headers: &mut HeaderMap) {
         let value = |text: String| HeaderValue::try_from(text).expect("names and numbers are a header's value");
         headers.insert(SETTINGS, value(self.settings().to_string()));
@@ -398,7 +389,7 @@ impl<S: Speech> Roster<S> {
         }
     }
 
-    /// A peer that says this of its cluster is taken.
+    /// Adopts the cluster id of an accepted peer if the peer has data, and this node has no data or no cluster id.
     fn takes(&self, theirs: Option<Word>) {
         if let (Some(cluster), Some(theirs)) = (&self.cluster, theirs)
             && let Err(error) = cluster.meets(theirs)
@@ -422,7 +413,7 @@ impl<S: Speech> Roster<S> {
         settings
     }
 
-    /// Whether `peer` answers at its place by another start than this one.
+    /// Returns true if this node is connected to a process named `peer` whose boot id differs from `boot`.
     fn is_other_there(&self, peer: NodeId, boot: RandomId) -> bool {
         let answered = self.view.borrow().answered.get(&peer).copied();
         answered.is_some_and(|there| there != boot) && self.links.is_up(S::peer(peer))
@@ -438,7 +429,7 @@ impl<S: Speech> Roster<S> {
         }
     }
 
-    /// Says so in the log, once, as those who are refused try again.
+    /// Builds a 409 response for `peer`. Logs the reason only when it changes, because rejected peers keep retrying.
     fn refuse(&self, peer: NodeId, code: Option<&str>, why: String) -> Box<Reply> {
         let is_news = self.state().get(&peer).is_some_and(|peer| peer.refused.as_ref() != Some(&why));
         if is_news {
@@ -449,7 +440,7 @@ impl<S: Speech> Roster<S> {
         refusal
     }
 
-    /// The answer of a node that is about to start, with what else it says of itself.
+    /// Builds the 503 response of a node that has not started yet. `own` contains additional identity headers.
     fn not_yet(&self, own: HeaderMap) -> Box<Reply> {
         let why = format!("{} is about to start", self.id);
         let mut refusal = Box::new(error(StatusCode::SERVICE_UNAVAILABLE, &why));
@@ -462,13 +453,13 @@ impl<S: Speech> Roster<S> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What the command line says of a peer.
+    /// Returns the configured address of `peer`.
     fn member(&self, peer: NodeId) -> Option<MemberAddr> {
         self.view.borrow().peers.get(&peer).map(|addr| MemberAddr::of(addr))
     }
 }
 
-/// Dials `to` at `addr`. Nothing, when either of them has not begun.
+/// Dials peer `to` at `addr`. Returns `None` if either node has not started yet.
 async fn dial<S: Speech>(
     addr: &str,
     roster: &Roster<S>,
@@ -487,7 +478,7 @@ async fn dial<S: Speech>(
     if dialled.is_ok() || refuses.is_some() {
         roster.note(to, |peer| peer.refuses = refuses.map(|refused| refused.why.to_owned()));
     }
-    // Who ends for that says so then, and who waits until it is known says what it waits for.
+    // Suppress errors that are reported elsewhere: a starting node exits with the conflict, and a new node logs why it is waiting.
     let is_said_elsewhere = if is_against { !roster.view.borrow().has_started } else { is_known_as_new };
     if is_said_elsewhere { Ok(None) } else { dialled }
 }
@@ -515,7 +506,7 @@ impl<S: Speech> Call for Caller<'_, S> {
             None if status == StatusCode::SERVICE_UNAVAILABLE && boot_in(headers).is_some() => Verdict::Leave,
             None => Verdict::Refused,
         };
-        // Who has not started says so with what all nodes say of themselves.
+        // A 503 response with a boot id means that the peer has not started yet.
         if status == StatusCode::SERVICE_UNAVAILABLE && boot_in(headers).is_some() && verdict == Verdict::Refused {
             return Verdict::Leave;
         }
@@ -541,13 +532,13 @@ fn cluster_in(headers: &HeaderMap) -> Option<Word> {
     headers.get(CLUSTER)?.to_str().ok()?.parse().ok()
 }
 
-/// What a caller says of itself.
+/// The identity that a dialling peer sends in its headers.
 #[derive(Debug)]
 pub(super) struct Introduction {
     settings: String,
     boot: RandomId,
     cluster: Option<Word>,
-    /// Of one that has a data directory.
+    /// Present only if the peer has a data directory.
     hello: Option<Hello>,
 }
 
@@ -640,7 +631,7 @@ impl<S: Speech> Admission for Roster<S> {
             peer.heard = Some(said.boot);
             peer.refused = None;
         });
-        // What answered at its place was an earlier start, whose link is gone.
+        // Forget the boot id from the last dial if it differs. It belongs to an earlier boot of the peer, whose link is down.
         self.view.send_if_modified(|view| match view.answered.get(&from) {
             Some(there) if *there != said.boot => view.answered.remove(&from).is_some(),
             Some(_) | None => false,
@@ -654,8 +645,8 @@ impl<S: Speech> Admission for Roster<S> {
         Some(own)
     }
 
-    /// A node that can send but cannot be reached must not become the leader, because it would receive no answers. Therefore its messages
-    /// wait in the socket until this node has connected to it.
+    /// Leaves the messages of `from` in the socket until this node has connected to `from`. A node that can send but cannot be reached must
+    /// not become the leader, because it would receive no responses.
     async fn until_reached(&self, from: NodeId) -> bool {
         let reached = async {
             while !self.links.is_up(S::peer(from)) {
@@ -679,7 +670,7 @@ impl<S: Speech> Admission for Roster<S> {
             let is_other = view.answered.get(&from).is_some_and(|there| Some(*there) != heard);
             view.addrs.is_cut(from) || is_other
         };
-        let view = views.wait_for(is_unwanted).await.map(|view| view.addrs.is_cut(from)); // the sender is part of this
+        let view = views.wait_for(is_unwanted).await.map(|view| view.addrs.is_cut(from)); // `self` owns the sender
         match view {
             Ok(true) => tracing::info!("disconnected {from}, as POST /cut asks"),
             Ok(false) | Err(_) => tracing::warn!("disconnected {from}: another node answers at its place"),

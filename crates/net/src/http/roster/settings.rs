@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The setting that contains the names of all nodes. A node sends it as soon as it knows them.
+/// Key of the setting that lists the names of all nodes. A node sends this setting once it knows all names.
 pub(super) const NAMES: &str = "names";
 
-/// Setting of a node that accepts peers with other settings, so that an operator can change the settings node by node.
+/// Key of the setting that allows peers with different settings, so that an operator can change the settings node by node.
 pub const CHANGES: &str = "changes";
-/// Settings that must always be the same, because they decide which node can lead.
+/// Settings that must match even during a rolling change, because they decide which node can be the leader.
 const NEVER_CHANGES: [&str; 3] = ["nodes", NAMES, "rule"];
 
 /// Names and values of options that must be the same on every node, such as `timeout` and `1500ms`.

@@ -1,9 +1,9 @@
-//! What differs is named.
+//! Tests the comparison of roster settings.
 
 use super::*;
 
 #[test]
-fn what_differs_is_named_and_what_is_the_same_is_not() {
+fn settings_comparison_lists_only_differences() {
     let ours = Settings(vec![("nodes", "1,2,3".to_owned()), ("timeout", "1500ms".to_owned())]);
     assert!(ours.differ(&ours.to_string()).is_empty());
     assert_eq!(ours.differ("timeout=2s; nodes=1,2,3; more=1"), ["timeout is 2s there and 1500ms here"]);
