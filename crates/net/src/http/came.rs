@@ -1,4 +1,4 @@
-//! What a call to a peer of a [roster](super::roster) came to: whether the peer speaks against this node, and how it says so.
+//! Classifies the result of dialling a peer of a [roster](super::roster): whether the peer rejects this node, and why.
 
 use std::collections::BTreeMap;
 
@@ -7,41 +7,40 @@ use hyper::StatusCode;
 use super::upgrade::DialError;
 use netbelt_machines::node_id::NodeId;
 
-/// Codes in the refusals of a roster: `{"error":"..","code":"duplicate-id"}`. The caller decides by the code, not by the words.
+/// Error code: another node has the dialler's name. The dialler checks the code in `{"error":"..","code":".."}`, not the message.
 pub(super) const DUPLICATE: &str = "duplicate-id";
-/// A setting that must be the same on all nodes differs.
+/// Error code: a setting that must be the same on all nodes differs.
 pub(super) const OTHER_SETTINGS: &str = "other-settings";
-/// The caller is not a peer of the node that it called.
+/// Error code: the dialler is not a peer of the node that it dialled.
 pub(super) const STRANGER: &str = "unknown-node";
 
-/// What a call came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Came {
-    /// Nothing speaks against this node.
+    /// The peer has no permanent objection to this node, or was unreachable.
     Well,
-    /// Somebody else of its name is there.
+    /// Another node with this node's name is running.
     Duplicate(String),
-    /// It is configured otherwise.
+    /// The configuration of this node does not match that of the peer.
     Otherwise(String),
 }
 
 impl Came {
-    /// Of a call that was refused so, or not at all, by a node that has a new directory or has none.
+    /// Classifies a dial attempt by its rejection, if any. `is_new` is true if this node has a new data directory.
     pub(super) fn of(refusal: Option<Refused<'_>>, is_new: bool) -> Self {
         let Some(Refused { status, code, why }) = refusal else { return Self::Well };
         let is_final =
             matches!(status, StatusCode::CONFLICT | StatusCode::UPGRADE_REQUIRED | StatusCode::MISDIRECTED_REQUEST);
         match code {
             Some(DUPLICATE) => Self::Duplicate(why.to_owned()),
-            // A wrong command line stays wrong, also that of a new node.
+            // Waiting cannot fix a wrong command line, so these errors are permanent even for a new node.
             Some(OTHER_SETTINGS | STRANGER) => Self::Otherwise(why.to_owned()),
-            // A new node waits until its peers know it.
+            // For a new node, other rejections are temporary: it waits until its peers know it.
             Some(_) | None if is_final && !is_new => Self::Otherwise(why.to_owned()),
             Some(_) | None => Self::Well,
         }
     }
 
-    /// What a peer says that knows another node by this one's name.
+    /// Returns the peer's error message if the peer reported another node with this node's name.
     pub(super) fn duplicate(&self) -> Option<&str> {
         match self {
             Self::Duplicate(why) => Some(why),
@@ -50,13 +49,13 @@ impl Came {
     }
 }
 
-/// What a peer says among these that knows another node by this one's name.
+/// Returns the error message of the first peer that reported another node with this node's name.
 pub(super) fn duplicate_in(calls: &BTreeMap<NodeId, Came>) -> Option<&str> {
     calls.values().find_map(Came::duplicate)
 }
 
-/// The code of a refusal by an older version, which sends only the words. Without it, a node could not join such peers in an upgrade while
-/// one of them still has the connection of its last start.
+/// Derives the error code from the message, because older versions send no code. Otherwise, during a rolling upgrade, a restarted node
+/// could not join an older peer that still holds the node's previous connection.
 fn code_in_words(why: &str) -> Option<&'static str> {
     let words = [
         ("there are two nodes ", DUPLICATE),
@@ -66,7 +65,6 @@ fn code_in_words(why: &str) -> Option<&'static str> {
     words.into_iter().find(|(words, _)| why.contains(words)).map(|(_, code)| code)
 }
 
-/// How a peer refused a call.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Refused<'a> {
     pub(super) status: StatusCode,
@@ -74,7 +72,7 @@ pub(super) struct Refused<'a> {
     pub(super) why: &'a str,
 }
 
-/// The refusal, if the call was refused.
+/// Returns the peer's rejection, or `None` if the dial succeeded or failed for another reason.
 pub(super) fn refusal_in<T>(dialled: &Result<T, DialError>) -> Option<Refused<'_>> {
     match dialled {
         Err(DialError::Refused { status, reason, code, .. }) => {
@@ -89,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_node_waits_only_until_its_peers_know_it() {
+    fn new_node_tolerates_only_conflicts_without_error_code() {
         let came = |status, code, is_new| Came::of(Some(Refused { status, code, why: "reason" }), is_new);
         let otherwise = || Came::Otherwise("reason".to_owned());
         for is_new in [false, true] {
@@ -105,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn refusal_of_an_older_version_has_the_same_effect() {
+    fn rejection_without_code_is_classified_by_message() {
         let refused = |reason: &str| {
             let (addr, reason) = ("127.0.0.1:1".to_owned(), reason.to_owned());
             let dialled: Result<(), _> =

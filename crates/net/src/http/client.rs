@@ -1,4 +1,4 @@
-//! The other side: one connection, one request at a time.
+//! An HTTP client that uses one connection and sends one request at a time.
 
 use std::error::Error;
 use std::io;
@@ -27,71 +27,53 @@ pub struct Client {
     sender: SendRequest<Full<Bytes>>,
 }
 
-/// An answer.
+/// A complete HTTP response.
 #[derive(Clone, Debug)]
 pub struct Response {
-    /// Its status.
     pub status: StatusCode,
-    /// Its body.
     pub body: Bytes,
 }
 
-/// An answer that comes in parts.
+/// An HTTP response whose body is read incrementally.
 #[derive(Debug)]
 pub struct Stream {
-    /// Its status.
     pub status: StatusCode,
-    /// Its headers.
     pub headers: HeaderMap,
     addr: String,
     server: &'static str,
     body: Incoming,
 }
 
-/// Why there is no answer.
 #[derive(Debug, Error)]
 pub enum ClientError {
-    /// No connection: nothing was asked.
+    /// Connecting failed, so no request was sent.
     #[error("cannot connect to {addr}: {source}")]
-    Connect {
-        /// Where to.
-        addr: String,
-        /// What the system said.
-        source: io::Error,
-    },
-    /// The connection failed after the request was sent: it may have been carried out.
+    Connect { addr: String, source: io::Error },
+    /// The connection failed after the request was sent. The server may have executed the request.
     #[error("lost the connection to {addr}: {source}")]
-    Lost {
-        /// To whom.
-        addr: String,
-        /// What went wrong.
-        source: io::Error,
-    },
-    /// No answer in time: the request may have been carried out.
+    Lost { addr: String, source: io::Error },
+    /// No response arrived in time. The server may have executed the request.
     #[error("{addr} did not answer within {after:.1?}")]
     TimedOut {
-        /// Who.
         addr: String,
-        /// The time it had.
+        /// The timeout that expired.
         after: Duration,
     },
-    /// The answer is not what this protocol has.
+    /// The response violates the expected protocol.
     #[error("{addr} is not a {server}: {why}")]
     Protocol {
-        /// Who.
         addr: String,
-        /// What was looked for there.
+        /// Name of the expected program, such as `raft-node`.
         server: &'static str,
-        /// What is wrong.
         why: String,
     },
 }
 
 impl Client {
-    /// Connects to `addr`, a `host:port`, where a `server` such as `raft-node` is expected.
+    /// Connects to `addr` (`host:port`). `server` names the expected program, such as `raft-node`, for error messages.
     ///
     /// # Errors
-    /// [`ClientError::Connect`], also when it takes too long.
+    /// Returns [`ClientError::Connect`] if connecting fails or times out.
     pub async fn connect(addr: &str, server: &'static str) -> Result<Self, ClientError> {
         let failed = |source| ClientError::Connect { addr: addr.to_owned(), source };
         let stream = tokio::time::timeout(CONNECT_TIMEOUT, tcp::dial(addr)).await;
@@ -106,15 +88,15 @@ impl Client {
         Ok(Self { addr: addr.to_owned(), server, host, ends, sender })
     }
 
-    /// The two ends of the connection, this one first; nothing, when it broke at once.
+    /// Returns the local and the remote address, or `None` if the connection failed immediately after it was opened.
     pub const fn ends(&self) -> Option<(SocketAddr, SocketAddr)> {
         self.ends
     }
 
-    /// Asks, with these headers beside the usual ones, and waits up to `timeout` for the whole answer.
+    /// Sends a request with the additional `headers`, and waits up to `timeout` for the complete response.
     ///
     /// # Errors
-    /// When there is no whole answer in time. The connection cannot be used after that.
+    /// Fails if no complete response arrives in time. The connection is then unusable.
     pub async fn ask(
         &mut self,
         method: Method,
@@ -143,10 +125,10 @@ impl Client {
         }
     }
 
-    /// Asks for an answer that comes in parts, which must begin within `timeout`. The connection is of no other use.
+    /// Sends a GET request and returns the response as a stream.
     ///
     /// # Errors
-    /// When no answer begins in time.
+    /// Fails if the response head does not arrive within `timeout`.
     pub async fn open(
         mut self,
         path: &str,
@@ -183,10 +165,10 @@ impl Client {
 }
 
 impl Stream {
-    /// The next part; None at the end.
+    /// Returns the next part of the body, or `None` at the end.
     ///
     /// # Errors
-    /// When the connection is lost, or nothing comes for the time `silence`.
+    /// Fails if the connection is lost or no data arrives within `timeout`.
     pub async fn next(&mut self, silence: Duration) -> Result<Option<Bytes>, ClientError> {
         loop {
             let frame = tokio::time::timeout(silence, self.body.frame()).await;
@@ -195,15 +177,15 @@ impl Stream {
             let frame = frame
                 .map_err(|source| ClientError::Lost { addr: self.addr.clone(), source: io::Error::other(source) })?;
             if let Ok(data) = frame.into_data() {
-                return Ok(Some(data)); // no trailers
+                return Ok(Some(data)); // trailers are skipped
             }
         }
     }
 
-    /// The rest, as a whole answer.
+    /// Reads the rest of the body and returns it as a complete response.
     ///
     /// # Errors
-    /// When it is too large, or does not come within `timeout`.
+    /// Fails if the body is too large or does not arrive within `timeout`.
     pub async fn whole(self, timeout: Duration) -> Result<Response, ClientError> {
         let body = Limited::new(self.body, MAX_ANSWER_BYTES).collect();
         match tokio::time::timeout(timeout, body).await {
@@ -216,7 +198,7 @@ impl Stream {
     }
 }
 
-/// An answer that began and did not end.
+/// Converts an error from reading a response body into a `ClientError`.
 fn broken_off(addr: &str, server: &'static str, error: Box<dyn Error + Send + Sync>) -> ClientError {
     match error.downcast_ref() {
         Some(LengthLimitError { .. }) => protocol(addr, server, &error),

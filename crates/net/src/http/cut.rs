@@ -1,5 +1,5 @@
-//! A partition on request, to show or test what it does: `POST /cut {"peers":["n4","n5"]}` makes this node ignore those
-//! peers, and hear all others again. Only a node that was started with `--cut`, on loopback, has it.
+//! Simulates a network partition for demos and tests. `POST /cut {"peers":["n4","n5"]}` makes this node ignore exactly the listed peers.
+//! The route exists only on a node that was started with `--cut` on loopback.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ struct Cut {
     peers: Vec<String>,
 }
 
-/// Has `ignore` these peers ignored.
+/// Handles `POST /cut`: passes the listed peers to `ignore`.
 pub(super) async fn cut(
     memory: &Memory,
     request: Request<Incoming>,

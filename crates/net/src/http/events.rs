@@ -1,4 +1,4 @@
-//! A stream of server-sent events as an answer, and where one that broke off goes on (WHATWG HTML, "Server-sent events").
+//! Helpers to send and resume streams of server-sent events (WHATWG HTML, "Server-sent events").
 
 use std::sync::Arc;
 
@@ -11,19 +11,19 @@ use super::hangup::StreamSlot;
 use super::reply::{Body, BrokenOff, Refusal, Reply};
 use netbelt_machines::wire::sse;
 
-/// Whether it comes back after it was told that what it missed is gone: a browser does, with this as the last event's id.
+/// Returns true if the client reconnects after a `gone` event. Browsers do this automatically, with `Last-Event-ID: gone`.
 pub(super) fn was_told_gone(headers: &HeaderMap) -> bool {
     headers.get(sse::LAST_EVENT_ID).is_some_and(|id| id == sse::GONE)
 }
 
-/// The answer that keeps a browser from coming again.
+/// Returns a 204 response, which stops a browser from reconnecting.
 pub(super) fn enough() -> Reply {
     let mut enough = Response::new(Body::from(Bytes::new()));
     *enough.status_mut() = StatusCode::NO_CONTENT;
     enough
 }
 
-/// The version after which a stream goes on: what the header `Last-Event-ID` says, or else the parameter `after`.
+/// Returns the version after which to resume the stream. The `Last-Event-ID` header overrides the `after` parameter.
 pub(super) fn resume_after(headers: &HeaderMap, after: Option<&str>) -> Result<Option<u64>, Refusal> {
     let resume = match (headers.get(sse::LAST_EVENT_ID).map(HeaderValue::to_str), after) {
         (Some(Ok(id)), _) => Some(id),
@@ -36,7 +36,7 @@ pub(super) fn resume_after(headers: &HeaderMap, after: Option<&str>) -> Result<O
         .map_err(|_| Refusal::new(StatusCode::BAD_REQUEST, "after and Last-Event-ID must be a version, such as 42"))
 }
 
-/// Events as they come; the connection holds that slot.
+/// Returns a response that streams `events`. The connection holds `slot` until it closes.
 pub(super) fn reply(events: mpsc::Receiver<Result<Bytes, BrokenOff>>, slot: StreamSlot) -> Reply {
     let mut reply = Response::new(Body::Events(events));
     reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));

@@ -1,7 +1,7 @@
-//! The connection of somebody who watches: it notices that he has left, and it can be broken off.
+//! Detects when the client of an event stream disconnects, and lets the server abort such a connection.
 //!
-//! A client may close its half of a connection and wait for the answer, so hyper does not look for that end while it answers.
-//! Someone who watches for changes would hold his place until there are some.
+//! HTTP clients may half-close a connection and still wait for the response, so hyper ignores end of file while it responds. Without this
+//! module, a disconnected watcher would keep its slot until the next change is sent.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
@@ -19,23 +19,23 @@ use tokio_util::sync::CancellationToken;
 
 use netbelt_machines::defaults::WATCH_SEND_BUFFER;
 
-/// The time that telling has taken since somebody asked last.
+/// A shared counter of the time spent on sending events.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Spent(Arc<AtomicU64>);
 
 impl Spent {
-    /// So much more.
     pub(super) fn add(&self, time: Duration) {
         self.0.fetch_add(time.as_nanos() as u64, Ordering::Relaxed);
     }
 
-    /// All of it until now, once.
+    /// Returns the accumulated time and resets the counter.
     pub(super) fn take(&self) -> Duration {
         Duration::from_nanos(self.0.swap(0, Ordering::Relaxed))
     }
 }
 
-/// The place of somebody who watches: an extension of the answer. His connection holds it for as long as it lives: till then it takes memory.
+/// A watcher's slot, attached to the response as an extension. The connection holds the slot until it closes, because it uses memory until
+/// then.
 #[derive(Debug)]
 pub(super) struct StreamSlot {
     cut: CancellationToken,
@@ -44,18 +44,18 @@ pub(super) struct StreamSlot {
 }
 
 impl StreamSlot {
-    /// A place until `cut`; what its connection costs is added to `spent`.
+    /// Cancelling `cut` aborts the connection. The time spent on polling the connection is added to `spent`.
     pub(super) const fn new(cut: CancellationToken, spent: Spent, slot: OwnedSemaphorePermit) -> Self {
         Self { cut, spent, _slot: slot }
     }
 }
 
-/// Whether the answer on a connection is a stream of events. Cheap to clone.
+/// The slot of a connection's event stream. Unset until the connection starts to stream events. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(super) struct EventStream(Arc<OnceLock<Arc<StreamSlot>>>);
 
 impl EventStream {
-    /// It is, from now on: events are the last answer on a connection.
+    /// Marks the connection as an event stream. The mark is permanent, because an event stream is the last response on a connection.
     pub(super) fn begin(&self, slot: Arc<StreamSlot>) {
         let _ = self.0.set(slot);
     }
@@ -64,7 +64,7 @@ impl EventStream {
         self.0.get().map(|slot| &**slot)
     }
 
-    /// Waits for the end of `connection`, or until it is to be broken off: then None.
+    /// Runs `connection` to completion. Returns `None` if its event stream is aborted first.
     pub(super) async fn run<T>(&self, mut connection: Pin<&mut impl Future<Output = T>>) -> Option<T> {
         let mut cut = None;
         std::future::poll_fn(|context| {
@@ -85,8 +85,8 @@ impl EventStream {
     }
 }
 
-/// A TCP stream that cannot be flushed any more once the other side has closed its half, while events are sent on it. Hyper
-/// flushes whenever it is woken, and this wakes it.
+/// A TCP stream whose flush fails if the client half-closes the connection during an event stream. The half-close wakes hyper, and hyper
+/// flushes on every wake-up.
 #[derive(Debug)]
 pub(super) struct HangupAware {
     stream: TcpStream,
@@ -99,7 +99,7 @@ impl HangupAware {
         Self { stream, events, is_bounded: false }
     }
 
-    /// What the kernel keeps for somebody who watches is memory, too.
+    /// Limits the kernel's send buffer once the connection streams events, to bound the memory per watcher.
     fn bound(&mut self) {
         if !self.is_bounded && self.events.slot().is_some() {
             self.is_bounded = true;
@@ -113,7 +113,7 @@ impl HangupAware {
 impl Drop for HangupAware {
     fn drop(&mut self) {
         if self.events.slot().is_some_and(|slot| slot.cut.is_cancelled()) {
-            // Who was cut took nothing for long: the kernel would keep it for longer.
+            // The client has stopped reading. Reset the connection, or the kernel would keep the unsent data after the close.
             let _ = SockRef::from(&self.stream).set_linger(Some(Duration::ZERO));
         }
     }

@@ -1,15 +1,15 @@
-//! What nodes with a data directory tell each other of themselves, as headers of an [upgrade](super::upgrade).
+//! The [upgrade](super::upgrade) headers with which nodes that have a data directory identify themselves.
 //!
 //! ```text
-//! netbelt-cluster: 9f..     the cluster it belongs to, once it is known
-//! netbelt-incarnation: 3c.. its data directory
-//! netbelt-starts: 2 5e..,c1..   what became of that, see net::identity::boot_history
-//! netbelt-state: begun      or new: it has no data, see founding
-//! netbelt-knows: 70.. 17    by which directory and which of its starts it knows the node it dials, if it does
-//! netbelt-start: 9 d4..     the start of its own that it was asked for
+//! netbelt-cluster: 9f..         the sender's cluster id, once it is known
+//! netbelt-incarnation: 3c..     the id of the sender's data directory
+//! netbelt-starts: 2 5e..,c1..   the sender's boot history, see net::identity::boot_history
+//! netbelt-state: begun          or "new" if the sender has no data yet, see founding
+//! netbelt-knows: 70.. 17        the receiver's incarnation and boot that the sender has on record, if any
+//! netbelt-start: 9 d4..         the entry of the sender's boot history that the receiver requested
 //! ```
 //!
-//! Older versions have neither `state` nor `knows` nor `start`.
+//! Older versions do not send `state`, `knows` or `start`.
 
 use std::str::FromStr;
 
@@ -27,7 +27,7 @@ const KNOWS: HeaderName = HeaderName::from_static("netbelt-knows");
 const NEW: &str = "new";
 const BEGUN: &str = "begun";
 
-/// Says who a node is, and which netbelt it runs.
+/// Writes this node's identity and netbelt version into `headers`.
 pub(super) fn introduce(hello: &Hello, headers: &mut HeaderMap) {
     let value = |text: String| HeaderValue::try_from(text).expect("digits are a header's value");
     headers.insert(INCARNATION, value(hello.incarnation.to_string()));
@@ -45,12 +45,12 @@ pub(super) fn introduce(hello: &Hello, headers: &mut HeaderMap) {
     }
 }
 
-/// Nothing, where it says nothing that can be understood.
+/// Parses a peer's identity. Returns `None` if a required header is missing or any header is invalid.
 pub(super) fn hello_in(headers: &HeaderMap) -> Option<Hello> {
     fn read<T: FromStr>(value: &HeaderValue) -> Option<T> {
         value.to_str().ok()?.parse().ok()
     }
-    /// The outer one is None where it cannot be understood.
+    /// Returns `Some(None)` if the header is absent, and `None` if it is invalid.
     fn optional<T: FromStr>(headers: &HeaderMap, name: HeaderName) -> Option<Option<T>> {
         headers.get(name).map_or(Some(None), |value| read(value).map(Some))
     }

@@ -1,8 +1,8 @@
-//! A load generator's connection: HTTP/1.1 with as little work as an exchange takes.
+//! A minimal HTTP/1.1 client for load generators.
 //!
-//! On one machine, what the load costs is missing where it is to be served. So this is no client for everybody: it keeps
-//! one connection, asks one thing at a time, and takes the answers a node gives: a status, a length, so many bytes.
-//! What else HTTP has (chunks, bodies that end with the connection) is refused by name rather than misread.
+//! A load generator on the server's computer takes CPU time away from the server, so this client does as little as possible. It keeps one
+//! connection, sends one request at a time, and accepts only responses with a `Content-Length`. Chunked bodies and bodies that end with the
+//! connection cause a specific error.
 
 use std::io::{self, Write};
 use std::pin::{Pin, pin};
@@ -25,16 +25,14 @@ pub struct Connection {
     server: &'static str,
     wire: Wire,
     timeout: Duration,
-    /// Rings at a deadline, or earlier: wound up at most once a time-out, not once an exchange.
+    /// Timer for the response timeout. To save work, it is reset only when it fires, so it may fire before the current deadline.
     alarm: Pin<Box<Sleep>>,
 }
 
-/// An answer; its body lies in the connection.
+/// An HTTP response whose body borrows from the connection's buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Response<'a> {
-    /// Its status code.
     pub status: u16,
-    /// Its body.
     pub body: &'a [u8],
 }
 
@@ -46,26 +44,26 @@ struct Wire {
     answer: BytesMut,
 }
 
-/// What the head of an answer says.
+/// Status and sizes parsed from a response head.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Head {
     status: u16,
-    /// Bytes of the head itself, and of the body behind it.
+    /// Length of the head in bytes.
     len: usize,
     body: usize,
 }
 
-/// Why an exchange failed; the connection adds to whom.
+/// The cause of a failed request. `Connection` adds the server address.
 enum Trouble {
     Lost(io::Error),
     Protocol(String),
 }
 
 impl Connection {
-    /// Connects to `addr`, a `host:port`, where a `server` such as `raft-node` is expected, which has `timeout` for each answer.
+    /// Connects to `addr` (`host:port`). `server` names the expected program, such as `raft-node`. `timeout` applies to each response.
     ///
     /// # Errors
-    /// [`ClientError::Connect`], also when it takes too long.
+    /// Returns [`ClientError::Connect`] if connecting fails or times out.
     pub async fn open(addr: &str, server: &'static str, timeout: Duration) -> Result<Self, ClientError> {
         let stream = tokio::time::timeout(CONNECT_TIMEOUT, tcp::dial(addr)).await;
         let stream = stream.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
@@ -76,10 +74,10 @@ impl Connection {
         Ok(Self { addr: addr.to_owned(), server, wire, timeout, alarm: Box::pin(tokio::time::sleep(timeout)) })
     }
 
-    /// Asks for `path` with GET, as begun at `now`.
+    /// Sends a GET request for `path`. The timeout starts at `now`.
     ///
     /// # Errors
-    /// When there is no whole answer in time. The connection cannot be used after that.
+    /// Fails if no complete response arrives in time. The connection is then unusable.
     pub async fn get(&mut self, path: &str, now: Instant) -> Result<Response<'_>, ClientError> {
         let Wire { request, host, .. } = &mut self.wire;
         request.clear();
@@ -87,18 +85,18 @@ impl Connection {
         self.exchange(now).await
     }
 
-    /// Asks with POST to `path`, whose body is this JSON, as begun at `now`.
+    /// Sends a POST request with a JSON `body` to `path`. The timeout starts at `now`.
     ///
     /// # Errors
-    /// When there is no whole answer in time. The connection cannot be used after that.
+    /// Fails if no complete response arrives in time. The connection is then unusable.
     pub async fn post(&mut self, path: &str, body: &[u8], now: Instant) -> Result<Response<'_>, ClientError> {
         self.send("POST", path, body, now).await
     }
 
-    /// The same with PUT.
+    /// Sends a PUT request with a JSON `body` to `path`. The timeout starts at `now`.
     ///
     /// # Errors
-    /// The same.
+    /// Fails if no complete response arrives in time. The connection is then unusable.
     pub async fn put(&mut self, path: &str, body: &[u8], now: Instant) -> Result<Response<'_>, ClientError> {
         self.send("PUT", path, body, now).await
     }
@@ -129,7 +127,7 @@ impl Connection {
                         if Instant::now() >= deadline {
                             break None;
                         }
-                        alarm.as_mut().reset(deadline); // it was wound up for an earlier exchange
+                        alarm.as_mut().reset(deadline); // the timer was set for an earlier request
                     }
                 }
             }
@@ -145,7 +143,7 @@ impl Connection {
 }
 
 impl Wire {
-    /// Sends the request and takes its whole answer, and no byte more.
+    /// Sends the request and reads the complete response. Extra bytes after the response are an error.
     async fn exchange(&mut self) -> Result<Head, Trouble> {
         self.answer.clear();
         self.stream.write_all(&self.request).await.map_err(Trouble::Lost)?;
@@ -170,7 +168,7 @@ impl Wire {
     }
 }
 
-/// Reads the head of an answer; nothing yet, when it is not all there.
+/// Parses a response head. Returns `None` if the head is incomplete.
 fn parse(bytes: &[u8]) -> Result<Option<Head>, String> {
     let mut headers = [httparse::EMPTY_HEADER; 32];
     let mut response = httparse::Response::new(&mut headers);
@@ -210,8 +208,7 @@ mod tests {
 
     use super::*;
 
-    /// A connection to a server that answers the first request with these parts, each written by itself, and hangs up
-    /// when the client does.
+    /// Connects to a test server that responds to every request with `parts`, using one write per part.
     async fn answered_with(parts: &'static [&'static str], timeout: Duration) -> Connection {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap().to_string();
@@ -232,7 +229,7 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(10);
 
     #[tokio::test]
-    async fn an_answer_arrives_whole_however_it_is_split_and_another_follows_it() {
+    async fn split_responses_are_reassembled_on_one_connection() {
         let parts = &["HTTP/1.1 200 OK\r\nConte", "nt-Length: 5\r\n", "etag: \"7\"\r\n\r\nhe", "llo"];
         let mut connection = answered_with(parts, PATIENCE).await;
         for _ in 0..3 {
@@ -244,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_answer_of_a_raft_node_is_refused_by_name() {
+    async fn unsupported_response_fails_with_specific_error() {
         for (answer, why) in [
             (&["220 mail.example ESMTP\r\n"], "version"),
             (&["HTTP/1.1 200 OK\r\n\r\n"], "without a content-length"),
@@ -260,7 +257,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_does_not_come_is_given_up_in_time() {
+    async fn incomplete_response_times_out() {
         let started = Instant::now();
         let timeout = Duration::from_millis(50);
         let mut connection = answered_with(&["HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf"], timeout).await;
@@ -270,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endless_head_is_given_up() {
+    fn oversized_response_head_is_rejected() {
         let head = format!("HTTP/1.1 200 OK\r\nx: {}", "x".repeat(MAX_HEADER_BYTES));
         assert!(parse(head.as_bytes()).unwrap_err().contains("head of more than"));
         assert_eq!(parse(&head.as_bytes()[..100]), Ok(None));

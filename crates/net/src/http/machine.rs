@@ -1,4 +1,4 @@
-//! The machine behind a port: requests to it, and looks at it, with time-outs.
+//! Sends requests to a node's machine and inspects its state, with timeouts.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -14,21 +14,21 @@ use crate::net::writer::DiskMetrics;
 use netbelt_machines::defaults::{ANSWER_GRACE, REQUEST_TIMEOUT};
 use netbelt_machines::protocol::Protocol;
 
-/// Why the node works no longer, once it does not: it stays up to say so.
+/// The reason why the node halted, unset until then. A halted node keeps running to report this reason.
 pub type Halted = Arc<OnceLock<String>>;
 
-/// What a request may have done although nobody answers it.
+/// The effect that a request may have had even if it got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MayHave {
-    /// Nothing.
+    /// The request only reads.
     Read,
-    /// It wrote to this node's disk: one that is full has refused that.
+    /// The request writes to this node's disk only, so it has no effect if the disk is full.
     Saved,
-    /// It changed the state, here or elsewhere.
+    /// The request changes the state of this node or of other nodes.
     Changed,
 }
 
-/// A machine whose requests are answered with `A`.
+/// Access to a running machine whose responses have type `A`.
 pub(super) struct Machine<P: Protocol, A> {
     pub(super) handle: Handle<P>,
     pub(super) halted: Halted,
@@ -38,8 +38,7 @@ pub(super) struct Machine<P: Protocol, A> {
 }
 
 impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
-    /// The machine behind `handle`, whose answers go to `pending`. `first_id` must be larger than any number of an earlier life
-    /// of this node.
+    /// `pending` must receive the machine's responses. `first_id` must exceed every request id from earlier boots of this node.
     pub(super) fn new(
         handle: Handle<P>,
         pending: Arc<PendingRequests<A>>,
@@ -51,8 +50,8 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         Self { handle, halted, pending, next_id: AtomicU64::new(first_id), disk }
     }
 
-    /// Asks what `command` makes of a number that this node has not used before, not even in an earlier life, and waits for
-    /// the answer a little longer than `timeout`.
+    /// Sends a command to the machine and waits slightly longer than `timeout` for the response. `command` builds the command from a
+    /// request id that is unique across boots.
     pub(super) async fn ask(
         &self,
         command: impl FnOnce(u64) -> P::Command,
@@ -63,7 +62,7 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
             return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).retry_after(5));
         }
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        // The machine knows more than that time is up, so it is let answer first.
+        // The grace period lets the machine respond first, because its error is more specific than a plain timeout.
         let until = Instant::now() + timeout + ANSWER_GRACE;
         let (answered, _forget) = self.pending.wait(id, until);
         self.handle.request(command(id)).await?;
@@ -84,14 +83,14 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         }
         match (self.halted.get(), may_have) {
             (Some(why), MayHave::Changed) => unknown(why.clone()),
-            // A disk that has refused to take a snapshot has none.
+            // The disk rejected the write, so the snapshot was certainly not saved.
             (Some(why), MayHave::Read | MayHave::Saved) => Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why),
             (None, MayHave::Saved | MayHave::Changed) => Refusal::outcome_unknown(),
             (None, MayHave::Read) => Refusal::from(Stopped),
         }
     }
 
-    /// As [`look`].
+    /// Runs a closure on the machine's state. See [`inspect_with_timeout`].
     pub(super) async fn inspect<T: Send + 'static>(
         &self,
         look_at: impl FnOnce(&P) -> T + Send + 'static,
@@ -100,7 +99,7 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
     }
 }
 
-/// Looks at a machine, with patience: reports must not hang when the machine does.
+/// Runs a closure on the machine's state. Times out so that status requests do not hang when the machine stalls.
 pub(super) async fn look<P: Protocol, T: Send + 'static>(
     handle: &Handle<P>,
     look: impl FnOnce(&P) -> T + Send + 'static,

@@ -1,9 +1,11 @@
-//! How nodes with data directories meet when they [upgrade](super::upgrade) a connection to a link, whatever they speak.
+//! The identity handshake of nodes with data directories during a connection [upgrade](super::upgrade), for any protocol.
 //!
-//! Either side looks whether the other is [who it was](crate::net::identity::known_peers) before it sends or takes a message. So
-//! the answer has the headers of [`hello`](super::hello), too. They come with a refusal as well, and with 503, which is the
-//! answer while either side is new: so new nodes vouch for each other. `knows` in a request asks for a `start` in the answer; in a
-//! refusal it has the dialler dial once more with that start.
+//! Each side checks the other against its [known peers](crate::net::identity::known_peers) before any message is exchanged, so the response
+//! also contains the [`hello`](super::hello) headers. Rejections contain them too, including the 503 that is sent while either side is new.
+//! This lets new nodes vouch for each other.
+//!
+//! A `knows` header in a request asks for a `start` header in the response. A `knows` header in a rejection makes the dialler retry with
+//! the requested `start`.
 
 use hyper::StatusCode;
 use hyper::header::HeaderMap;
@@ -16,32 +18,32 @@ use crate::net::identity::known_peers::{Hello, Known, KnownPeers, PeerRejected};
 use crate::net::identity::random_id::MemberAddr;
 use netbelt_machines::node_id::NodeId;
 
-/// What a peer hears that does not introduce itself.
+/// Error message for a peer that sends no identity headers.
 pub(super) const NO_HELLO: &str =
     "a peer says which incarnation it is, and its starts: run the same version everywhere";
 
-/// A call that, refused with the question for a start, is made once more with that start.
+/// The dialler's side of the handshake. If the peer rejects the dial and requests a boot history entry, the dial is retried once with that
+/// entry.
 pub(super) struct Meeting<'a> {
     known: &'a KnownPeers,
     to: NodeId,
-    /// Whether this node had not begun when it called.
+    /// Whether this node's data directory was new when the handshake started.
     was_new: bool,
-    /// The start of this node that the other has asked for.
+    /// Number of the boot history entry that the peer has requested from this node.
     asked: Option<u64>,
 }
 
 impl<'a> Meeting<'a> {
-    /// Of a node that knows these, with `to`.
     pub(super) fn new(known: &'a KnownPeers, to: NodeId) -> Self {
         Self { known, to, was_new: known.is_new(), asked: None }
     }
 
-    /// Says in the headers who this node is.
+    /// Writes this node's identity into `headers`.
     pub(super) fn introduce(&self, headers: &mut HeaderMap) {
         introduce(&self.known.hello(self.to.as_str(), self.asked), headers);
     }
 
-    /// What is to be done about an answer of one of whom the members say this.
+    /// Decides how to proceed after the peer's response. `member` is the peer's entry in the cluster configuration, if any.
     pub(super) fn judge(&mut self, status: StatusCode, headers: &HeaderMap, member: Option<&MemberAddr>) -> Verdict {
         let Self { known, to, was_new, .. } = *self;
         let is_taken = status == StatusCode::SWITCHING_PROTOCOLS;
@@ -69,7 +71,7 @@ impl<'a> Meeting<'a> {
     }
 }
 
-/// Notes what came of a call to `to`. Whether it is what this node, which is new, waits for and says.
+/// Records the result of dialling `to`. Returns true if this node is new and got a 409, which is expected and is reported elsewhere.
 pub(super) fn note<T>(known: &KnownPeers, to: NodeId, dialled: &Result<T, DialError>) -> bool {
     match dialled {
         Ok(_) => known.refused_by(to.as_str(), None),
@@ -93,10 +95,10 @@ pub(super) fn note<T>(known: &KnownPeers, to: NodeId, dialled: &Result<T, DialEr
     false
 }
 
-/// `peer`, of which the members say this, has introduced itself.
+/// Verifies and records the identity that `peer` sent. `member` is the peer's entry in the cluster configuration, if any.
 ///
 /// # Errors
-/// Why it is not to be spoken to.
+/// Returns the reason if the peer must be rejected.
 pub(super) fn meet(
     known: &KnownPeers,
     peer: NodeId,
@@ -108,9 +110,9 @@ pub(super) fn meet(
     met
 }
 
-/// The answer to a caller that is rejected.
+/// Records the rejection of `from` and builds the error response.
 pub(super) fn turn_away(known: &KnownPeers, from: NodeId, hello: &Hello, rejected: &PeerRejected) -> Box<Reply> {
-    // It will dial again, with that start of its own, and is not refused before.
+    // Do not record a rejection yet if the peer can retry with the requested boot history entry.
     if !matches!(rejected, PeerRejected::OtherPast { start, .. } if hello.may_prove(*start)) {
         known.turn_away(from.as_str(), rejected);
     }
@@ -125,7 +127,7 @@ pub(super) fn turn_away(known: &KnownPeers, from: NodeId, hello: &Hello, rejecte
     refuse_by_name(known, from, hello, status, &known.says(rejected))
 }
 
-/// The headers by which `id` introduces itself to a caller that was met; while either of them is new, in a refusal.
+/// Returns this node's identity headers for a verified peer. While either node is new, returns a 503 response with these headers instead.
 pub(super) fn welcome(known: &KnownPeers, id: NodeId, from: NodeId, hello: &Hello) -> Result<HeaderMap, Box<Reply>> {
     let new = if known.is_new() { Some(id) } else { (hello.has_begun == Some(false)).then_some(from) };
     if let Some(new) = new {

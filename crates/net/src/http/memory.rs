@@ -1,11 +1,12 @@
-//! What bodies and large answers take of a node's memory, which is bounded for all of them together.
+//! Limits the total memory of request bodies and of large responses.
 //!
-//! A small body takes none: it fits into the buffer that each connection has anyway. When there is no room for a larger one,
-//! the largest that is still arriving has to go, if that is larger than this one: nobody waits behind bodies that never end
-//! but who sends as much himself.
+//! A small body is not counted, because it fits into the connection's existing buffer. If a larger body finds no free memory, the largest
+//! body that is still arriving is evicted, provided that it is larger than the new body. So stalled uploads can block only uploads that are
+//! at least as large.
 //!
-//! A read is refused when there is no room for its answer. A write is not: what it did cannot be taken back. Its answer repeats
-//! the request, so it can take over the room of that; and where it would tell what a key holds, it leaves that out.
+//! A read is rejected if there is no memory for its response. A write is never rejected for this reason, because it cannot be undone. A
+//! write's response echoes the request, so it can reuse the request's reservation. A response to a failed condition omits the key's current
+//! value instead.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,17 +24,17 @@ use netbelt_machines::defaults::{
     BODY_TIMEOUT, LARGE_ANSWER, MAX_ANSWER_MEMORY, MAX_BODY_BYTES, MAX_BODY_MEMORY, MAX_VALUE_BYTES, SMALL_BODY,
 };
 
-/// The right to as much memory as a body takes beyond what is small.
+/// Memory reserved for a body. `None` if the body is too small to need a reservation.
 pub(super) type Room = Option<OwnedSemaphorePermit>;
 
-/// What bodies and answers may take together.
+/// The memory budgets for request bodies and for responses.
 #[derive(Debug)]
 pub(super) struct Memory {
     bodies: Bodies,
     answers: Arc<Semaphore>,
 }
 
-/// The memory of bodies.
+/// The memory budget that all request bodies share.
 #[derive(Debug)]
 struct Bodies {
     memory: Arc<Semaphore>,
@@ -48,31 +49,31 @@ impl Default for Memory {
 }
 
 impl Memory {
-    /// All that bodies may take, and all that answers may.
+    /// Returns the semaphores of the request body budget and of the response budget.
     #[cfg(test)]
     pub(super) fn all(&self) -> (Arc<Semaphore>, Arc<Semaphore>) {
         (Arc::clone(&self.bodies.memory), Arc::clone(&self.answers))
     }
 
-    /// The whole body, and the room it takes.
+    /// Reads a complete request body and returns it with its memory reservation.
     pub(super) async fn body(&self, body: Incoming) -> Result<(Bytes, Room), Refusal> {
         self.bodies.collect(body).await
     }
 
-    /// Makes room for a large answer, until its last byte has been sent; None when there is none.
+    /// Reserves memory for a large response until its last byte is sent. Returns `None` if the budget is exhausted.
     pub(super) fn with_room(&self, reply: Reply) -> Option<Reply> {
         let room = self.room_for(&reply)?;
         Some(holding(reply, room))
     }
 
-    /// The same for an answer that repeats its request. Where there is no room it takes over that of the request, which was as
-    /// long but for a few bytes: JSON is not written longer here than any client can write it.
+    /// Reserves memory for a response that echoes its request. If the budget is exhausted, reuses the request's reservation. The sizes
+    /// differ by only a few bytes, because no client can encode the same JSON more compactly than this server.
     pub(super) fn with_room_of(&self, request: Room, reply: Reply) -> Reply {
         let room = self.room_for(&reply).unwrap_or(request);
         holding(reply, room)
     }
 
-    /// None when there is none. A small answer needs none.
+    /// Reserves memory for `reply` if it is large. Returns `None` if the budget is exhausted.
     fn room_for(&self, reply: &Reply) -> Option<Room> {
         let size = reply.body().size_hint().exact().unwrap_or_default() as usize;
         if size <= LARGE_ANSWER {
@@ -82,20 +83,20 @@ impl Memory {
     }
 }
 
-/// The bodies that are still arriving. Sizes are in bytes of their room.
+/// Accounting for the request bodies that are still arriving. All sizes are reserved bytes.
 #[derive(Debug, Default)]
 struct Arrivals {
-    /// Those that have room, by its size.
+    /// Eviction tokens of the uploads that hold a reservation, by reserved size and upload id.
     by_size: BTreeMap<(usize, u64), CancellationToken>,
-    /// What those have that were sent away and are not gone yet.
+    /// Bytes that evicted uploads have not released yet.
     leaving: usize,
-    /// What others wait for: nobody is sent away for it a second time.
+    /// Bytes that growing uploads are waiting for. Counting them prevents two evictions for the same demand.
     awaited: usize,
 }
 
 impl Arrivals {
-    /// Sees to it that `more` bytes become free for a body that has `size`: those that are leaving have them, or the largest
-    /// that is larger than this one has to leave. False when there is none.
+    /// Arranges for `more` bytes to become free for an upload that holds `size` bytes. Evicts the largest upload unless earlier evictions
+    /// already free enough. Returns false if an eviction is needed but no upload is larger than `size + more`.
     fn make_room(&mut self, size: usize, more: usize) -> bool {
         if self.leaving < self.awaited + more {
             let largest = self.by_size.last_entry().filter(|largest| largest.key().0 > size + more);
@@ -118,15 +119,15 @@ impl Default for Bodies {
     }
 }
 
-/// A body that is arriving.
+/// A request body that is still arriving.
 struct Arriving<'a> {
     bodies: &'a Bodies,
     id: u64,
     bytes: Bytes,
     room: Room,
-    /// What it waits for.
+    /// Additional bytes that this upload is waiting to reserve.
     awaits: usize,
-    /// Once it has room: told when a smaller one needs that.
+    /// Cancelled when a smaller upload needs this upload's memory. `None` until memory is reserved.
     evicted: Option<CancellationToken>,
 }
 
@@ -135,7 +136,7 @@ impl Arriving<'_> {
         self.room.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
     }
 
-    /// Takes more room, until there is enough for `size` bytes in all.
+    /// Extends the reservation to cover a body of `size` bytes.
     async fn grow(&mut self, size: usize) -> Result<(), Refusal> {
         let more = size.saturating_sub(SMALL_BODY).saturating_sub(self.size());
         if more == 0 {
@@ -160,7 +161,6 @@ impl Arriving<'_> {
         Ok(())
     }
 
-    /// Adds to its room.
     fn take(&mut self, more: OwnedSemaphorePermit) {
         let mut arriving = self.bodies.arriving();
         let before = (self.size(), self.id);
@@ -173,12 +173,12 @@ impl Arriving<'_> {
         };
         match arriving.by_size.remove(&before) {
             Some(token) => drop(arriving.by_size.insert((before.0 + more.num_permits(), self.id), token)),
-            None => arriving.leaving += more.num_permits(), // it was sent away, and has not heard that yet
+            None => arriving.leaving += more.num_permits(), // this upload was evicted but has not noticed yet
         }
         room.merge(more);
     }
 
-    /// It cannot be sent away any more.
+    /// Removes this upload from the accounting, so it cannot be evicted.
     fn leave(&self) {
         if self.room.is_some() || self.awaits > 0 {
             let mut arriving = self.bodies.arriving();
@@ -205,7 +205,7 @@ impl Arriving<'_> {
                 return Err(too_large(&format!("more than {MAX_BODY_BYTES}")));
             }
             self.grow(size).await?;
-            // Nearly every body arrives in one piece, and is used where it lies.
+            // Nearly every body arrives in one frame, which is used without copying.
             self.bytes = if self.bytes.is_empty() {
                 data
             } else {
@@ -223,7 +223,7 @@ impl Drop for Arriving<'_> {
     }
 }
 
-/// Waits until that is cancelled.
+/// Waits until `token` is cancelled. Never returns if `token` is `None`.
 async fn told(token: Option<&CancellationToken>) {
     match token {
         Some(token) => token.cancelled().await,
@@ -241,12 +241,12 @@ impl Bodies {
         self.arriving.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A body of which nothing has arrived. `id` is another one for each.
+    /// Starts an empty upload. `id` must be unique.
     fn begin(&self, id: u64) -> Arriving<'_> {
         Arriving { bodies: self, id, bytes: Bytes::new(), room: None, awaits: 0, evicted: None }
     }
 
-    /// The whole of a body, within its limits of size and time, and the room it takes: what has not arrived takes none.
+    /// Reads a complete body within the size and time limits. Memory is reserved only as the data arrives.
     async fn collect(&self, body: Incoming) -> Result<(Bytes, Room), Refusal> {
         let announced = body.size_hint().lower();
         if announced > MAX_BODY_BYTES as u64 {
@@ -271,7 +271,7 @@ fn too_large(size: &str) -> Refusal {
     Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, &message)
 }
 
-/// Bytes of an answer, with the right to take that much memory.
+/// Response bytes together with their memory reservation.
 struct Accounted {
     bytes: Bytes,
     _room: OwnedSemaphorePermit,
@@ -283,7 +283,7 @@ impl AsRef<[u8]> for Accounted {
     }
 }
 
-/// An answer that gives its room back when its last byte has been sent.
+/// Attaches a memory reservation to `reply`. The memory is released when the last byte has been sent.
 fn holding(reply: Reply, room: Room) -> Reply {
     let Some(room) = room else { return reply };
     reply.map(|body| {
@@ -297,9 +297,9 @@ fn holding(reply: Reply, room: Room) -> Reply {
 mod tests {
     use super::*;
 
-    /// Each body that grew sent one away, although those that were leaving already had enough for all of them.
+    /// A growing upload must not evict another upload if earlier evictions already free enough memory.
     #[tokio::test]
-    async fn no_more_bodies_are_sent_away_than_the_smaller_ones_need() {
+    async fn small_uploads_evict_no_more_large_uploads_than_needed() {
         const LARGE: usize = MAX_BODY_MEMORY / 93;
         const SMALL: usize = 100 << 10;
         let (bodies, end) = (Arc::new(Bodies::default()), CancellationToken::new());

@@ -1,4 +1,4 @@
-//! What `GET /metrics` tells of a node of any protocol: numbers read off its machine at the moment of a scrape.
+//! Encodes the response to `GET /metrics` for any protocol. The values are read from the machine at scrape time.
 
 use std::sync::atomic::AtomicU64;
 
@@ -11,21 +11,19 @@ use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, encod
 
 use crate::net::writer::DiskMetrics;
 
-/// A name, what it means, and the number.
+/// A metric's name, help text and value.
 pub(super) type Number<T> = (&'static str, &'static str, T);
 
-/// Numbers of a node.
+/// The metrics of a node at one moment.
 #[derive(Debug)]
 pub(super) struct Numbers {
-    /// What goes up and down.
     pub(super) gauges: Vec<Number<i64>>,
-    /// What only goes up.
     pub(super) counters: Vec<Number<u64>>,
-    /// What goes up and down, a number for each peer.
+    /// Gauges with one value per peer.
     pub(super) of_peers: Vec<Number<Vec<(String, i64)>>>,
-    /// Every role by name.
+    /// Names of all roles of the protocol.
     pub(super) roles: Vec<&'static str>,
-    /// The one that it plays.
+    /// The node's current role.
     pub(super) role: &'static str,
 }
 
@@ -39,12 +37,12 @@ struct PeerLabel {
     peer: String,
 }
 
-/// A count as a gauge.
+/// Converts a count to a gauge value, saturating at `i64::MAX`.
 pub(super) fn gauge(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// How long the disk has had `what` is on its way, and takes for one.
+/// Registers the age of the fsync in progress and the fsync durations. `what` names the written unit in the help texts.
 pub(super) fn register_disk(registry: &mut Registry, what: &str, disk: &DiskMetrics) {
     let in_hand = Gauge::<f64, AtomicU64>::default();
     in_hand.set(disk.in_hand().as_secs_f64());
@@ -53,7 +51,7 @@ pub(super) fn register_disk(registry: &mut Registry, what: &str, disk: &DiskMetr
     registry.register("fsync_seconds", format!("Time to make a {what} durable"), disk.fsync_seconds.clone());
 }
 
-/// All of it as text (OpenMetrics).
+/// Encodes `registry` and `numbers` in the OpenMetrics text format.
 pub(super) fn text(mut registry: Registry, numbers: Numbers) -> String {
     registry.register_collector(Box::new(numbers));
     let mut text = String::new();

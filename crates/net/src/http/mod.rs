@@ -1,18 +1,20 @@
-//! The only room that knows HTTP and JSON bodies: a request becomes a command, an answer becomes a response.
+//! The HTTP and JSON layer. It converts requests into commands for a machine, and the machine's results into responses.
 //!
-//! The files here know no protocol:
+//! These modules are independent of any protocol:
 //!
-//! - [`server`]: connections: how many, how long, how large; `hangup` notices who leaves a stream of `events`;
-//! - `request`, [`reply`]: what is asked and answered, whole or as a stream; `memory`: what bodies and answers take of it;
-//! - [`machine`]: asks the machine behind the port; `pending`: who waits for its answers;
-//! - `cut`: a partition on request;
-//! - `origin`: requests that a browser makes for the page of somebody else;
-//! - `peers`: how a node dials its peers and hears them; [`upgrade`]: the way from an HTTP connection to a peer's link, on the same port; `hello`: who peers say they are;
-//! - `meeting`: how nodes with data directories meet; [`roster`]: peers that are the same for ever; `came`: what a call to one came to;
-//! - [`client`]: the other side: one connection, one request at a time; [`loader`]: the same for a load generator, which must
-//!   cost little; `socket`: what is below both sides.
+//! - [`server`]: accepts connections and limits their number, duration and header size.
+//! - `events`, `hangup`: send server-sent events, and detect when the client disconnects.
+//! - `request`, [`reply`], `memory`: parse requests, build responses, and limit the memory of their bodies.
+//! - [`machine`], `pending`: send requests to the machine, and track the requests in flight.
+//! - `partition`: simulates a network partition.
+//! - `origin`: rejects cross-origin browser requests.
+//! - `peers`, [`upgrade`]: dial and accept peers by upgrading an HTTP connection to a peer link.
+//! - `hello`, `handshake`: exchange and verify the identities of nodes that have data directories.
+//! - [`roster`], `dial_outcome`: manage a fixed list of peers, and classify the result of dialling a peer.
+//! - [`client`], [`loader`]: a general HTTP client, and a low-overhead client for load generators.
+//! - `socket`: TCP helpers for both clients and servers.
 //!
-//! What all stores share is in [`kv`], what a Raft node has alone in [`raft`]; bully's is in [`bully`], and a replica's in [`replica`].
+//! [`kv`] contains the code that all key-value stores share. [`raft`], [`bully`] and [`replica`] contain the routes of each protocol.
 
 pub mod bully;
 mod came;

@@ -1,14 +1,13 @@
-//! Requests that a browser makes for the page of somebody else. A node answers programs and its own host, and no such page.
+//! Rejects cross-origin browser requests.
 //!
-//! A page of any site can have a browser send to a node that only the browser's machine can reach. The browser says so, in
-//! `Origin` or `Sec-Fetch-Site`, which no page can change, and which curl and libraries do not send. A page of another port of
-//! the same host is another page, too (`same-site`): what is served there may be anything.
+//! Any web page can make a browser send requests to a node that only the browser's computer can reach. The browser marks such requests with
+//! `Origin` or `Sec-Fetch-Site`. Pages cannot change these headers, and curl and HTTP libraries do not send them. A page on another port of
+//! the same host (`same-site`) is also rejected, because that port may serve untrusted content.
 //!
-//! A page can also lead a name of its own to 127.0.0.1 and then read, as a page of the same origin (DNS rebinding). So on
-//! loopback a node answers to addresses and to names that are its own: a name of somebody else gives itself away in `Host`.
-//! Elsewhere names are the network's affair.
+//! A page can also point its own domain at 127.0.0.1 and then read responses as the same origin (DNS rebinding). On loopback, a node
+//! therefore accepts only IP addresses and its own names in `Host`. On other interfaces, the name is not checked.
 //!
-//! Peers are let in by [`super::upgrade`], in whose way this is not.
+//! Peer connections skip these checks. [`super::upgrade`] handles them.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -20,8 +19,8 @@ use super::upgrade::{self, PeerProtocol};
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
-/// Refuses what a page of another host is behind; `addr` is where the node serves, `names` are its own, and with its peers it
-/// speaks `protocol`.
+/// Rejects cross-origin requests and requests for an unknown host name. `addr` and `names` are this node's address and host names. Upgrade
+/// requests for the peer `protocol` always pass.
 pub(super) fn check<B>(
     request: &Request<B>,
     on_loopback: bool,
@@ -45,8 +44,7 @@ pub(super) fn check<B>(
     is_called_rightly(host, on_loopback, names)
 }
 
-/// The part of [`check`] that holds for pages of others, too, where those may do what the request asks: it is this node that they
-/// call by its name.
+/// Performs only the host name part of [`check`], for requests that other origins are allowed to make.
 pub(super) fn check_host<B>(
     request: &Request<B>,
     on_loopback: bool,
@@ -74,8 +72,7 @@ fn is_called_rightly(host: Option<Authority<'_>>, on_loopback: bool, names: &[St
     Ok(())
 }
 
-/// Whether no browser has a part in it, and it names the node as the node names itself: nearly every request is one of these,
-/// and to look once at each header is a fraction of the whole rule.
+/// Returns true if the request has no browser headers and its `Host` equals `addr`. This fast path covers nearly all requests.
 fn is_plain<B>(request: &Request<B>, addr: &str) -> bool {
     let mut hosts = 0;
     let is_plain = request.headers().iter().all(|(name, value)| match name {
@@ -96,7 +93,7 @@ fn other_page(why: &str) -> Refusal {
     Refusal::new(StatusCode::FORBIDDEN, &message)
 }
 
-/// To whom a request is addressed: the host, and the port if there is one.
+/// The host and the optional port to which a request is addressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Authority<'a> {
     host: &'a str,
@@ -104,7 +101,7 @@ struct Authority<'a> {
 }
 
 impl<'a> Authority<'a> {
-    /// `HOST`, `HOST:PORT`, `[IPv6]` or `[IPv6]:PORT` (RFC 3986 §3.2, without the user).
+    /// Parses `HOST`, `HOST:PORT`, `[IPv6]` or `[IPv6]:PORT` (RFC 3986 §3.2, without user information).
     fn parse(text: &'a str) -> Option<Self> {
         let end = match text.strip_prefix('[') {
             Some(inside) => 1 + inside.find(']')? + 1,
@@ -113,7 +110,7 @@ impl<'a> Authority<'a> {
         let (host, rest) = text.split_at(end);
         let inside = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         let is_host = match inside {
-            Some(inside) => inside.split('%').next()?.parse::<Ipv6Addr>().is_ok(), // a zone may stand behind it
+            Some(inside) => inside.split('%').next()?.parse::<Ipv6Addr>().is_ok(), // ignore the zone after `%`
             None => host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)),
         };
         let port = match rest.strip_prefix(':') {
@@ -125,7 +122,7 @@ impl<'a> Authority<'a> {
     }
 }
 
-/// The host that a request names (RFC 9112 §3.2): only one of HTTP/1.0 may name none.
+/// Returns the target host of a request (RFC 9112 §3.2). Only HTTP/1.0 requests may omit the host.
 fn host_of<B>(request: &Request<B>) -> Result<Option<Authority<'_>>, Refusal> {
     let refuse = |message: &str| Err(Refusal::new(StatusCode::BAD_REQUEST, message));
     let mut hosts = request.headers().get_all(HOST).iter();
@@ -137,7 +134,7 @@ fn host_of<B>(request: &Request<B>) -> Result<Option<Authority<'_>>, Refusal> {
         }
         (Some(host), None) => host.to_str().ok(),
     };
-    // A proxy may be sent the whole address; then that counts.
+    // An absolute URI, as sent to proxies, overrides the `Host` header.
     let named = request.uri().authority().map(hyper::http::uri::Authority::as_str).or(named);
     match named.and_then(Authority::parse) {
         Some(host) => Ok(Some(host)),
@@ -145,12 +142,12 @@ fn host_of<B>(request: &Request<B>) -> Result<Option<Authority<'_>>, Refusal> {
     }
 }
 
-/// Whether `origin`, such as `http://127.0.0.1:7001`, is a page of `host`.
+/// Returns true if `origin`, such as `http://127.0.0.1:7001`, has the same host name and port as `host`.
 fn is_origin_of(origin: &[u8], host: Authority<'_>) -> bool {
     let Some((scheme, authority)) = std::str::from_utf8(origin).ok().and_then(|origin| origin.split_once("://")) else {
-        return false; // null is nobody's
+        return false; // the origin `null` matches no host
     };
-    // The node itself speaks http; a proxy before it may speak https.
+    // The node serves only http, but a reverse proxy may serve https.
     let usual = match scheme {
         "http" => 80,
         "https" => 443,
@@ -170,7 +167,7 @@ fn is_called(host: &str, names: &[String]) -> bool {
     host.eq_ignore_ascii_case("localhost") || names.iter().any(|name| host.eq_ignore_ascii_case(name))
 }
 
-/// The beginning of what somebody else wrote.
+/// Quotes the first 80 characters of untrusted input for an error message.
 fn shown(bytes: &[u8]) -> String {
     format!("{:?}", String::from_utf8_lossy(bytes).chars().take(80).collect::<String>())
 }

@@ -1,6 +1,6 @@
-//! How a node of any protocol dials its peers and hears them, over an [upgrade].
+//! Dials and accepts peer connections for any protocol, using an HTTP [upgrade].
 //!
-//! Whom it takes says its [`Admission`]; what it makes of an answer when it dials, its [`Call`].
+//! [`Admission`] decides which incoming peers a node accepts. [`Call`] evaluates the response when the node dials a peer.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,39 +23,39 @@ use netbelt_machines::node_id::NodeId;
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::Wire;
 
-/// One attempt to reach a peer. As it stands a node says no more than its name, and takes whoever takes it.
+/// One attempt to dial a peer. By default, the dialler sends only its name and accepts every peer that accepts the upgrade.
 pub(super) trait Call {
-    /// Adds to the headers what else the dialler says of itself.
+    /// Adds protocol-specific headers that identify the dialler.
     fn introduce(&self, _headers: &mut HeaderMap) {}
 
-    /// What is to be done about an answer.
+    /// Decides how to proceed after the peer's response.
     fn judge(&mut self, status: StatusCode, _headers: &HeaderMap) -> Verdict {
         if status == StatusCode::SWITCHING_PROTOCOLS { Verdict::Take } else { Verdict::Refused }
     }
 
-    /// A peer that took this node was told that it is there.
+    /// Called with the address that this node advertised, after a peer has accepted the upgrade.
     fn reached_at(&self, _own: String) {}
 }
 
-/// What a dialler makes of an answer.
+/// The dialler's decision after a peer's response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Messages may go.
+    /// Use the connection for messages.
     Take,
-    /// Not now, and nothing is wrong, or it has been said.
+    /// Close the connection without an error. The condition is temporary or has already been logged.
     Leave,
-    /// The other does not take this node, and says why.
+    /// The peer rejected this node. The response contains the reason.
     Refused,
-    /// This node does not take the other, for this reason.
+    /// This node rejects the peer for the given reason.
     Refuse(&'static str),
-    /// Asks once more.
+    /// Dial again immediately.
     Again,
 }
 
-/// Dials `to` at `addr` as node `from`, which is at `place`.
+/// Dials peer `to` at `addr`. `from` and `place` are this node's name and address.
 ///
 /// # Errors
-/// When nobody answers there in time, or somebody who is not `to`, or who does not take the dialler.
+/// Fails if no node responds in time, if the responding node is not `to`, or if either side rejects the other.
 pub(super) async fn dial(
     addr: &str,
     protocol: PeerProtocol,
@@ -90,12 +90,12 @@ pub(super) async fn dial(
     dialled.unwrap_or_else(|_| Err(DialError::TimedOut { addr: addr.to_owned() }))
 }
 
-/// The stream on which each peer is heard.
+/// The cancellation token of each peer's current incoming stream.
 #[derive(Debug, Default)]
 pub(super) struct Streams(Mutex<BTreeMap<NodeId, CancellationToken>>);
 
 impl Streams {
-    /// `from` has connected: a newer stream takes the place of the older one. Cancelled when this one is replaced.
+    /// Registers a new stream from `from` and cancels the previous stream. The returned token is cancelled when the new stream is replaced.
     fn begin(&self, from: NodeId) -> CancellationToken {
         let replaced = CancellationToken::new();
         let mut streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -106,7 +106,7 @@ impl Streams {
     }
 }
 
-/// Answers a peer that dials this node, and hears it from then on.
+/// Responds to a peer's upgrade request. If the peer is accepted, forwards its messages to the machine.
 pub(super) fn accept<A, P>(
     request: Request<Incoming>,
     admission: &Arc<A>,
@@ -157,7 +157,7 @@ mod tests {
 
     const SAYS: PeerProtocol = PeerProtocol { name: "netbelt-parrot", number: 7 };
 
-    /// Says to another what it is asked to, and tells what it hears.
+    /// A test protocol that sends a word on request and emits an event for each word that it receives.
     struct Parrot;
 
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -191,7 +191,7 @@ mod tests {
         }
     }
 
-    /// Takes whoever knows its name.
+    /// Accepts every peer that dials this node by its correct name.
     struct Open(NodeId);
 
     impl Admission for Open {
@@ -229,7 +229,7 @@ mod tests {
         }
     }
 
-    /// Node `id`, which dials these; and what it hears.
+    /// Starts node `id`, which dials `others`. Returns its handle and a channel of the messages that it receives.
     fn start(
         id: NodeId,
         listener: TcpListener,
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn two_nodes_of_another_protocol_dial_and_hear_each_other_and_nobody_else() {
+    async fn peers_connect_only_with_matching_name_and_protocol() {
         let (n1, n2) = (NodeId::numbered(1), NodeId::numbered(2));
         let listeners =
             [TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap()];
@@ -259,7 +259,7 @@ mod tests {
         let (one, mut heard_by_one) = start(n1, first, &BTreeMap::from([(n2, addrs[1].to_string())]));
         let (two, mut heard_by_two) = start(n2, second, &BTreeMap::from([(n1, addrs[0].to_string())]));
         for (says, to, from, heard) in [(&one, n2, n1, &mut heard_by_two), (&two, n1, n2, &mut heard_by_one)] {
-            // Until the link is up, what is said is lost.
+            // Messages are dropped until the link is up, so retry.
             let said = loop {
                 says.request((to, Word(9))).await.unwrap();
                 if let Ok(said) = tokio::time::timeout(Duration::from_millis(20), heard.recv()).await {

@@ -1,4 +1,4 @@
-//! Requests that the machine works on, and who waits for their answers.
+//! Tracks the requests that wait for a response from the machine.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,11 +8,10 @@ use tokio::time::Instant;
 
 use netbelt_machines::defaults::ANSWER_GRACE;
 
-/// Who waits for which answer.
+/// Requests in flight, by request id.
 #[derive(Debug)]
 pub(super) struct PendingRequests<A>(Mutex<HashMap<u64, Pending<A>>>);
 
-/// Who waits for an answer, and until when.
 #[derive(Debug)]
 struct Pending<A> {
     answer: oneshot::Sender<A>,
@@ -26,19 +25,19 @@ impl<A> Default for PendingRequests<A> {
 }
 
 impl<A> PendingRequests<A> {
-    /// Passes an answer on to who waits for it; he may be gone.
+    /// Delivers the response to request `id`. Does nothing if the request is not pending.
     pub(super) fn answer(&self, id: u64, answer: A) {
         if let Some(pending) = self.lock().remove(&id) {
             drop(pending.answer.send(answer));
         }
     }
 
-    /// Nobody will be answered any more.
+    /// Drops all pending requests, so their receivers get an error.
     pub(super) fn give_up(&self) {
         self.lock().clear();
     }
 
-    /// The answer to come, no later than `until` or a little after. The request is forgotten with what is returned second.
+    /// Registers request `id`, which expires shortly after `until`. Returns the response receiver and a guard that unregisters the request.
     pub(super) fn wait(&self, id: u64, until: Instant) -> (oneshot::Receiver<A>, Forget<'_, A>) {
         let (answer, answered) = oneshot::channel();
         self.lock().insert(id, Pending { answer, until });
@@ -51,8 +50,8 @@ impl<A> PendingRequests<A> {
 }
 
 impl<A: Send + 'static> PendingRequests<A> {
-    /// Answers that wait for the disk may come too late: whoever has waited for one as long as he wanted hears so from now on,
-    /// as long as this is in use.
+    /// Starts a task that drops requests after their deadline, because a slow disk can delay the machine's own timeout response. The task
+    /// ends when the table is dropped.
     pub(super) fn expire(self: &Arc<Self>) {
         let of_this = Arc::downgrade(self);
         tokio::spawn(async move {
@@ -66,7 +65,7 @@ impl<A: Send + 'static> PendingRequests<A> {
     }
 }
 
-/// Takes a request out of the table when its connection does not wait for it any more.
+/// Removes a request from the pending table when dropped.
 pub(super) struct Forget<'a, A> {
     requests: &'a PendingRequests<A>,
     id: u64,

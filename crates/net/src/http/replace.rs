@@ -1,4 +1,4 @@
-//! `POST /replace {"id":3}`: a peer has lost its data directory, and this node accepts it with an empty one.
+//! `POST /replace {"id":3}` makes this node accept a peer that has lost its data and returns with an empty data directory.
 
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
@@ -16,7 +16,7 @@ struct Replace {
     id: Value,
 }
 
-/// `known` contains the data directories of the peers if the nodes vote. `is_alive` returns true if the peer with this name is running.
+/// Handles `POST /replace`. `known` is `None` unless the nodes vote. `is_alive` returns true if the named peer is running.
 pub(super) async fn replace(
     memory: &Memory,
     request: Request<Incoming>,

@@ -1,4 +1,4 @@
-//! What is answered: whole or as a stream, good or a refusal.
+//! HTTP responses: complete bodies, streams and errors.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -13,21 +13,20 @@ use tokio::sync::mpsc;
 
 use crate::net::driver::Stopped;
 
-/// What a handler answers.
 pub type Reply = Response<Body>;
 
-/// The body of an answer.
+/// The body of a response.
 #[derive(Debug)]
 pub enum Body {
-    /// All of it.
+    /// A body that is completely in memory.
     Whole(Full<Bytes>),
-    /// Parts as they come, until there are no more. An error breaks the connection off, so that the client can tell.
+    /// A body that is streamed in parts. An error aborts the connection, so the client can detect that the body is incomplete.
     Stream(mpsc::Receiver<Result<Bytes, BrokenOff>>),
-    /// The same, with silence between them for as long as it takes. It breaks off when the client closes its half.
+    /// Like `Stream`, but may stay idle indefinitely. The stream is aborted when the client closes its side of the connection.
     Events(mpsc::Receiver<Result<Bytes, BrokenOff>>),
 }
 
-/// A stream that did not come to its end.
+/// The error that aborts a streamed response before its end.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the answer was interrupted")]
 pub struct BrokenOff;
@@ -68,7 +67,7 @@ impl hyper::body::Body for Body {
     }
 }
 
-/// An answer that is an error.
+/// An HTTP error response.
 pub(super) struct Refusal(Box<Reply>);
 
 impl Refusal {
@@ -76,7 +75,7 @@ impl Refusal {
         Self(Box::new(error(code, message)))
     }
 
-    /// Another method than `allowed`, with which this and that can be done.
+    /// Returns a 405 error that lists the `allowed` methods. `does` is a usage hint for the message.
     pub(super) fn method(allowed: &'static str, does: &str) -> Self {
         let message = format!("method not allowed: {does}");
         let mut refusal = Self::new(StatusCode::METHOD_NOT_ALLOWED, &message);
@@ -84,17 +83,17 @@ impl Refusal {
         refusal
     }
 
-    /// With all that.
+    /// Returns an error with a custom JSON body.
     pub(super) fn with(code: StatusCode, body: &impl Serialize) -> Self {
         Self(Box::new(json(code, body)))
     }
 
-    /// There is no room for it now.
+    /// Returns a 503 error that asks the client to retry after one second.
     pub(super) fn overloaded() -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "overloaded").retry_after(1)
     }
 
-    /// It may have been done, or not.
+    /// Returns a 504 error for a request that may or may not have taken effect.
     pub(super) fn outcome_unknown() -> Self {
         Self::new(StatusCode::GATEWAY_TIMEOUT, "outcome unknown")
     }
@@ -115,12 +114,12 @@ impl From<Stopped> for Refusal {
     }
 }
 
-/// `{"error": message}` with this status.
+/// Returns a response with status `code` and body `{"error": message}`.
 pub(super) fn error(code: StatusCode, message: &str) -> Reply {
     json(code, &serde_json::json!({ "error": message }))
 }
 
-/// Room for the answers that are usual, so that memory is taken once.
+/// Initial buffer size for JSON responses. A typical response fits, so it needs only one allocation.
 const USUAL_ANSWER: usize = 512;
 
 pub(super) fn json(code: StatusCode, body: &impl Serialize) -> Reply {
@@ -133,7 +132,7 @@ pub(super) fn json(code: StatusCode, body: &impl Serialize) -> Reply {
     reply
 }
 
-/// Metrics, in the text of OpenMetrics.
+/// Returns `text` as an OpenMetrics response.
 pub(super) fn open_metrics(text: String) -> Reply {
     let mut reply = Response::new(Body::from(Bytes::from(text)));
     let kind = HeaderValue::from_static("application/openmetrics-text; version=1.0.0; charset=utf-8");

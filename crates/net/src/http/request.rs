@@ -1,4 +1,4 @@
-//! What a request says beside its path: parameters, and JSON in its body.
+//! Parses query parameters and JSON request bodies.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -12,7 +12,7 @@ use super::reply::Refusal;
 use netbelt_machines::defaults::{MAX_REQUEST_TIMEOUT, MIN_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
 use netbelt_machines::node_id::{InvalidNodeId, NodeId};
 
-/// The parameters behind the `?`, decoded.
+/// Decoded query parameters.
 pub(super) struct Parameters<'a>(Vec<(&'a str, Cow<'a, str>)>);
 
 impl<'a> Parameters<'a> {
@@ -52,7 +52,7 @@ impl<'a> Parameters<'a> {
     }
 }
 
-/// Text that was percent-encoded to stand in a path or a query; `what` it is.
+/// Decodes percent-encoded text from a path or query. `what` names the text in error messages.
 pub(super) fn decoded<'a>(what: &str, encoded: &'a str) -> Result<Cow<'a, str>, Refusal> {
     let refuse = |why: &str| Refusal::new(StatusCode::BAD_REQUEST, &format!("{what} {why}"));
     let is_byte = |after: &str| after.len() >= 2 && after.bytes().take(2).all(|digit| digit.is_ascii_hexdigit());
@@ -65,15 +65,14 @@ pub(super) fn decoded<'a>(what: &str, encoded: &'a str) -> Result<Cow<'a, str>, 
     percent_decode_str(encoded).decode_utf8().map_err(|_| refuse("is not UTF-8"))
 }
 
-/// The name of a node.
 pub(super) fn node_id(text: &str) -> Result<NodeId, Refusal> {
     text.parse().map_err(|error: InvalidNodeId| Refusal::new(StatusCode::BAD_REQUEST, &error.to_string()))
 }
 
-/// What is said in JSON, in an object.
+/// Parses `body` as a JSON object.
 pub(super) fn from_json<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Refusal> {
     let refuse = |why: &dyn Display| Refusal::new(StatusCode::BAD_REQUEST, &format!("bad JSON: {why}"));
-    // An array of the values in their order would do, too, for serde.
+    // Reject arrays explicitly, because serde would accept an array as the fields of a struct.
     if body.trim_ascii_start().first() == Some(&b'[') {
         return Err(refuse(&"expected an object, but this is an array"));
     }

@@ -1,8 +1,8 @@
-//! Connections: how many, how long, how large.
+//! The HTTP server. It limits the number of connections, their duration and their header size.
 //!
-//! Clients may take all places but those of the doorstep: whoever comes when they are taken is let in there, and says at once
-//! what he wants. A peer, and whoever asks how the node is, is served, everybody else is told that there is no place. The
-//! doorstep has room for the latest few that came, so that nobody can take it by standing still.
+//! A few overflow slots are reserved for connections that arrive when all regular slots are in use. Such a connection must send its request
+//! promptly. Peer, health and metrics requests are served, and all other requests get a 503 response. The newest overflow connection evicts
+//! the oldest, so idle connections cannot block these slots.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -29,8 +29,7 @@ use netbelt_machines::defaults::{
     ACCEPT_PAUSE, CLIENT_STALL, DOORSTEP, DOORSTEP_TIMEOUT, HEADER_TIMEOUT, MAX_CONNECTIONS, MAX_HEADER_BYTES,
 };
 
-/// Serves connections with `handle` until `stop`; then takes no more and returns once those in hand have got their
-/// answer.
+/// Serves connections with `handle` until `stop` is cancelled. Then stops accepting, and returns when the requests in flight are finished.
 pub async fn serve<H>(listener: TcpListener, handle: H, stop: CancellationToken)
 where
     H: AsyncHandler,
@@ -64,14 +63,14 @@ where
     connections.recv().await;
 }
 
-/// The latest connections that found no place.
+/// The most recent connections that found no free regular slot.
 struct Doorstep {
     size: usize,
     latest: VecDeque<JoinHandle<()>>,
 }
 
 impl Doorstep {
-    /// Hangs up on whoever has been there for longest, when it is full: then his file is free, too.
+    /// Closes the oldest overflow connection if all overflow slots are in use. Waits until its file descriptor is released.
     async fn make_room(&mut self) {
         self.latest.retain(|visitor| !visitor.is_finished());
         while self.latest.len() >= self.size
@@ -83,10 +82,10 @@ impl Doorstep {
     }
 }
 
-/// Who must always get through: peers, and whoever asks how the node is.
+/// Paths that are served even when all regular connection slots are in use.
 const ALWAYS: [&str; 5] = [upgrade::PATH, "/health", "/livez", "/readyz", "/metrics"];
 
-/// There is no place: serves what must get through, says so to everybody else.
+/// Serves an overflow connection if it requests a priority path, and rejects it otherwise.
 async fn serve_at_the_door<H: AsyncHandler>(stream: TcpStream, handle: H, stop: CancellationToken) {
     let mut head = [0; 32];
     let came = tokio::select! {
@@ -101,19 +100,18 @@ async fn serve_at_the_door<H: AsyncHandler>(stream: TcpStream, handle: H, stop: 
     }
 }
 
-/// Looks at the beginning of a request, which comes in one piece.
+/// Returns true if `head` starts a GET or HEAD request for a priority path. Assumes that the request line arrived in one piece.
 fn must_get_through(head: &[u8]) -> bool {
     let target = head.strip_prefix(b"GET ").or_else(|| head.strip_prefix(b"HEAD "));
     let end = target.and_then(|target| target.iter().position(|byte| matches!(byte, b' ' | b'?')));
     target.zip(end).is_some_and(|(target, end)| ALWAYS.iter().any(|path| path.as_bytes() == &target[..end]))
 }
 
-/// How a connection is served.
 #[derive(Clone, Copy, Debug)]
 struct Terms {
-    /// Time for a request's head to arrive.
+    /// Time limit for receiving a request head.
     head: Duration,
-    /// Whether it may ask more than once.
+    /// Whether the connection may send more than one request.
     keep_alive: bool,
 }
 
@@ -122,9 +120,9 @@ impl Terms {
     const AT_THE_DOOR: Self = Self { head: DOORSTEP_TIMEOUT, keep_alive: false };
 }
 
-/// Answers requests. Cloned for each connection.
+/// An HTTP request handler. The server clones it for each connection.
 pub trait AsyncHandler: Clone + Send + 'static {
-    /// Answers one request; it came over loopback, or it did not.
+    /// Handles one request. `on_loopback` is true if the request arrived on a loopback address.
     fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> impl Future<Output = Reply> + Send;
 }
 
@@ -167,7 +165,7 @@ async fn serve_connection<H: AsyncHandler>(stream: TcpStream, handle: H, terms: 
     }
 }
 
-/// All places are taken: says so and hangs up.
+/// Sends a 503 "too many connections" response and closes the connection.
 async fn refuse(mut stream: TcpStream) {
     const BODY: &str = r#"{"error":"too many connections"}"#;
     let answer = format!(
@@ -178,7 +176,7 @@ async fn refuse(mut stream: TcpStream) {
     let _ = tokio::time::timeout(ACCEPT_PAUSE, async {
         stream.write_all(answer.as_bytes()).await?;
         stream.shutdown().await?;
-        // To close with a request unread would take the answer back.
+        // Drain the request. Closing a socket with unread data resets the connection, which could discard the response.
         tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
     })
     .await;

@@ -1,4 +1,4 @@
-//! A TCP connection under HTTP: its options, and what a request says of where it goes.
+//! Socket options and the `Host` header for HTTP connections.
 
 use std::time::Duration;
 
@@ -8,8 +8,7 @@ use tokio::net::TcpStream;
 use crate::net::address;
 use crate::net::link::KEEP_ALIVE;
 
-/// Small answers leave at once, a peer that vanished is noticed, and so is one that has taken nothing of what it was
-/// sent for the time `stall` (TCP_USER_TIMEOUT).
+/// Enables `TCP_NODELAY` and keep-alive. Sets `TCP_USER_TIMEOUT`, so the connection fails if the peer accepts no data for `stall`.
 pub(super) fn prepare(stream: &TcpStream, stall: Duration) {
     let keep_alive = TcpKeepalive::new().with_time(KEEP_ALIVE).with_interval(KEEP_ALIVE / 5).with_retries(3);
     let socket = SockRef::from(stream);
@@ -22,7 +21,7 @@ pub(super) fn prepare(stream: &TcpStream, stall: Duration) {
     }
 }
 
-/// What a request says of where it goes: on loopback the address itself, since a node there trusts few names.
+/// Returns the value of the `Host` header. On loopback this is the IP address and port, because a node on loopback rejects most host names.
 pub(super) fn host_header(stream: &TcpStream, addr: &str) -> String {
     let peer = stream.peer_addr().ok().filter(|peer| peer.ip().to_canonical().is_loopback());
     peer.map_or_else(|| address::without_zone(addr), |peer| peer.to_string())

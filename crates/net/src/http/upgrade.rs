@@ -1,24 +1,23 @@
-//! From an HTTP connection to a peer's link, on the same port.
+//! Upgrades an HTTP connection to a peer link, so that clients and peers share one port.
 //!
 //! ```text
 //! GET /peer HTTP/1.1
 //! connection: upgrade
-//! upgrade: netbelt-raft/2   what it speaks
-//! netbelt-from: n2          who dials
-//! netbelt-to: n1            whom it believes to reach; without it this is a question, answered by netbelt-is alone
-//! netbelt-addr: HOST:PORT   where it can be dialled in turn, if it knows
-//! netbelt-version: 0.1.0    the netbelt that it runs
-//! netbelt-format: 2         the format of its data directory
+//! upgrade: netbelt-raft/2   the dialler's protocol
+//! netbelt-from: n2          the dialler's name
+//! netbelt-to: n1            the expected name of the receiver; omitted in a name query
+//! netbelt-addr: HOST:PORT   the dialler's own address, if known
+//! netbelt-version: 0.1.0    the dialler's netbelt version
+//! netbelt-format: 2         the format of the dialler's data directory
 //! ```
 //!
-//! and what else the protocol has nodes say of themselves: its `Admission` looks at that. The answer is 101, and from then on the
-//! dialler sends [envelopes](netbelt_machines::wire::envelope). A wrong name is refused with the reason, so that a mistaken `--peer` is found
-//! at once.
+//! A protocol can add more headers, which its `Admission` checks. After the response 101, the dialler sends
+//! [envelopes](netbelt_machines::wire::envelope). A wrong name is rejected with a reason, so a mistake in `--peer` is found immediately.
 //!
-//! A node that knows where a peer is and not what it is called asks: the answer to that is 200, and has `netbelt-is: n1`.
+//! A node that knows only a peer's address sends a name query. The response is 200 with a header such as `netbelt-is: n1`.
 //!
-//! The number behind the name of what is spoken is the protocol's. A node that speaks several offers all of them, separated by
-//! commas, and is answered with the one that is taken, or with 426.
+//! The number after the protocol name is the protocol version. A dialler that supports several versions lists them, separated by commas.
+//! The response names the selected version, or has status 426.
 
 use std::{fmt, io};
 
@@ -44,7 +43,7 @@ use netbelt_machines::node_id::NodeId;
 /// The path that peers dial.
 pub(super) const PATH: &str = "/peer";
 
-/// Longest version that is remembered of a peer.
+/// Maximum length of a peer's version string. A longer string is ignored.
 const MAX_VERSION_BYTES: usize = 64;
 
 const NETBELT: HeaderName = HeaderName::from_static("netbelt-version");
@@ -54,12 +53,11 @@ const TO: HeaderName = HeaderName::from_static("netbelt-to");
 const IS: HeaderName = HeaderName::from_static("netbelt-is");
 const ADDR: HeaderName = HeaderName::from_static("netbelt-addr");
 
-/// What peers speak on a link. As text, and in the upgrade: `netbelt-raft/2`.
+/// The name and version of a peer protocol, formatted like `netbelt-raft/2`.
 #[derive(Clone, Copy, Debug)]
 pub struct PeerProtocol {
-    /// Its name.
     pub name: &'static str,
-    /// It counts up with what it says.
+    /// The protocol version, which increases when the messages change.
     pub number: u32,
 }
 
@@ -68,7 +66,7 @@ impl PeerProtocol {
         HeaderValue::try_from(self.to_string()).expect("a name and a number are a header's value")
     }
 
-    /// Whether this is its name, whatever the number is.
+    /// Returns true if `offered` names this protocol, in any version.
     fn is_name_of(self, offered: &str) -> bool {
         offered.strip_prefix(self.name).is_some_and(|rest| rest.starts_with('/'))
     }
@@ -80,28 +78,27 @@ impl fmt::Display for PeerProtocol {
     }
 }
 
-/// Whom a protocol's node lets in.
+/// Decides which incoming peer connections a node accepts.
 pub(super) trait Admission {
-    /// What its peers speak.
     const PROTOCOL: PeerProtocol;
 
-    /// What a peer says of itself beside its name.
+    /// The identity data that a peer sends in addition to its name.
     type Hello;
 
-    /// What the protocol calls a peer.
+    /// The protocol's type for peer ids.
     type Peer: Copy;
 
-    /// This node.
+    /// Returns the name of this node.
     fn id(&self) -> NodeId;
 
-    /// What the protocol calls the peer of that name, which was let in.
+    /// Converts the name of an accepted peer into the protocol's peer id.
     fn peer(from: NodeId) -> Self::Peer;
 
-    /// What the headers say of a peer; the error tells what it should have said.
+    /// Parses a peer's identity from `headers`. The error message describes the missing headers.
     fn hello_in(headers: &HeaderMap) -> Result<Self::Hello, &'static str>;
 
-    /// Takes `from`, which may say where it can be dialled in turn, and which netbelt it runs: then these are the headers by
-    /// which this node introduces itself. The error is the whole answer to a peer that is not taken.
+    /// Decides whether to accept peer `from`, which may have sent its own address and version. Returns this node's identity headers, or the
+    /// complete error response if the peer is rejected.
     fn admit(
         &self,
         from: NodeId,
@@ -110,50 +107,48 @@ pub(super) trait Admission {
         version: Option<Version>,
     ) -> Result<HeaderMap, Box<Reply>>;
 
-    /// What this node says of itself to one that asks for its name; None: it is to be known by name.
+    /// Returns the headers for a response to a name query, or `None` if this node does not support name queries.
     fn introduction(&self) -> Option<HeaderMap> {
         None
     }
 
-    /// Waits until this node is connected to `from`, too. Returns false if that takes too long.
+    /// Waits until this node also has an outgoing connection to `from`. Returns false on timeout.
     fn until_reached(&self, _from: NodeId) -> impl Future<Output = bool> + Send {
         std::future::ready(true)
     }
 
-    /// Waits until `from`, which was let in, is to be heard no more, and says so; for ever, where that never happens.
+    /// Waits until the accepted peer `from` must be disconnected, and logs the reason. The default implementation never returns.
     fn until_unwanted(&self, _from: NodeId) -> impl Future<Output = ()> + Send {
         std::future::pending()
     }
 
-    /// `from` was hung up on for what it sent, or its stream failed; it had been there for a while, or not.
+    /// Called when the stream from `from` has failed or contained invalid data. The flag is true if the link had been up for a while.
     fn hung_up(&self, from: NodeId, why: &str, _was_there: bool) {
         tracing::info!("disconnected {from}: {why}");
     }
 }
 
-/// Which netbelt a node runs, and the format of its data directory.
+/// A node's netbelt version and data directory format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Version {
-    /// The version of netbelt.
     pub netbelt: String,
-    /// The format of the data directory.
     pub data_format: u32,
 }
 
 impl Version {
-    /// This node's.
+    /// Returns the version of this node.
     pub(super) fn own() -> Self {
         Self { netbelt: VERSION.to_owned(), data_format: FORMAT }
     }
 
-    /// Adds this node's to headers.
+    /// Writes the version of this node into `headers`.
     pub(super) fn put_own(headers: &mut HeaderMap) {
         headers.insert(NETBELT, HeaderValue::from_static(VERSION));
         headers.insert(DATA, HeaderValue::from(FORMAT));
     }
 
-    /// A peer's, if it says so.
+    /// Parses a peer's version from `headers`, if present and valid.
     pub(super) fn in_headers(headers: &HeaderMap) -> Option<Self> {
         let text = |header: &HeaderName| headers.get(header)?.to_str().ok();
         let (netbelt, data_format) = (text(&NETBELT)?, text(&DATA)?.parse().ok()?);
@@ -161,49 +156,33 @@ impl Version {
     }
 }
 
-/// Why a peer could not be reached.
+/// The reason why dialling a peer failed.
 #[derive(Debug, Error)]
 pub enum DialError {
-    /// No connection.
+    /// The TCP connection could not be established.
     #[error("{addr}: {source}")]
-    Connect {
-        /// Where to.
-        addr: String,
-        /// What the system said.
-        source: io::Error,
-    },
-    /// The connection was made and then failed.
+    Connect { addr: String, source: io::Error },
+    /// The HTTP exchange failed after the connection was established.
     #[error("{addr}: {source}")]
-    Http {
-        /// Where to.
-        addr: String,
-        /// What went wrong.
-        source: hyper::Error,
-    },
-    /// Whoever answers there does not take this node for a peer.
+    Http { addr: String, source: hyper::Error },
+    /// The node at `addr` did not accept this node as a peer.
     #[error("{addr} refused with {status}: {reason}")]
     Refused {
-        /// Where to.
         addr: String,
-        /// Its status.
         status: StatusCode,
-        /// Its reason.
         reason: String,
-        /// The reason as a code such as `duplicate-id`, if it has one.
+        /// A machine-readable error code such as `duplicate-id`, if the response contains one.
         code: Option<String>,
     },
-    /// No answer in time.
+    /// No response arrived in time.
     #[error("{addr} did not answer within {CONNECT_TIMEOUT:?}")]
-    TimedOut {
-        /// Where to.
-        addr: String,
-    },
+    TimedOut { addr: String },
 }
 
-/// Asks whoever is at `addr` for its name, as node `from`, which is at `place`: the name, and what else it says of itself.
+/// Queries the name of the node at `addr`. Returns the name and the response headers. `from` is this node's name and address.
 ///
 /// # Errors
-/// When nobody answers there in time, or somebody who speaks something else.
+/// Fails if no node responds in time, or if the node uses another protocol.
 pub(super) async fn ask(
     addr: &str,
     protocol: PeerProtocol,
@@ -221,8 +200,8 @@ pub(super) async fn ask(
     asked.unwrap_or_else(|_| Err(DialError::TimedOut { addr: addr.to_owned() }))
 }
 
-/// Connects to `to` at `addr` as node `from`, which is at `place` and adds to the headers what else it says of itself; to whoever
-/// is there, without a `to`. Returns the answer, and where the other was told that this node is, if it was.
+/// Sends an upgrade request for peer `to` to `addr`, or a name query if `to` is `None`. `introduce` adds protocol-specific headers. Returns
+/// the response and the address that this node advertised, if any.
 pub(super) async fn knock(
     addr: &str,
     protocol: PeerProtocol,
@@ -234,7 +213,7 @@ pub(super) async fn knock(
     let http = |source| DialError::Http { addr: addr.to_owned(), source };
     let stream = tcp::dial(addr).await.map_err(|source| DialError::Connect { addr: addr.to_owned(), source })?;
     prepare(&stream, PEER_STALL);
-    // A connection that is gone already tells so below.
+    // If the connection is already closed, the request below reports the error.
     let own = stream.local_addr().ok().zip(stream.peer_addr().ok()).map(|(local, remote)| place.toward(local, remote));
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(http)?;
     tokio::spawn(async move {
@@ -259,7 +238,7 @@ pub(super) async fn knock(
     Ok((sender.send_request(request).await.map_err(http)?, own))
 }
 
-/// Why a peer did not take this node.
+/// Reads a peer's error response into a `DialError::Refused`.
 pub(super) async fn refused(addr: &str, response: Response<Incoming>) -> DialError {
     let status = response.status();
     let body = Limited::new(response.into_body(), 4096).collect().await.map(http_body_util::Collected::to_bytes);
@@ -270,16 +249,16 @@ pub(super) async fn refused(addr: &str, response: Response<Incoming>) -> DialErr
     DialError::Refused { addr: addr.to_owned(), status, reason, code: field("code") }
 }
 
-/// The stream behind the answer 101.
+/// Returns the TCP stream of a connection that the peer has upgraded with status 101.
 pub(super) async fn into_stream(addr: &str, response: Response<Incoming>) -> Result<TcpStream, DialError> {
     let http = |source| DialError::Http { addr: addr.to_owned(), source };
     let upgraded = hyper::upgrade::on(response).await.map_err(http)?;
-    // What the peer might have said behind its answer is dropped: nothing comes back on a link but its end.
+    // Discard any bytes buffered after the response. Links are one-way, so the dialler reads only to detect the close.
     let parts = upgraded.downcast::<TokioIo<TcpStream>>().expect("it was made of one in knock");
     Ok(parts.io.into_inner())
 }
 
-/// Whether a peer asks to be let in. No browser can be made to ask so: the header is not a page's to set.
+/// Returns true if `request` is a peer's upgrade request. Web pages cannot forge one, because they cannot set the `Upgrade` header.
 pub(super) fn is_from_peer<B>(request: &Request<B>, protocol: PeerProtocol) -> bool {
     let is_it = |offered: &str| offered.trim() == protocol.to_string();
     request.uri().path() == PATH && offered(request).split(',').any(is_it)
@@ -289,7 +268,7 @@ fn offered<B>(request: &Request<B>) -> &str {
     request.headers().get(UPGRADE).and_then(|offered| offered.to_str().ok()).unwrap_or_default()
 }
 
-/// Answers a peer that dials this node. With the answer 101, `then` gets the peer's name and its stream.
+/// Responds to a peer's upgrade request. After a successful upgrade, calls `then` with the peer's name and stream.
 pub(super) fn accept<A: Admission, T>(
     request: Request<Incoming>,
     admission: &A,
