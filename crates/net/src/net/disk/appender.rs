@@ -1,9 +1,9 @@
-//! Appending to a segment: one write and one fdatasync a frame, past the page cache where the file system lets us.
+//! Appends frames to a segment with one write and one fdatasync each, using direct I/O where possible.
 //!
-//! Direct I/O writes whole blocks from aligned memory. So the appender keeps the block that is not full yet and writes
-//! it again with what follows, which is what the page cache would do, too. It spares the kernel the search for dirty
-//! pages: with three nodes on one machine a frame of 16 KiB is durable in about half the time, one of 320 bytes in nine
-//! tenths of it. Where direct I/O is not to be had (some file systems in memory, or on a network), the page cache does it.
+//! Direct I/O writes whole blocks from aligned memory. The appender therefore keeps the last partial block and rewrites it with the next
+//! frame, as the page cache would. Direct I/O saves the kernel's search for dirty pages. With three nodes on one host, a frame of 16 KiB
+//! becomes durable in about half the time, and a frame of 320 bytes in 90% of the time. File systems without direct I/O (some in-memory and
+//! network file systems) use the page cache.
 
 use std::fs::File;
 use std::io;
@@ -15,15 +15,15 @@ use super::segment::{BLOCK, Segment, open_direct};
 /// Writes at the end of one segment.
 #[derive(Debug)]
 pub(super) struct Appender {
-    /// Open for direct I/O, if the file system has it.
+    /// The segment opened for direct I/O, if the file system supports it.
     direct: Option<File>,
     blocks: Blocks,
-    /// How many bytes of the first block in `blocks` are on the disk already.
+    /// Number of bytes at the start of `blocks` that are already on the disk.
     kept: usize,
 }
 
 impl Appender {
-    /// Goes on at `offset` of `segment`.
+    /// Creates an appender that continues at `offset` of `segment`.
     pub(super) fn new(segment: &Segment, offset: u64) -> Result<Appender, Error> {
         let mut direct = open_direct(&segment.path, segment.size).map_err(Error::io("open", &segment.path))?;
         let kept = (offset % BLOCK as u64) as usize;
@@ -31,7 +31,7 @@ impl Appender {
         let block = blocks.first(BLOCK);
         let read = segment.file.read_exact_at(&mut block[..kept], offset - kept as u64);
         read.map_err(Error::io("read", &segment.path))?;
-        // Some file systems open the file and then refuse to write; the block is on the disk as it is.
+        // Some file systems accept `O_DIRECT` on open but reject writes. Test this by rewriting the block unchanged.
         if let Some(file) = &direct
             && kept > 0
         {
@@ -43,19 +43,19 @@ impl Appender {
         Ok(Appender { direct, blocks, kept })
     }
 
-    /// Whether it writes past the page cache.
+    /// Returns true if the appender uses direct I/O.
     #[cfg(test)]
     pub(super) const fn is_direct(&self) -> bool {
         self.direct.is_some()
     }
 
-    /// Makes `bytes` durable at `offset`, where the last call ended.
+    /// Writes `bytes` durably at `offset`, which must be where the previous append ended.
     pub(super) fn append(&mut self, segment: &Segment, bytes: &[u8], offset: u64) -> Result<(), Error> {
         let Some(file) = &self.direct else { return segment.write_durably(bytes, offset) };
         let end = self.kept + bytes.len();
         let blocks = self.blocks.first(end.next_multiple_of(BLOCK));
         blocks[self.kept..end].copy_from_slice(bytes);
-        blocks[end..].fill(0); // as the rest of the segment is
+        blocks[end..].fill(0); // unused space in a segment must stay zero
         let written = file.write_all_at(blocks, offset - self.kept as u64);
         written.map_err(Error::io("write to", &segment.path))?;
         file.sync_data().map_err(Error::io("make durable", &segment.path))?;
@@ -65,12 +65,12 @@ impl Appender {
     }
 }
 
-/// Memory that begins at a multiple of [`BLOCK`].
+/// A buffer aligned to [`BLOCK`].
 #[derive(Debug, Default)]
 struct Blocks(Vec<u8>);
 
 impl Blocks {
-    /// The first `len` bytes. What was in them before stays; growing is rare.
+    /// Returns the first `len` bytes. If the buffer has to grow, which is rare, the first block is preserved.
     fn first(&mut self, len: usize) -> &mut [u8] {
         if self.0.len() < len + BLOCK {
             let mut grown = vec![0; (len + BLOCK).next_power_of_two()];

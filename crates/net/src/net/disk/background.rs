@@ -1,8 +1,8 @@
-//! Work beside the log, without haste.
+//! Throttled background work for the log.
 //!
-//! A disk that is told to make a frame durable makes all durable that it has been given, and may discard what files that are
-//! removed took: a whole segment of zeros takes it some 20 ms, and so do a few removed segments. So what can wait is done a
-//! piece at a time, with pauses, until somebody waits for it.
+//! An fdatasync flushes all pending writes of the disk, and may also discard the blocks of removed files. A whole segment of zeros delays
+//! it by about 20 ms, and so do a few removed segments. Background work therefore runs in small steps with pauses, until a caller waits for
+//! the result.
 
 use std::io;
 use std::sync::Arc;
@@ -12,20 +12,20 @@ use std::time::Duration;
 
 use crate::threads;
 
-/// A thread that does such work. Dropped, it is waited for, lest it go on in a directory that the log has let go of.
+/// A background thread. Dropping it joins the thread, so that no work continues in the directory after the log is closed.
 #[derive(Debug)]
 pub(super) struct Background<T> {
     haste: Haste,
-    /// `None` once the outcome was taken.
+    /// `None` after the thread has been joined.
     thread: Option<JoinHandle<T>>,
 }
 
-/// Whether somebody waits for the work.
+/// Slows down background work. The flag is set when a caller waits for the result, which disables the pauses.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Haste(Arc<AtomicBool>);
 
 impl Haste {
-    /// Between two pieces of the work.
+    /// Sleeps between two steps of the work, unless a caller waits for the result.
     pub(super) fn pause(&self, length: Duration) {
         if !self.0.load(Ordering::Relaxed) {
             thread::park_timeout(length);
@@ -34,7 +34,7 @@ impl Haste {
 }
 
 impl<T: Send + 'static> Background<T> {
-    /// Starts the work; fails only if the system has no thread to give.
+    /// Runs `work` on a new thread. Fails only if the thread cannot be spawned.
     pub(super) fn start(name: &str, work: impl FnOnce(&Haste) -> T + Send + 'static) -> io::Result<Self> {
         let haste = Haste::default();
         let thread = threads::spawn(name, {
@@ -44,13 +44,12 @@ impl<T: Send + 'static> Background<T> {
         Ok(Self { haste, thread: Some(thread) })
     }
 
-    /// Waits for the outcome.
+    /// Disables the pauses and waits for the result.
     pub(super) fn finish(mut self) -> T {
         let thread = self.hurry().expect("taken here and in drop only");
         thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 
-    /// Whether there would be nothing to wait for.
     pub(super) fn is_finished(&self) -> bool {
         self.thread.as_ref().is_none_or(JoinHandle::is_finished)
     }

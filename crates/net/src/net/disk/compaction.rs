@@ -1,9 +1,9 @@
-//! Where a log begins that was compacted.
+//! Marker files that record where a compacted log starts.
 //!
-//! An empty file `00000000000000000007-0000004096.first` says that the log begins with the frame at offset 4096 of segment 7:
-//! its name is all there is to it, so it is there or it is not. It is durable before the first older segment goes. From then
-//! on those may go in any order, or come back from a crash: nobody reads them, and the next start removes what is left of
-//! them. Without such a file the log begins with segment 1, so that a first segment that was lost is missed.
+//! The empty file `00000000000000000007-0000004096.first` means that the log starts with the frame at offset 4096 of segment 7. All
+//! information is in the name, so creating a marker is atomic. The marker is durable before any older segment is removed. Older segments
+//! may then be removed in any order or reappear after a crash: they are never read, and the next start removes them. Without a marker the
+//! log must start with segment 1, so that a lost first segment is detected.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -14,23 +14,23 @@ use super::segment::{HEADER_BYTES, is_named, remove, sync_dir};
 
 const EXTENSION: &str = "first";
 
-/// Where the log in `dir` begins, if somebody said so: the latest that was said counts.
+/// Returns the start of the log according to the latest marker in `dir`, or `None` if there is no marker.
 pub(super) fn find(dir: &Path) -> Result<Option<LogOffset>, Error> {
     Ok(list(dir)?.pop().map(|(at, _)| at))
 }
 
-/// The log in `dir` begins at `at` from now on, also after a crash.
+/// Durably records that the log in `dir` starts at `at`.
 pub(super) fn set(dir: &Path, at: LogOffset) -> Result<(), Error> {
     let path = path(dir, at);
     File::create(&path).map_err(Error::io("create", &path))?;
     sync_dir(dir)?;
     for (_, older) in list(dir)?.into_iter().filter(|(other, _)| *other < at) {
-        let _ = remove(&older); // one that stays does no harm
+        let _ = remove(&older); // a leftover older marker is harmless
     }
     Ok(())
 }
 
-/// What has been said in `dir`, the latest last.
+/// Returns the marker files in `dir`, oldest first.
 fn list(dir: &Path) -> Result<Vec<(LogOffset, PathBuf)>, Error> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).map_err(Error::io("list", dir))? {
@@ -39,7 +39,7 @@ fn list(dir: &Path) -> Result<Vec<(LogOffset, PathBuf)>, Error> {
             let at = said_by(dir, &file).ok_or_else(|| Error::unknown(file.clone()))?;
             let said = fs::metadata(&file).map_err(Error::io("examine", &file))?;
             if said.len() > 0 {
-                return Err(Error::NewerFile { file }); // it says more than its name
+                return Err(Error::NewerFile { file }); // this version writes only empty markers
             }
             found.push((at, file));
         }
@@ -48,7 +48,7 @@ fn list(dir: &Path) -> Result<Vec<(LogOffset, PathBuf)>, Error> {
     Ok(found)
 }
 
-/// The offset that the name of `file` says. Earlier versions named a segment only, which a log then began with.
+/// Parses the name of a marker file. Markers of earlier versions name only a segment, and refer to its first frame.
 fn said_by(dir: &Path, file: &Path) -> Option<LogOffset> {
     let name = file.file_stem()?.to_str()?;
     let (at, named) = match name.split_once('-') {

@@ -1,4 +1,4 @@
-//! What can be wrong with a log and its disk.
+//! Errors of the durable log.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use netbelt_machines::defaults::DISK_PATIENCE;
 /// Why the log could not be opened or written.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The disk or the quota is full. What was acknowledged before is safe.
+    /// The disk is full or the quota is exceeded. Acknowledged writes are safe.
     #[error(
         "no space left to {doing} {}: {source}. Free some space, and restart this node; acknowledged writes are safe",
         path.display()
@@ -17,12 +17,10 @@ pub enum Error {
     NoSpace {
         /// The step that failed, as a verb.
         doing: &'static str,
-        /// The file or directory concerned.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
-    /// The system refused a step for another reason than space. The process should exit.
+    /// An I/O error other than lack of space. The process should exit.
     #[error(
         "cannot {doing} {}: {source}. Check the disk and the permissions, then restart this node",
         path.display()
@@ -30,12 +28,10 @@ pub enum Error {
     Io {
         /// The step that failed, as a verb.
         doing: &'static str,
-        /// The file or directory concerned.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
-    /// A write is not done, and shows no sign that it will be.
+    /// The disk has stalled: a write did not finish in time.
     #[error(
         "the disk did not finish a write within {DISK_PATIENCE:?}, so the node stops without waiting for it. Acknowledged writes are \
          safe"
@@ -48,11 +44,9 @@ pub enum Error {
         file.display()
     )]
     Corrupt {
-        /// The segment's file.
         file: PathBuf,
-        /// Where the damage was found, in bytes from the start of the file.
+        /// Offset of the damage, in bytes from the start of the file.
         offset: u64,
-        /// What is wrong there.
         why: &'static str,
     },
     /// The segment was written by a newer version of this program.
@@ -62,32 +56,25 @@ pub enum Error {
         file.display()
     )]
     NewerFormat {
-        /// The segment's file.
         file: PathBuf,
-        /// The version in its header.
+        /// Format version in the segment's header.
         version: u8,
         /// The newest version that this program reads.
         supported: u8,
     },
-    /// A file of a kind that this program does not know.
+    /// The directory contains a kind of log file that only a newer version writes.
     #[error(
         "{} was written by a newer version of netbelt, because this netbelt has no such file in a log. Start that version, or a \
          later one",
         file.display()
     )]
-    NewerFile {
-        /// The file.
-        file: PathBuf,
-    },
-    /// A `.log` or `.first` file with another name than such files have: perhaps a renamed one, so it is not passed over.
+    NewerFile { file: PathBuf },
+    /// A `.log` or `.first` file has an invalid name. It may be a renamed part of the log, so it is not ignored.
     #[error(
         "{} is not named like a file of the log: give it its name back, or, if it never belonged here, move it elsewhere",
         file.display()
     )]
-    UnknownFile {
-        /// The file.
-        file: PathBuf,
-    },
+    UnknownFile { file: PathBuf },
     /// The batch does not fit into a segment. Nothing was written.
     #[error(
         "a batch of {bytes} bytes does not fit into a segment, which takes {max}: split it, or use larger segments"
@@ -104,21 +91,15 @@ pub enum Error {
         Options::MIN_SEGMENT_BYTES,
         Options::MAX_SEGMENT_BYTES
     )]
-    SegmentBytes {
-        /// The size asked for.
-        given: u64,
-    },
-    /// An earlier append failed, and the log takes no more.
+    SegmentBytes { given: u64 },
+    /// An earlier append failed, so the log accepts no more records.
     #[error("the log in {} takes no more records since a write failed: restart this node", dir.display())]
-    Failed {
-        /// The log's directory.
-        dir: PathBuf,
-    },
+    Failed { dir: PathBuf },
 }
 
 impl Error {
-    /// What to say of a file of the log that is not named like one. A newer version that has more to say in a name says it
-    /// behind what there is, as in `00000000000000000007-0000004096-2.first` or `00000000000000000007.log2`.
+    /// Returns the error for a log file with an unexpected name. A name that extends the known pattern is attributed to a newer version,
+    /// for example `00000000000000000007-0000004096-2.first` or `00000000000000000007.log2`.
     pub(super) fn unknown(file: PathBuf) -> Error {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         let (stem, _) = name.rsplit_once('.').unwrap_or((&name, ""));
@@ -131,7 +112,7 @@ impl Error {
         if is_longer { Error::NewerFile { file } } else { Error::UnknownFile { file } }
     }
 
-    /// Turns the system's answer to `doing` something with `path` into an error; for use with `map_err`.
+    /// Returns a `map_err` closure that adds the operation and path to an I/O error, and detects a full disk.
     pub(super) fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
         move |source| {
             let path = path.to_path_buf();

@@ -1,18 +1,17 @@
-//! The bytes of one durable write. Pure: slices in, verdicts out.
+//! Encodes and checks frames, without I/O. A frame is the unit of one durable write.
 //!
-//! A frame carries two CRC-32Cs. Both begin with the segment's salt and number and the frame's own offset, length and
-//! predecessor; `crc` then covers the body with its padding, `check` covers `crc`. With `check`, the header stands on
-//! its own: the search for a frame behind a damaged one costs a few bytes of checksum a step, whatever the bytes look
-//! like, and it recognises a frame whose body is damaged too.
+//! A frame has two CRC-32Cs. Both start from the segment's salt and number and the frame's offset, length and predecessor. `crc` also
+//! covers the padded body, and `check` also covers `crc`. With `check`, a header can be verified without its body. The search for a frame
+//! after a damaged one therefore checksums only a few bytes per step, and also finds a frame whose body is damaged.
 
 use std::ops::{Deref, Range};
 
 use crc32c::{crc32c, crc32c_append};
 
-/// `len`, `prev`, `crc`, `check`.
+/// Size of the four header fields `len`, `prev`, `crc` and `check`.
 pub(super) const HEADER_BYTES: usize = 16;
 
-/// Where a frame begins: later ones have larger offsets.
+/// The position of a frame in the log. Later frames compare greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogOffset {
     pub(super) segment: u64,
@@ -20,13 +19,13 @@ pub struct LogOffset {
     pub(super) offset: u64,
 }
 
-/// Frames start at multiples of this, which is what makes the search for one cheap.
+/// Frames start at multiples of this value, which makes the search for a frame cheap.
 const ALIGN: usize = 8;
 
-/// Zeros to compare with, and to write, past the page cache too.
+/// A buffer of zeros for comparisons and writes, including direct I/O.
 pub(super) static ZEROS: Zeros = Zeros([0; 256 << 10]);
 
-/// Zeros in a place that direct I/O takes them from.
+/// Zero bytes with the alignment that direct I/O requires.
 #[repr(align(4096))]
 pub(super) struct Zeros([u8; 256 << 10]);
 
@@ -38,12 +37,12 @@ impl Deref for Zeros {
     }
 }
 
-/// `len` rounded up to where a next frame may start.
+/// Rounds `len` up to the frame alignment.
 pub(super) fn padded(len: usize) -> usize {
     len.next_multiple_of(ALIGN)
 }
 
-/// What every checksum of a segment starts from. A frame copied to another segment, or stored in a value, fails it.
+/// The initial value of all checksums in a segment. It makes a frame invalid if copied to another segment or stored in a value.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Seal(u32);
 
@@ -58,7 +57,7 @@ impl Seal {
     }
 }
 
-/// Writes the header into the first bytes of a padded `frame` bound for `offset`; returns its `crc`, the next `prev`.
+/// Writes the header at the start of a padded `frame` that will be stored at `offset`. Returns `crc`, the next frame's `prev`.
 pub(super) fn seal(frame: &mut [u8], body_len: usize, seal: Seal, offset: u64, prev: u32) -> u32 {
     let len = u32::try_from(body_len).expect("a batch fits into a segment, and a segment's size into u32");
     let place = seal.place(offset, len, prev);
@@ -71,31 +70,30 @@ pub(super) fn seal(frame: &mut [u8], body_len: usize, seal: Seal, offset: u64, p
     crc
 }
 
-/// What a segment holds.
+/// The result of scanning a segment.
 #[derive(Debug)]
 pub(super) struct Scan {
-    /// Where the bodies of the whole frames are.
+    /// Byte ranges of the bodies of the intact frames.
     pub(super) bodies: Vec<Range<usize>>,
-    /// Where they end.
+    /// Offset just after the last intact frame.
     pub(super) end: usize,
-    /// The `crc` of the last of them, or what the scan was given.
+    /// The `crc` of the last intact frame, or the initial `chain` value if there is no such frame.
     pub(super) chain: u32,
-    /// What follows.
     pub(super) rest: Rest,
 }
 
-/// What follows the last whole frame.
+/// The state of the bytes after the last intact frame.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Rest {
-    /// Nothing was ever written here.
+    /// All zeros, as in unused space.
     Zeros,
-    /// Something, but no trace of a frame that started later than the damage: one torn write can leave this.
+    /// Invalid data with no later frame after it, which a single torn write can cause.
     Torn,
-    /// What no torn write can leave.
+    /// Damage that a torn write cannot cause.
     Damaged(&'static str),
 }
 
-/// Reads frames from `start` as long as they are whole and each follows the one before; `chain` precedes the first.
+/// Reads frames from `start` while they are intact and correctly chained. `chain` is the expected `prev` of the first frame.
 pub(super) fn scan(segment: &[u8], start: usize, seal: Seal, chain: u32) -> Scan {
     let mut bodies = Vec::new();
     let (mut end, mut chain) = (start, chain);
@@ -119,8 +117,8 @@ pub(super) fn scan(segment: &[u8], start: usize, seal: Seal, chain: u32) -> Scan
     Scan { bodies, end, chain, rest }
 }
 
-/// Judges damage by what starts at or after `from`: the frame after the damaged one was written only once the damaged
-/// one was durable, so its header alone is proof, and its body does not matter.
+/// Classifies damage as a torn write unless a valid frame header starts at or after `from`. A later header proves that the damaged frame
+/// was once durable, even if the later frame's body is damaged.
 fn torn_unless_followed(segment: &[u8], from: usize, seal: Seal) -> Rest {
     match (from..segment.len()).step_by(ALIGN).any(|at| Header::read(segment, at, seal).is_some()) {
         true => Rest::Damaged("a frame that later ones follow fails its checksum"),
@@ -128,12 +126,12 @@ fn torn_unless_followed(segment: &[u8], from: usize, seal: Seal) -> Rest {
     }
 }
 
-/// A header whose `check` holds.
+/// A frame header with a valid `check`.
 struct Header {
     len: u32,
     prev: u32,
     crc: u32,
-    /// Where the frame ends, within the segment.
+    /// Offset of the end of the frame in the segment.
     end: usize,
 }
 
@@ -142,8 +140,8 @@ impl Header {
         let header = segment.get(at..at + HEADER_BYTES)?;
         let field = |i: usize| u32::from_le_bytes(header[4 * i..4 * i + 4].try_into().expect("four bytes"));
         let (len, prev, crc, check) = (field(0), field(1), field(2), field(3));
-        // The one length read from the disk, bounded before anything is computed from it. Segments and offsets are
-        // multiples of 8, so that the padding fits where the body does.
+        // `len` comes from the disk, so check its bounds before using it. Segment sizes and offsets are multiples of 8, so the padding fits
+        // whenever the body fits.
         if len == 0 || len as usize > segment.len() - at - HEADER_BYTES {
             return None;
         }

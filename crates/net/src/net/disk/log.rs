@@ -1,4 +1,4 @@
-//! The life of a batch on its way to the disk.
+//! Batches of records, and the write path of the log.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -13,20 +13,19 @@ use super::options::Options;
 use super::reserve::{Keeper, Reserve};
 use super::segment::{self, Filling, Removing, Segment};
 
-/// Records that become durable together: all of them or none.
+/// Records that become durable atomically.
 ///
-/// Make one and reuse it: [`Log::append`] empties it and keeps its memory.
+/// Reuse a batch to avoid allocations: [`Log::append`] empties the batch and keeps its buffer.
 #[derive(Debug)]
 pub struct Batch {
-    /// A frame in the making: room for the header, then the body.
+    /// The frame being built: space for the header, followed by the body.
     pub(super) frame: BytesMut,
 }
 
 impl Batch {
-    /// What a record costs in a batch beside its own bytes.
+    /// Size of the length prefix of each record, in bytes.
     pub const RECORD_OVERHEAD: usize = 4;
 
-    /// An empty batch.
     pub fn new() -> Batch {
         Batch { frame: BytesMut::zeroed(frame::HEADER_BYTES) }
     }
@@ -36,33 +35,32 @@ impl Batch {
         self.push_with(|buffer| buffer.put_slice(record));
     }
 
-    /// Adds the record that `encode` writes at the end of the buffer, sparing a copy.
+    /// Adds a record that `encode` appends directly to the buffer, which avoids a copy.
     ///
     /// # Panics
     ///
-    /// If `encode` takes away bytes that it did not write.
+    /// If `encode` removes bytes that it did not write.
     pub fn push_with(&mut self, encode: impl FnOnce(&mut BytesMut)) {
         let at = self.frame.len();
         self.frame.put_u32_le(0);
         encode(&mut self.frame);
         let start = at + Batch::RECORD_OVERHEAD;
         assert!(self.frame.len() >= start, "an encoder may only add bytes to the batch");
-        // A length past u32 saturates: such a batch is larger than any segment, and append refuses it.
+        // Saturating is safe: such a batch is larger than any segment, so `append` rejects it.
         let len = u32::try_from(self.frame.len() - start).unwrap_or(u32::MAX);
         self.frame[at..start].copy_from_slice(&len.to_le_bytes());
     }
 
-    /// Size in bytes, [`Batch::RECORD_OVERHEAD`] included: what [`Log::max_batch_bytes`] limits.
+    /// Returns the size in bytes, including [`Batch::RECORD_OVERHEAD`]. [`Log::max_batch_bytes`] limits this size.
     pub fn bytes(&self) -> usize {
         self.frame.len() - frame::HEADER_BYTES
     }
 
-    /// Whether the batch holds no record.
     pub fn is_empty(&self) -> bool {
         self.bytes() == 0
     }
 
-    /// Drops the records and keeps the memory.
+    /// Removes all records and keeps the buffer.
     pub fn clear(&mut self) {
         self.frame.truncate(frame::HEADER_BYTES);
     }
@@ -74,44 +72,43 @@ impl Default for Batch {
     }
 }
 
-/// An open log, ready for the next batch. Every call blocks on the disk, so it belongs on a thread of its own.
+/// A log that is open for appending. Its methods block on the disk, so use it on a dedicated thread.
 #[derive(Debug)]
 pub struct Log {
     pub(super) dir: PathBuf,
     pub(super) options: Options,
     pub(super) segment: Segment,
     pub(super) appender: Appender,
-    /// Where the next frame goes in `segment`.
+    /// Offset of the next frame in `segment`.
     pub(super) offset: u64,
-    /// The checksum of the last frame, which the next one repeats.
+    /// Checksum of the last frame, which the next frame stores as `prev`.
     pub(super) chain: u32,
-    /// The next segment's file, filled in the background while this one still has room.
+    /// The next segment's file, which is filled with zeros in the background before it is needed.
     pub(super) filling: Option<Filling>,
-    /// Where the log begins.
+    /// Position of the first frame of the log.
     pub(super) first: LogOffset,
-    /// Segments from before it, on their way out.
+    /// Background removal of the segments before `first`.
     pub(super) removing: Removing,
-    /// What is kept back for a full disk, if anything is.
+    /// The reserve for a full disk, if enabled.
     pub(super) keeper: Option<Keeper>,
     pub(super) failed: bool,
 }
 
 impl Log {
-    /// Keeps space back from now on, as `reserve` says.
+    /// Starts to reserve disk space for a snapshot of the size set in `reserve`.
     pub fn keep(&mut self, reserve: Reserve) {
         let mut keeper = Keeper::new(&self.dir, self.options.segment_bytes, reserve);
         keeper.tend();
         self.keeper = Some(keeper);
     }
 
-    /// Makes `batch` durable with one write and one fdatasync, then empties it; says where it is. An empty batch costs
-    /// nothing, and is nowhere.
+    /// Makes `batch` durable with one write and one fdatasync, empties it and returns its position. Returns `None` for an empty batch.
     ///
     /// # Errors
     ///
-    /// [`Error::BatchTooLarge`] comes before anything is written, and the log goes on. After any other error it is
-    /// unknown how much of the batch reached the disk, the batch is spent, and every later call answers
-    /// [`Error::Failed`]: a second fsync could succeed without having written the pages that the first one lost.
+    /// After [`Error::BatchTooLarge`], nothing was written and the log remains usable. After any other error, part of the batch may be on
+    /// the disk, the batch must be discarded, and all later calls return [`Error::Failed`]. A retry would be unsafe, because a second fsync
+    /// can succeed without writing the pages that the first one lost.
     pub fn append(&mut self, batch: &mut Batch) -> Result<Option<LogOffset>, Error> {
         if self.failed {
             return Err(Error::Failed { dir: self.dir.clone() });
@@ -129,16 +126,15 @@ impl Log {
         Ok(Some(at))
     }
 
-    /// The largest [`Batch::bytes`] that [`Log::append`] takes: one that fills a segment. Split what is larger.
+    /// Returns the largest [`Batch::bytes`] that [`Log::append`] accepts. A batch of this size fills a segment.
     pub fn max_batch_bytes(&self) -> usize {
         self.options.segment_bytes as usize - segment::HEADER_BYTES - frame::HEADER_BYTES
     }
 
-    /// Has the log begin with the batch at `at`: what was written before is not read back any more, and segments that
-    /// hold nothing else are removed in the background.
+    /// Discards all batches before `at`. Segments that hold only discarded batches are removed in the background.
     ///
     /// # Errors
-    /// When the disk refuses. The log may go on: a full disk leaves it as long as it was.
+    /// If the marker file cannot be written. The log remains usable, and a full disk leaves it uncompacted.
     pub fn compact_to(&mut self, at: LogOffset) -> Result<(), Error> {
         assert!(
             at <= LogOffset { segment: self.segment.number, offset: self.offset },
@@ -150,7 +146,7 @@ impl Log {
             self.first = at;
             if let Some(keeper) = &mut self.keeper {
                 if keeper.has_spent() {
-                    // What is kept back comes first, before the log has grown into the room that is made here.
+                    // Wait for the removal, so that the reserve gets the freed space before the log grows into it.
                     self.removing.finish();
                 }
                 keeper.on_shorter_log();
@@ -159,7 +155,7 @@ impl Log {
         Ok(())
     }
 
-    /// How many segments the log has.
+    /// Returns the number of segments in the log.
     pub const fn segments(&self) -> u64 {
         self.segment.number + 1 - self.first.segment
     }
@@ -176,19 +172,19 @@ impl Log {
         self.appender.append(&self.segment, frame, self.offset)?;
         self.chain = crc;
         self.offset += size;
-        // Filling takes a while, so it begins long before this segment is full: at once in a log that grows, whose next
-        // segment may be wanted early. Without a thread, rotation does it.
+        // Filling is slow, so start early: when the first segment is half full, and immediately in later segments. If the thread cannot be
+        // spawned, `rotate` fills the file itself.
         if self.filling.is_none() && (self.segment.number > 1 || self.offset > self.segment.size / 2) {
             self.filling = Filling::start(&self.dir, self.options.segment_bytes).ok();
         }
-        // Old segments make room for it.
+        // Resize the reserve only after old segments have been removed, because it may need their space.
         if self.removing.is_finished() {
             self.keeper.iter_mut().for_each(Keeper::tend);
         }
         Ok(at)
     }
 
-    /// Moves to the next segment. A full disk shows here, and nowhere else.
+    /// Switches to the next segment. Segments are preallocated, so an append detects a full disk only here.
     fn rotate(&mut self) -> Result<(), Error> {
         let filled = self.filled()?;
         self.segment = Segment::create(&self.dir, filled, self.segment.number + 1, self.options, self.chain)?;
@@ -198,11 +194,11 @@ impl Log {
         Ok(())
     }
 
-    /// A file for the next segment. On a full disk it waits for what is on its way out, and then takes what was kept back.
+    /// Returns a zero-filled file for the next segment. On a full disk, first waits for pending removals, then releases the reserve.
     fn filled(&mut self) -> Result<File, Error> {
         let fill = || segment::fill(&self.dir, self.options.segment_bytes, || ());
         let filled = match self.filling.take() {
-            // What failed in the background, some time ago, may succeed now.
+            // Retry a failed background fill, because its cause may have gone away.
             Some(filling) => filling.finish().or_else(|_| fill()),
             None => fill(),
         };

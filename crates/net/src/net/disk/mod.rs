@@ -1,32 +1,31 @@
-//! The durable log: batches of records go in, and what [`Log::append`] has acknowledged survives a power cut.
+//! The durable log. Every batch of records that [`Log::append`] has acknowledged survives a power cut.
 //!
 //! Reading order:
 //!
-//! - `log`: what a driver calls, and the life of a batch on its way to the disk;
-//! - `options`, `error`: what it decides, and what can go wrong;
-//! - `frame`: the bytes of one durable write, and how a reader tells a torn write from damage (pure);
-//! - `segment`: the files that hold frames, filled with zeros before they are used;
-//! - `background`: filling and removing them, without haste;
-//! - `appender`: one write and one fdatasync a frame;
-//! - `recovery`: reading a directory back, and the decision to boot, to cut or to refuse;
-//! - `compaction`: how a log comes to begin with a later one of its frames;
-//! - `reserve`: space kept back for the day on which the disk is full.
+//! - `log`: the API for drivers, and the write path;
+//! - `options`, `error`: configuration and errors;
+//! - `frame`: the format of one durable write, and how to distinguish a torn write from corruption (no I/O);
+//! - `segment`: the files that hold frames, which are filled with zeros before use;
+//! - `background`: throttled threads that fill and remove segments;
+//! - `appender`: one write and one fdatasync per frame;
+//! - `recovery`: reads the log back, truncates a torn tail and rejects corruption;
+//! - `compaction`: moves the start of the log to a later frame;
+//! - `reserve`: space reserved for compaction on a full disk.
 //!
-//! # The idea
+//! # Torn writes and corruption
 //!
-//! One frame is what one write and one fdatasync made durable, and the next frame is written only after that
-//! fdatasync returned. A power cut can therefore tear the last frame and no other. So a damaged frame with nothing
-//! after it is the torn tail of a write that nobody was told about: it is cut, and the cut is reported. A damaged
-//! frame with another one after it had been acknowledged: that is corruption, and the log refuses to open.
+//! Each frame is made durable by one write and one fdatasync, and the next frame is written only after that fdatasync has returned. A power
+//! cut can therefore tear only the last frame. A damaged last frame was never acknowledged, so recovery truncates it and reports this. A
+//! damaged frame that is followed by another frame was acknowledged, so the log is corrupt and fails to open.
 //!
-//! What this cannot see: rot within the very last frame looks like a torn write, and a log that lost whole frames
-//! from its end (a segment file deleted, a tail zeroed) looks like a shorter log.
+//! Two faults cannot be detected. Bit rot in the last frame looks like a torn write. A log that lost whole frames at its end (a deleted
+//! segment file, a zeroed tail) looks like a shorter log.
 //!
 //! # On disk
 //!
-//! A directory of segments `00000000000000000001.log`, `…2.log`, consecutive from 1, or from 7 when there is a file
-//! `00000000000000000007-0000004096.first`, each of a fixed size. All numbers are little-endian. The directory belongs to one
-//! [`Log`] at a time; keeping a second process out is the caller's part.
+//! The log is a directory of fixed-size segments with consecutive numbers: `00000000000000000001.log`, `…2.log`. The numbers start at 1,
+//! unless a marker file such as `00000000000000000007-0000004096.first` names a later segment. All integers are little-endian. Only one
+//! [`Log`] may use the directory at a time, and the caller must enforce this.
 //!
 //! ```text
 //! segment  magic 8 · format u8 · 0 · number u64 · salt u64 · size u64 · chain u32 · 0 · crc u32     (64 bytes)

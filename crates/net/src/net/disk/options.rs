@@ -1,25 +1,24 @@
-//! What whoever opens a log decides about it.
+//! Configuration of a log.
 
-/// What the driver decides about a log.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Size in bytes of the segments created from now on: a multiple of 8 between [`Options::MIN_SEGMENT_BYTES`] and
-    /// [`Options::MAX_SEGMENT_BYTES`]. Existing segments keep theirs.
+    /// Size in bytes of new segments: a multiple of 8 between [`Options::MIN_SEGMENT_BYTES`] and [`Options::MAX_SEGMENT_BYTES`]. Existing
+    /// segments keep their size.
     pub segment_bytes: u64,
-    /// A number that whoever chooses the stored values cannot guess; drawn afresh at each start. It enters every
-    /// checksum, so that no stored value can pass for a frame.
+    /// An unpredictable number, generated at each start. It is part of every checksum, so a client cannot store a value that looks like a
+    /// valid frame.
     pub salt: u64,
 }
 
 impl Options {
-    /// 16 MiB: filled in a fraction of a second even by a slow disk, and few files for a large log.
+    /// Even a slow disk fills 16 MiB in a fraction of a second, and a large log still needs few files.
     pub const DEFAULT_SEGMENT_BYTES: u64 = 16 << 20;
-    /// Room for the segment's header and a frame of a few small records.
+    /// Enough for the segment header and one frame with a few small records.
     pub const MIN_SEGMENT_BYTES: u64 = 256;
-    /// 1 GiB: recovery holds one segment in memory, and a damaged header must not make it ask for more.
+    /// Recovery holds one segment in memory. The limit of 1 GiB stops a damaged header from causing a larger allocation.
     pub const MAX_SEGMENT_BYTES: u64 = 1 << 30;
 
-    /// Segments of the default size.
+    /// Returns options with the default segment size.
     pub fn new(salt: u64) -> Options {
         Options { segment_bytes: Options::DEFAULT_SEGMENT_BYTES, salt }
     }

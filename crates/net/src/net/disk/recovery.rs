@@ -1,6 +1,6 @@
-//! Reading a directory back: whole batches are returned, a torn tail is cut, anything else is refused.
+//! Reads a log back. Intact batches are returned, a torn tail is truncated, and any other damage is an error.
 //!
-//! Nothing is written before the last segment has been judged, so that a refused log stays as it was found.
+//! Nothing is written until the last segment has been checked, so a rejected log stays unchanged.
 
 use std::path::{Path, PathBuf};
 use std::vec;
@@ -15,26 +15,25 @@ use super::log::Log;
 use super::options::Options;
 use super::segment::{self, Access, Removing, Segment};
 
-/// The end of the last segment, which held no whole batch and was zeroed.
+/// A torn tail of the last segment, which recovery overwrote with zeros.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cut {
-    /// The segment's file.
     pub file: PathBuf,
-    /// Where the cut begins, in bytes from the start of the file; the next batch will be written here.
+    /// Start of the torn tail, in bytes from the start of the file. The next batch is written here.
     pub offset: u64,
-    /// How many bytes the cut covers: from `offset` up to and including the last byte that was not zero.
+    /// Length of the torn tail, from `offset` up to and including the last non-zero byte.
     pub bytes: u64,
 }
 
 impl Log {
-    /// Begins to open the log in `dir`, creating the directory (not its parents) where there is none. The caller takes the
-    /// records it holds, and then the log ([`Recovery::finish`]).
+    /// Starts to open the log in `dir`, and creates the directory (but not its parents) if needed. The caller iterates over the records,
+    /// then calls [`Recovery::finish`] to get the log.
     ///
     /// # Errors
     ///
-    /// [`Error::Corrupt`] and [`Error::NewerFormat`], here or later, leave the segments untouched; so do
-    /// [`Error::NewerFile`], [`Error::UnknownFile`] and [`Error::SegmentBytes`]. A full disk ([`Error::NoSpace`]) does not keep an existing log
-    /// from opening, unless somebody shortened its last segment.
+    /// The segments stay unchanged after [`Error::Corrupt`], [`Error::NewerFormat`], [`Error::NewerFile`], [`Error::UnknownFile`] and
+    /// [`Error::SegmentBytes`], also if the error occurs during iteration. An existing log can be opened on a full disk, unless its last
+    /// segment was shortened, which can cause [`Error::NoSpace`].
     pub fn open(dir: &Path, options: Options) -> Result<Recovery, Error> {
         if !Options::is_possible(options.segment_bytes) {
             return Err(Error::SegmentBytes { given: options.segment_bytes });
@@ -43,34 +42,33 @@ impl Log {
         Recovery::begin(dir, options, Access::Write)
     }
 
-    /// The records of the log in `dir`, whose files are opened for reading only: it may be somebody's last copy.
+    /// Returns the records of the log in `dir`. Opens the files read-only, because they may be the only remaining copy.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] and the like, here or later.
+    /// If the log is damaged ([`Error::Corrupt`]) or unreadable. The iterator can return the same errors.
     pub fn read(dir: &Path) -> Result<Records, Error> {
         Records::begin(dir)
     }
 }
 
-/// A log while it is read back: its records, oldest first, a segment in memory at a time. After an error it is at its end,
-/// and [`Recovery::finish`] repeats no part of it.
+/// Iterates over the records of a log that is being opened, oldest first, with one segment in memory at a time. After an error the
+/// iteration ends, and [`Recovery::finish`] fails without reading again.
 #[derive(Debug)]
 pub struct Recovery {
     dir: PathBuf,
     options: Options,
-    /// Where the log begins.
+    /// Position of the first frame of the log.
     first: LogOffset,
-    /// Segments from before it, of a removal that a crash interrupted.
+    /// Segments before `first` that remain because a crash interrupted their removal.
     unneeded: Vec<u64>,
     /// The segments that have not been read.
     numbers: vec::IntoIter<u64>,
     /// The `crc` of the last frame that has been read.
     chain: u32,
-    /// The content of the segment being read: records are copied out of it, a batch at a time, so that a caller who keeps
-    /// one record does not keep a segment.
+    /// Content of the current segment. Each batch is copied out, so that a record kept by the caller does not keep a whole segment alive.
     buffer: Vec<u8>,
     bodies: vec::IntoIter<std::ops::Range<usize>>,
-    /// What is left of the batch being read.
+    /// The unread part of the current batch.
     batch: Bytes,
     /// The segment being read.
     segment: Option<Read>,
@@ -78,13 +76,11 @@ pub struct Recovery {
     failed: bool,
 }
 
-/// The records of a log that is only read, oldest first; after an error it is at its end. What was torn off its end is passed
-/// over, and stays where it is.
+/// Iterates over the records of a read-only log, oldest first, and ends after an error. A torn tail is skipped but not removed.
 #[derive(Debug)]
 pub struct Records(Recovery);
 
 impl Records {
-    /// Finds the segments of `dir`.
     pub(super) fn begin(dir: &Path) -> Result<Self, Error> {
         let unused = Options::new(0);
         Recovery::begin(dir, unused, Access::Read).map(Self)
@@ -99,19 +95,19 @@ impl Iterator for Records {
     }
 }
 
-/// A segment that has been read and judged.
+/// A segment that has been read and checked.
 #[derive(Debug)]
 struct Read {
     segment: Segment,
     file_len: u64,
-    /// Where its last frame starts and ends.
+    /// Start offset of the last intact frame, which ends at `end`.
     last_frame: usize,
     end: usize,
     torn: bool,
 }
 
 impl Recovery {
-    /// Finds the segments of `dir`.
+    /// Lists the segments of `dir` and checks that none is missing.
     pub(super) fn begin(dir: &Path, options: Options, access: Access) -> Result<Self, Error> {
         let said = compaction::find(dir)?;
         let first = said.unwrap_or(LogOffset { segment: 1, offset: segment::HEADER_BYTES as u64 });
@@ -140,14 +136,12 @@ impl Recovery {
         })
     }
 
-    /// The log, ready for the next batch, and the torn tail that was cut off, if there was one. Records that have not been
-    /// taken yet are read and judged like the others.
+    /// Returns the log, ready for appending, and the torn tail if one was truncated. Any unread records are checked first.
     ///
-    /// Returns once all that was read is durable, so that the caller may act on it.
+    /// All recovered records are durable when this returns, so the caller may act on them.
     ///
     /// # Errors
-    /// Those of the iterator, unless it has told them; and when the disk refuses to settle the last segment, or to make the
-    /// first.
+    /// If the iteration fails or has already failed, or if the last segment cannot be repaired or the first one cannot be created.
     pub fn finish(mut self) -> Result<(Log, Option<Cut>), Error> {
         if self.failed {
             return Err(Error::Failed { dir: self.dir });
@@ -186,7 +180,7 @@ impl Recovery {
         ))
     }
 
-    /// The next record; nothing at the end.
+    /// Returns the next record, or `None` at the end of the log.
     fn read_on(&mut self) -> Result<Option<Bytes>, Error> {
         while self.batch.is_empty() {
             match self.bodies.next() {
@@ -195,7 +189,7 @@ impl Recovery {
                 None => self.read_segment()?,
             }
         }
-        let len = self.batch.get_u32_le() as usize; // adds_up has seen that it is there
+        let len = self.batch.get_u32_le() as usize; // validated by `has_valid_lengths`
         Ok(Some(self.batch.split_to(len)))
     }
 
@@ -204,7 +198,7 @@ impl Recovery {
         let (is_first, is_last) = (number == self.first.segment, self.numbers.as_slice().is_empty());
         let segment = Segment::open(&self.dir, number, self.access)?;
         let corrupt = |offset, why| Error::Corrupt { file: segment.path.clone(), offset, why };
-        // What came before the first segment of a log that was compacted, nobody knows any more.
+        // The first segment of a compacted log has no predecessor, so its chain value cannot be checked.
         if segment.chain != self.chain && !(is_first && number > 1) {
             return Err(corrupt(
                 segment::CHAIN_AT as u64,
@@ -257,7 +251,7 @@ impl Iterator for Recovery {
     }
 }
 
-/// Makes the last segment, as it was judged, durable and ready for the next frame.
+/// Zeroes any torn tail of the last segment, restores the segment's size and makes its content durable.
 fn settle(read: &Read, buffer: &[u8]) -> Result<Option<Cut>, Error> {
     let Read { segment, file_len, last_frame, end, torn } = read;
     let (offset, file_len) = (*end as u64, *file_len);
@@ -277,14 +271,14 @@ fn settle(read: &Read, buffer: &[u8]) -> Result<Option<Cut>, Error> {
     if cut.is_some() || file_len != segment.size {
         segment.zero_from(offset)?;
     }
-    // What was read may be in the system's memory only: the process that wrote it may have died before its fdatasync,
-    // or of its failure, after which the pages count as clean and a mere fsync would skip them. Writing the last frame
-    // again makes them dirty; frames before it were durable before it was written.
+    // The last frame may be only in the page cache: the previous process may have died before its fdatasync, or because the fdatasync
+    // failed. After such a failure the pages count as clean, and an fsync would skip them. Rewriting the frame makes them dirty again. All
+    // earlier frames are already durable.
     segment.write_durably(&buffer[*last_frame..*end], *last_frame as u64)?;
     Ok(cut)
 }
 
-/// Whether the records in `body` have the lengths that fill it exactly.
+/// Returns true if the length-prefixed records fill `body` exactly.
 fn adds_up(mut body: &[u8]) -> bool {
     while !body.is_empty() {
         match body.try_get_u32_le() {

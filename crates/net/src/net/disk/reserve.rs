@@ -1,9 +1,8 @@
-//! Space kept back for the day on which the disk is full.
+//! Reserves disk space, so that the log can still be compacted when the disk is full.
 //!
-//! A log that has filled its disk could be shortened by a snapshot, if there were space to write one. So it keeps a file beside
-//! its segments that takes as much as a snapshot would, and what is written meanwhile. When the next segment
-//! cannot be made, that file is given back, and the log's owner is told to write a snapshot at once. Once old segments have made
-//! room, space is kept back anew; if they do not, the disk is full for good the next time.
+//! Compaction needs space for a snapshot. The log therefore keeps a reserve file that is large enough for a snapshot and the writes made
+//! during it. If the next segment cannot be created, the log deletes this file and notifies its owner to write a snapshot immediately. The
+//! reserve is created again after old segments have been removed. If that frees too little space, the next full disk is final.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -19,10 +18,10 @@ use super::background::{Background, Haste};
 use super::segment::{HEADER_BYTES, write_zeros};
 use netbelt_machines::defaults::LOG_FILL_PAUSE;
 
-/// No name of a segment, so that a netbelt that knows of no reserve passes it over.
+/// Name of the reserve file. It does not look like a segment, so versions without a reserve ignore it.
 const FILE: &str = "reserve";
 
-/// How much is kept back, between the log and its owner. Cheap to clone: all clones are one.
+/// The state of the reserve, shared between the log and its owner. Clones share the state.
 #[derive(Clone, Debug, Default)]
 pub struct Reserve(Arc<Shared>);
 
@@ -34,31 +33,30 @@ struct Shared {
 }
 
 impl Reserve {
-    /// A snapshot would take so many bytes now.
+    /// Sets the current size of a snapshot, which determines the size of the reserve.
     pub fn is_for(&self, snapshot_bytes: u64) {
         self.0.wanted.store(snapshot_bytes, Ordering::Relaxed);
     }
 
-    /// How many bytes are kept back.
+    /// Returns the number of reserved bytes.
     pub fn bytes(&self) -> u64 {
         self.0.held.load(Ordering::Relaxed)
     }
 
-    /// Waits until the space has been given back to a full disk.
+    /// Waits until the reserve has been released because the disk is full.
     pub async fn spent(&self) {
         self.0.spent.notified().await;
     }
 }
 
-/// Keeps the space back.
+/// Creates, resizes and releases the reserve file.
 #[derive(Debug)]
 pub(super) struct Keeper {
     path: PathBuf,
     segment_bytes: u64,
     reserve: Reserve,
-    /// Whether its size is to be looked at.
     due: bool,
-    /// Given back, and not to be taken again before the log has become shorter: the snapshot needs it.
+    /// True from the release of the reserve until the next compaction. During this time the snapshot needs the space.
     spent: bool,
     resizing: Option<Background<()>>,
 }
@@ -70,22 +68,21 @@ impl Keeper {
         Self { path, segment_bytes, reserve, due: true, spent: false, resizing: None }
     }
 
-    /// The log has one more segment, and with it a larger state perhaps.
+    /// Schedules a size check after a new segment was added, because the snapshot may have grown.
     pub(super) const fn on_longer_log(&mut self) {
         self.due = !self.spent;
     }
 
-    /// Whether the disk is full, and the space was given back to it.
+    /// Returns true if the reserve was released and the log has not been compacted since.
     pub(super) const fn has_spent(&self) -> bool {
         self.spent
     }
 
-    /// The log was compacted.
     pub(super) const fn on_shorter_log(&mut self) {
         (self.due, self.spent) = (true, false);
     }
 
-    /// Makes it as large as it should be, in the background. What the disk does not give is tried for again when it is due.
+    /// Resizes the file in the background if a size check is scheduled. A failed resize is retried at the next check.
     pub(super) fn tend(&mut self) {
         if !self.due || self.resizing.as_ref().is_some_and(|resizing| !resizing.is_finished()) {
             return;
@@ -107,21 +104,20 @@ impl Keeper {
         self.resizing = Background::start("log-reserve", work).ok();
     }
 
-    /// As many whole segments as take a snapshot, what is written meanwhile, which is no more than half of that (see
-    /// [`SNAPSHOT_PAUSE`](netbelt_machines::defaults::SNAPSHOT_PAUSE)), and half a segment.
+    /// Returns the size to reserve, rounded up to whole segments: a snapshot, the writes made during it, and half a segment. These writes
+    /// are at most half the size of the snapshot (see [`SNAPSHOT_PAUSE`](netbelt_machines::defaults::SNAPSHOT_PAUSE)).
     fn wanted(&self) -> u64 {
         let snapshot = self.reserve.0.wanted.load(Ordering::Relaxed);
         let bytes = snapshot + snapshot / 2 + self.segment_bytes / 2;
         bytes.div_ceil(self.segment_bytes - HEADER_BYTES as u64) * self.segment_bytes
     }
 
-    /// Whether its size is about to change.
     #[cfg(test)]
     pub(super) fn is_resizing(&self) -> bool {
         self.resizing.as_ref().is_some_and(|resizing| !resizing.is_finished())
     }
 
-    /// Gives the space back; false when there is none.
+    /// Deletes the reserve file. Returns false if no space was freed.
     pub(super) fn gives_back(&mut self) -> bool {
         self.resizing.take().into_iter().for_each(Background::finish);
         let held = self.reserve.0.held.swap(0, Ordering::Relaxed);
@@ -129,13 +125,13 @@ impl Keeper {
         held > 0 && fs::remove_file(&self.path).is_ok()
     }
 
-    /// The owner is to know.
+    /// Notifies the log's owner that the reserve was released.
     pub(super) fn is_spent(&self) {
         self.reserve.0.spent.notify_one();
     }
 }
 
-/// Gives the file that size, in space that it really takes; or leaves it as it was.
+/// Resizes the file and allocates its disk blocks. On failure, restores the previous size.
 fn resize(path: &Path, size: u64, pause: impl FnMut()) -> io::Result<()> {
     let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
     let before = file.metadata()?.len();

@@ -1,8 +1,8 @@
-//! Segment files: named, filled, headed, and never visible under their name before they are whole.
+//! Creates, opens and removes segment files. A segment gets its final name only when it is complete.
 //!
-//! A file grows into a segment as `next.tmp`: zeros up to its size, fsync; header, fsync; rename, fsync of the
-//! directory. A crash leaves a `next.tmp`, which the next start removes, or a whole segment. The zeros are real ones, so
-//! that an fdatasync later on has neither a size nor an extent to write, only data.
+//! A new segment is prepared as `next.tmp` in three steps, each followed by an fsync: fill with zeros, write the header, rename. A crash
+//! leaves either a complete segment or `next.tmp`, which the next start removes. The zeros are really written, so that a later fdatasync
+//! has to write only data, and no file size or extent.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -21,13 +21,13 @@ use netbelt_machines::defaults::{LOG_FILL_PAUSE, LOG_REMOVE_PAUSE, LOG_REMOVE_PI
 /// Size of a segment's header; the first frame follows it.
 pub(super) const HEADER_BYTES: usize = 64;
 
-/// What direct I/O is aligned to: no common disk has larger blocks.
+/// Alignment for direct I/O. No common disk has larger blocks.
 pub(super) const BLOCK: usize = 4096;
 
 /// The format this program writes, and the newest that it reads.
 pub(super) const FORMAT: u8 = 1;
 
-// Where the fields of the header are. The bytes between them are zero.
+// Offsets of the header fields. The bytes between the fields are zero.
 const MAGIC_AT: usize = 0;
 const FORMAT_AT: usize = 8;
 const NUMBER_AT: usize = 16;
@@ -39,30 +39,29 @@ const CRC_AT: usize = 60;
 const MAGIC: [u8; 8] = *b"nbeltlog";
 const NEXT: &str = "next.tmp";
 
-/// What is to be done with segments.
+/// The mode in which segments are opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Access {
-    /// They are read.
     Read,
-    /// They are read, and written behind that.
+    /// Read, then append.
     Write,
 }
 
-/// A segment's file, open for reading and, mostly, for writing.
+/// An open segment file.
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) file: File,
     pub(super) path: PathBuf,
     pub(super) number: u64,
-    /// Size in bytes that the file has, or had when it was made.
+    /// Size in bytes according to the header. A damaged file may have another length.
     pub(super) size: u64,
-    /// The `crc` of the last frame of the segment before; 0 in the first segment.
+    /// The `crc` of the previous segment's last frame, or 0 in the first segment.
     pub(super) chain: u32,
     pub(super) seal: Seal,
 }
 
 impl Segment {
-    /// Turns `next.tmp`, which is `filled`, into segment `number`; `chain` is the `crc` of the frame before it.
+    /// Turns the zero-filled `next.tmp` (`filled`) into segment `number`. `chain` is the `crc` of the previous frame.
     pub(super) fn create(
         dir: &Path,
         filled: File,
@@ -96,7 +95,7 @@ impl Segment {
         if header[..FORMAT_AT] != MAGIC {
             return Err(corrupt(MAGIC_AT, "the file does not begin like a segment"));
         }
-        // Before the checksum: a newer format may well keep it elsewhere.
+        // Check the format before the checksum, because a newer format may store the checksum elsewhere.
         if header[FORMAT_AT] > FORMAT {
             return Err(Error::NewerFormat { file: path, version: header[FORMAT_AT], supported: FORMAT });
         }
@@ -114,11 +113,11 @@ impl Segment {
         Ok(Segment { file, path, number, size, chain, seal })
     }
 
-    /// Reads the whole segment into `buffer`, with zeros for what the file lacks; returns the length of the file.
+    /// Reads the whole segment into `buffer`, padded with zeros if the file is too short. Returns the length of the file.
     pub(super) fn read(&self, buffer: &mut Vec<u8>) -> Result<u64, Error> {
         let file_len = self.file.metadata().map_err(Error::io("examine", &self.path))?.len();
         if buffer.len() as u64 != self.size {
-            *buffer = vec![0; self.size as usize]; // the system has pages of zeros
+            *buffer = vec![0; self.size as usize]; // cheap, because the kernel provides zeroed pages
         }
         let (present, missing) = buffer.split_at_mut(file_len.min(self.size) as usize);
         self.file.read_exact_at(present, 0).map_err(Error::io("read", &self.path))?;
@@ -126,42 +125,42 @@ impl Segment {
         Ok(file_len)
     }
 
-    /// One write, one fdatasync.
+    /// Writes `bytes` at `offset`, then calls fdatasync.
     pub(super) fn write_durably(&self, bytes: &[u8], offset: u64) -> Result<(), Error> {
         self.file.write_all_at(bytes, offset).map_err(Error::io("write to", &self.path))?;
         self.file.sync_data().map_err(Error::io("make durable", &self.path))
     }
 
-    /// Gives the file its size back, with nothing but zeros from `offset` on. Not durable by itself.
+    /// Restores the size of the file and overwrites everything from `offset` with zeros. Does not call fsync.
     pub(super) fn zero_from(&self, offset: u64) -> Result<(), Error> {
         self.file.set_len(self.size).map_err(Error::io("resize", &self.path))?;
         write_zeros(&self.file, offset, self.size, || ()).map_err(Error::io("write zeros to", &self.path))
     }
 }
 
-/// The next segment's file in the making.
+/// A background thread that fills the next segment's file with zeros.
 #[derive(Debug)]
 pub(super) struct Filling(Background<Result<File, Error>>);
 
 impl Filling {
-    /// Starts to fill it; fails only if the system has no thread to give.
+    /// Starts to fill the file. Fails only if the thread cannot be spawned.
     pub(super) fn start(dir: &Path, size: u64) -> io::Result<Filling> {
         let dir = dir.to_path_buf();
         Background::start("log-fill", move |haste| fill(&dir, size, || haste.pause(LOG_FILL_PAUSE))).map(Filling)
     }
 
-    /// Waits for the file, for use with [`Segment::create`]. A full disk is reported here, when the file is needed.
+    /// Waits for the file, which is then passed to [`Segment::create`]. Errors such as a full disk are reported only here.
     pub(super) fn finish(self) -> Result<File, Error> {
         self.0.finish()
     }
 }
 
-/// Segments which nobody needs, on their way out.
+/// Background threads that remove obsolete segments.
 #[derive(Debug, Default)]
 pub(super) struct Removing(Vec<Background<()>>);
 
 impl Removing {
-    /// Starts to remove these segments. What cannot be removed is left to the next start.
+    /// Starts to remove the given segments. If a removal fails, it is retried when the log is next opened.
     pub(super) fn start(&mut self, dir: &Path, numbers: impl IntoIterator<Item = u64>) {
         let paths: Vec<_> = numbers.into_iter().map(|number| path(dir, number)).collect();
         self.0.retain(|removing| !removing.is_finished());
@@ -184,18 +183,17 @@ impl Removing {
         }
     }
 
-    /// Whether there is nothing to wait for.
     pub(super) fn is_finished(&self) -> bool {
         self.0.iter().all(Background::is_finished)
     }
 
-    /// Waits until all of it is done.
+    /// Waits until all removals have finished.
     pub(super) fn finish(&mut self) {
         self.0.drain(..).for_each(Background::finish);
     }
 }
 
-/// Gives back what a file takes that is about to be removed, but for a little.
+/// Truncates a file in steps before its removal, so that its blocks are freed gradually.
 fn shrink(path: &Path, haste: &Haste) -> Result<(), Error> {
     let file = match OpenOptions::new().write(true).open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -210,14 +208,14 @@ fn shrink(path: &Path, haste: &Haste) -> Result<(), Error> {
     Ok(())
 }
 
-/// Makes `next.tmp`: `size` zeros, durable, with a pause now and then. Past the page cache where that can be had: they are
+/// Creates `next.tmp` with `size` durable zeros, and calls `pause` after each chunk. Uses direct I/O if possible, because the zeros are
 /// never read.
 pub(super) fn fill(dir: &Path, size: u64, mut pause: impl FnMut()) -> Result<File, Error> {
     let path = dir.join(NEXT);
     let filled = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(&path).and_then(|file| {
         let written = open_direct(&path, size)?.map(|direct| write_zeros(&direct, 0, size, &mut pause));
         match written {
-            // Some file systems open the file and then refuse to write.
+            // Some file systems accept `O_DIRECT` on open but reject the write.
             Some(Err(error)) if error.kind() == io::ErrorKind::InvalidInput => write_zeros(&file, 0, size, pause)?,
             Some(written) => written?,
             None => write_zeros(&file, 0, size, pause)?,
@@ -226,16 +224,16 @@ pub(super) fn fill(dir: &Path, size: u64, mut pause: impl FnMut()) -> Result<Fil
         Ok(file)
     });
     filled.map_err(|error| {
-        // On a full disk these zeros are what somebody else lacks. If this fails too, the next start does it.
+        // Free the space, because the disk may be full. If the removal fails, the next start removes the file.
         let _ = fs::remove_file(&path);
         Error::io("fill", &path)(error)
     })
 }
 
-/// The file of `size` bytes for writing past the page cache; nothing where that cannot be had.
+/// Opens a file of `size` bytes for direct writes. Returns `None` if direct I/O is not possible.
 pub(super) fn open_direct(path: &Path, size: u64) -> io::Result<Option<File>> {
     if !size.is_multiple_of(BLOCK as u64) {
-        return Ok(None); // the last block would reach beyond the end
+        return Ok(None); // the last block would extend past the end of the file
     }
     match OpenOptions::new().write(true).custom_flags(OFlags::DIRECT.bits().cast_signed()).open(path) {
         Ok(file) => Ok(Some(file)),
@@ -244,11 +242,11 @@ pub(super) fn open_direct(path: &Path, size: u64) -> io::Result<Option<File>> {
     }
 }
 
-/// Creates `dir` if there is none, and removes what an unfinished rotation left.
+/// Creates `dir` if it is missing, and removes any `next.tmp` left by an interrupted rotation.
 pub(super) fn prepare_dir(dir: &Path) -> Result<(), Error> {
     match fs::create_dir(dir) {
         Ok(()) => {
-            // `log` has the parent ``, which stands for the current directory.
+            // A relative path such as `log` has an empty parent, which means the current directory.
             let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
             sync_dir(parent.unwrap_or(Path::new(".")))?;
         }
@@ -258,7 +256,7 @@ pub(super) fn prepare_dir(dir: &Path) -> Result<(), Error> {
     remove(&dir.join(NEXT))
 }
 
-/// The numbers of the segments in `dir`, ascending. Files that do not end in `.log` are not theirs.
+/// Returns the segment numbers in `dir` in ascending order. Ignores files that do not end in `.log`.
 pub(super) fn list(dir: &Path) -> Result<Vec<u64>, Error> {
     let mut numbers = Vec::new();
     for entry in fs::read_dir(dir).map_err(Error::io("list", dir))? {
@@ -276,18 +274,18 @@ pub(super) fn list(dir: &Path) -> Result<Vec<u64>, Error> {
     Ok(numbers)
 }
 
-/// Whether the file has that extension, or one that a newer version may have made of it.
+/// Returns true if the file has `extension`, optionally followed by digits that a newer version may add.
 pub(super) fn is_named(file: &Path, extension: &str) -> bool {
     let found = file.extension().and_then(|found| found.to_str()).and_then(|found| found.strip_prefix(extension));
     found.is_some_and(|rest| rest.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// The file of segment `number`.
+/// Returns the path of segment `number`.
 pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:020}.log"))
 }
 
-/// Removes a file that may be gone already.
+/// Removes a file. A missing file is not an error.
 pub(super) fn remove(path: &Path) -> Result<(), Error> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(Error::io("remove", path)(error)),
@@ -295,7 +293,7 @@ pub(super) fn remove(path: &Path) -> Result<(), Error> {
     }
 }
 
-/// Makes the names in `dir` durable.
+/// Calls fsync on `dir`, which makes its entries durable.
 pub(super) fn sync_dir(dir: &Path) -> Result<(), Error> {
     File::open(dir).and_then(|dir| dir.sync_all()).map_err(Error::io("make durable", dir))
 }

@@ -1,9 +1,9 @@
-//! Logs with a byte, a sector or a tail that is not what was written.
+//! Tests of recovery from damaged bytes, lost sectors and torn tails.
 
 use super::*;
 
 #[test]
-fn the_log_cut_at_every_byte_gives_the_whole_batches_before_the_cut() {
+fn log_truncated_at_any_byte_keeps_earlier_batches() {
     let small = Small::new();
     for len in 0..384 {
         let files = small.damage(3, |file| file.truncate(len));
@@ -12,7 +12,7 @@ fn the_log_cut_at_every_byte_gives_the_whole_batches_before_the_cut() {
 }
 
 #[test]
-fn the_log_zeroed_from_every_byte_gives_the_whole_batches_before_the_zeros() {
+fn log_zeroed_from_any_byte_keeps_earlier_batches() {
     let small = Small::new();
     for from in 0..384 {
         let files = small.damage(3, |file| file[from..].fill(0));
@@ -21,7 +21,7 @@ fn the_log_zeroed_from_every_byte_gives_the_whole_batches_before_the_zeros() {
 }
 
 #[test]
-fn an_earlier_segment_cut_or_zeroed_from_any_byte_is_refused() {
+fn truncated_or_zeroed_earlier_segment_is_rejected() {
     let small = Small::new();
     for segment in [1, 2] {
         let written = small.places[segment as usize * 3 - 1].end;
@@ -39,7 +39,7 @@ fn an_earlier_segment_cut_or_zeroed_from_any_byte_is_refused() {
 }
 
 #[test]
-fn every_single_flipped_bit_is_refused_or_costs_no_more_than_the_last_batch() {
+fn any_bit_flip_is_rejected_or_loses_at_most_last_batch() {
     let small = Small::new();
     let last = small.last();
     let all = flat(&small.batches);
@@ -55,7 +55,7 @@ fn every_single_flipped_bit_is_refused_or_costs_no_more_than_the_last_batch() {
             assert_eq!(cut.expect(&context).offset, offset as u64, "{context}");
             continue;
         }
-        // Blame falls on the frame that was hit, on the zeros' beginning, or on a field of the header.
+        // The error must point to the damaged frame, the start of the unused space, or a field of the segment header.
         let (named, offset) = refusal(&small.dir, small.options).expect(&context);
         let in_segment = |place: &&Written| place.segment == segment;
         let blamed = match small.places.iter().filter(in_segment).find(|place| (place.start..place.end).contains(&at)) {
@@ -70,7 +70,7 @@ fn every_single_flipped_bit_is_refused_or_costs_no_more_than_the_last_batch() {
 }
 
 #[test]
-fn a_damaged_batch_before_a_damaged_batch_is_refused_although_no_whole_one_follows() {
+fn damage_in_both_of_last_two_batches_is_rejected() {
     let small = Small::new();
     let [.., before, last] = small.places[..] else { panic!() };
     small.damage(3, |file| {
@@ -81,7 +81,7 @@ fn a_damaged_batch_before_a_damaged_batch_is_refused_although_no_whole_one_follo
 }
 
 #[test]
-fn whichever_sectors_of_the_last_write_were_lost_only_that_batch_is_cut() {
+fn lost_sectors_of_last_write_drop_only_last_batch() {
     let root = tempfile::tempdir().unwrap();
     let batches = [sample(2, 2, 100), sample(1, 6, 400)].concat();
     let places = write_log(root.path(), options(4096), &batches);
@@ -106,7 +106,7 @@ fn whichever_sectors_of_the_last_write_were_lost_only_that_batch_is_cut() {
 }
 
 #[test]
-fn garbage_after_the_last_batch_is_cut_within_the_segment_and_beyond_it() {
+fn garbage_after_last_batch_is_truncated() {
     let small = Small::new();
     let end = small.last().end;
     for at in [end, end + 1, end + 8, 383] {
@@ -122,7 +122,7 @@ fn garbage_after_the_last_batch_is_cut_within_the_segment_and_beyond_it() {
 }
 
 #[test]
-fn a_cut_reports_the_bytes_from_the_torn_batch_to_the_last_one_that_was_not_zero() {
+fn torn_tail_is_reported_up_to_last_non_zero_byte() {
     let small = Small::new();
     let last = small.last();
     small.damage(3, |file| file[last.start + 40..].fill(0));
@@ -131,7 +131,7 @@ fn a_cut_reports_the_bytes_from_the_torn_batch_to_the_last_one_that_was_not_zero
 }
 
 #[test]
-fn values_that_contain_frames_of_this_log_do_not_pass_for_frames() {
+fn frame_copied_into_value_is_not_mistaken_for_frame() {
     let root = tempfile::tempdir().unwrap();
     for shift in 0..8 {
         let dir = root.path().join(shift.to_string());
@@ -149,11 +149,11 @@ fn values_that_contain_frames_of_this_log_do_not_pass_for_frames() {
 }
 
 #[test]
-fn a_frame_in_a_value_at_its_very_offset_passes_only_with_the_right_salt() {
+fn forged_frame_in_value_is_valid_only_with_correct_salt() {
     for (salt, forged) in [(SALT, true), (SALT + 1, false)] {
         let root = tempfile::tempdir().unwrap();
         let (dir, model) = (root.path().join("log"), root.path().join("model"));
-        // In the model, a second frame starts 24 bytes after where the log's does: where a value's fifth byte will be.
+        // Build a model log whose second frame has the offset that the value's fifth byte will have in the real log.
         let places = write_log(&model, Options { salt, ..options(1024) }, &sample(2, 1, 48));
         let image = fs::read(segment::path(&model, 1)).unwrap()[places[1].start..places[1].end].to_vec();
         let first = sample(1, 1, 24);
@@ -171,7 +171,7 @@ fn a_frame_in_a_value_at_its_very_offset_passes_only_with_the_right_salt() {
 }
 
 #[test]
-fn a_frame_of_this_place_that_does_not_continue_the_chain_is_refused() {
+fn frame_that_breaks_checksum_chain_is_rejected() {
     let root = tempfile::tempdir().unwrap();
     let (ours, theirs) = (root.path().join("ours"), root.path().join("theirs"));
     let batches = sample(2, 2, 30);

@@ -20,7 +20,7 @@ type Records = Vec<Vec<u8>>;
 /// The content of a directory.
 type Files = BTreeMap<PathBuf, Vec<u8>>;
 
-/// Where a batch went.
+/// The position of a written batch.
 #[derive(Clone, Copy, Debug)]
 struct Written {
     segment: u64,
@@ -38,7 +38,7 @@ fn options(segment_bytes: u64) -> Options {
     Options { segment_bytes, salt: SALT }
 }
 
-/// A log's records and the tail that was cut off.
+/// The records of a reopened log, and its torn tail, if any.
 #[derive(Debug)]
 struct Recovered {
     records: Vec<Bytes>,
@@ -69,7 +69,7 @@ fn snapshot(dir: &Path) -> Files {
     paths.map(|path| (path.clone(), fs::read(path).unwrap())).collect()
 }
 
-/// Gives `dir` the content `files` and no other.
+/// Replaces the content of `dir` with `files`.
 fn restore(dir: &Path, files: &Files) {
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
@@ -89,7 +89,7 @@ fn reopened(dir: &Path, options: Options) -> (Records, Option<Cut>) {
     (recovered.records.iter().map(|record| record.to_vec()).collect(), recovered.cut)
 }
 
-/// What a refusal names: the segment's number and the offset. `None` if the log opened or failed otherwise.
+/// Opens the log and returns the segment and offset of a corruption or format error. Returns `None` for any other result.
 fn refusal(dir: &Path, options: Options) -> Option<(u64, u64)> {
     let number = |file: &Path| file.file_stem().unwrap().to_str().unwrap().parse().unwrap();
     match open(dir, options) {
@@ -99,14 +99,14 @@ fn refusal(dir: &Path, options: Options) -> Option<(u64, u64)> {
     }
 }
 
-/// Records of distinct bytes, none of them zero, so that any lost byte shows.
+/// Generates batches with varied non-zero bytes, so that any lost byte is detected.
 fn sample(batches: usize, records: usize, bytes: usize) -> Vec<Records> {
     let byte = |b: usize, r: usize, i: usize| (1 + (b * 31 + r * 7 + i) % 255) as u8;
     let record = |b: usize, r: usize| (0..bytes + b % 5).map(|i| byte(b, r, i)).collect();
     (0..batches).map(|b| (0..records).map(|r| record(b, r)).collect()).collect()
 }
 
-/// A directory with three segments, two or more batches in each, and room after the last.
+/// A log with three segments of three batches each, and free space after the last batch.
 struct Small {
     _root: TempDir,
     dir: PathBuf,
@@ -139,7 +139,7 @@ impl Small {
         segment::path(&self.dir, segment)
     }
 
-    /// The directory with one file changed.
+    /// Restores the original files, applies `change` to one segment, and returns the resulting files.
     fn damage(&self, segment: u64, change: impl FnOnce(&mut Vec<u8>)) -> Files {
         let mut files = self.files.clone();
         change(files.get_mut(&self.file(segment)).unwrap());
@@ -147,14 +147,14 @@ impl Small {
         files
     }
 
-    /// How many batches of the last segment are untouched in `bytes`, a shortened or zeroed image of its file.
+    /// Returns the number of intact batches in the log if its last segment has the content `bytes`.
     fn whole(&self, bytes: &[u8]) -> usize {
         let original = &self.files[&self.file(3)];
         let intact = |i: usize| (0..self.places[i].end).all(|at| bytes.get(at).unwrap_or(&0) == &original[at]);
         6 + (6..9).take_while(|i| intact(*i)).count()
     }
 
-    /// What to expect of a last segment that kept only its first `kept` bytes.
+    /// Checks the recovery of a log whose last segment kept only its first `kept` bytes.
     fn expect_what_remains(&self, kept: usize, files: &Files, context: &str) {
         if kept < HEADER {
             assert_eq!(refusal(&self.dir, self.options), Some((3, 0)), "{context}");
@@ -167,7 +167,7 @@ impl Small {
         self.expect_prefix(whole, torn, context);
     }
 
-    /// Opens the damaged directory, expects the first `whole` batches, appends, and expects that to last.
+    /// Checks that the damaged log recovers its first `whole` batches, and that a batch appended afterwards survives a reopen.
     fn expect_prefix(&self, whole: usize, cut: bool, context: &str) {
         let (mut log, recovered) = open(&self.dir, self.options).expect(context);
         assert_eq!(recovered.records, flat(&self.batches[..whole]), "{context}");
@@ -190,7 +190,7 @@ impl Small {
 }
 
 #[test]
-fn every_acknowledged_batch_is_read_back_in_order_across_segments() {
+fn batches_are_read_back_in_order_across_segments() {
     let root = tempfile::tempdir().unwrap();
     let mut batches = sample(40, 17, 40);
     batches[3] = vec![vec![]];
@@ -201,7 +201,7 @@ fn every_acknowledged_batch_is_read_back_in_order_across_segments() {
 }
 
 #[test]
-fn an_empty_log_opens_and_an_empty_batch_writes_nothing() {
+fn empty_log_opens_and_empty_batch_writes_nothing() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("log");
     let (mut log, recovered) = open(&dir, options(1024)).unwrap();
@@ -213,7 +213,7 @@ fn an_empty_log_opens_and_an_empty_batch_writes_nothing() {
 }
 
 #[test]
-fn a_batch_of_the_largest_size_fits_and_one_byte_more_is_refused_without_harm() {
+fn largest_batch_fits_and_one_more_byte_is_rejected() {
     let root = tempfile::tempdir().unwrap();
     let (mut log, _) = open(root.path(), options(1024)).unwrap();
     let largest = vec![7; log.max_batch_bytes() - Batch::RECORD_OVERHEAD];
@@ -230,7 +230,7 @@ fn a_batch_of_the_largest_size_fits_and_one_byte_more_is_refused_without_harm() 
 }
 
 #[test]
-fn a_record_encoded_in_place_equals_one_pushed_and_the_batch_is_reusable() {
+fn push_with_matches_push_and_batch_is_reusable() {
     let (mut pushed, mut encoded) = (Batch::new(), Batch::new());
     pushed.push(b"abc");
     encoded.push_with(|buffer| buffer.put_slice(b"abc"));
@@ -246,7 +246,7 @@ fn a_record_encoded_in_place_equals_one_pushed_and_the_batch_is_reusable() {
 }
 
 #[test]
-fn a_log_goes_on_with_another_salt_and_another_segment_size() {
+fn log_reopens_with_different_salt_and_segment_size() {
     let root = tempfile::tempdir().unwrap();
     let batches = sample(30, 3, 50);
     for (i, chunk) in batches.chunks(5).enumerate() {
@@ -257,7 +257,7 @@ fn a_log_goes_on_with_another_salt_and_another_segment_size() {
 }
 
 #[test]
-fn a_crash_at_any_point_of_a_rotation_leaves_a_log_that_opens() {
+fn log_opens_after_crash_at_any_step_of_rotation() {
     let small = Small::new();
     let header = small.files[&small.file(3)][..HEADER].to_vec();
     let blank = [header.clone(), vec![0; 384 - HEADER]].concat();
@@ -282,7 +282,7 @@ fn a_crash_at_any_point_of_a_rotation_leaves_a_log_that_opens() {
 }
 
 #[test]
-fn a_crash_while_the_very_first_segment_is_made_leaves_an_empty_log() {
+fn crash_while_creating_first_segment_leaves_empty_log() {
     for unfinished in [vec![], vec![0; 1024], vec![0xff; 70]] {
         let root = tempfile::tempdir().unwrap();
         fs::write(root.path().join("next.tmp"), unfinished).unwrap();
@@ -292,7 +292,7 @@ fn a_crash_while_the_very_first_segment_is_made_leaves_an_empty_log() {
 }
 
 #[test]
-fn a_newer_format_is_refused_with_both_versions() {
+fn newer_format_error_names_both_versions() {
     let small = Small::new();
     for segment in [1, 3] {
         small.damage(segment, |file| file[8] = 2);
@@ -305,7 +305,7 @@ fn a_newer_format_is_refused_with_both_versions() {
 }
 
 #[test]
-fn a_missing_segment_is_refused_by_name() {
+fn missing_segment_is_named_in_error() {
     let small = Small::new();
     for segment in [1, 2] {
         let mut files = small.files.clone();
@@ -316,7 +316,7 @@ fn a_missing_segment_is_refused_by_name() {
 }
 
 #[test]
-fn segments_of_two_logs_do_not_mix() {
+fn foreign_or_misnumbered_segment_is_rejected() {
     let (ours, theirs) = (Small::new(), Small::new());
     let mut batches = theirs.batches.clone();
     batches[5][0][0] ^= 1;
@@ -329,7 +329,7 @@ fn segments_of_two_logs_do_not_mix() {
 }
 
 #[test]
-fn a_log_file_with_a_strange_name_is_refused_and_other_files_are_left_alone() {
+fn misnamed_log_file_is_rejected_and_other_files_are_ignored() {
     for name in ["1.log", "00000000000000000001x.log", "+0000000000000000001.log", "old.log"] {
         let small = Small::new();
         fs::write(small.dir.join("notes.txt"), "kept").unwrap();
@@ -342,7 +342,7 @@ fn a_log_file_with_a_strange_name_is_refused_and_other_files_are_left_alone() {
 }
 
 #[test]
-fn a_file_that_a_newer_version_named_is_not_taken_for_a_renamed_one() {
+fn file_of_newer_version_is_reported_as_newer() {
     for name in ["00000000000000000009.log2", "00000000000000000002-0000000064-x.first", "00000000000000000002.first3"]
     {
         let small = Small::new();
@@ -356,7 +356,7 @@ fn a_file_that_a_newer_version_named_is_not_taken_for_a_renamed_one() {
 }
 
 #[test]
-fn a_log_that_is_only_read_has_its_records_and_stays_as_it_is_torn_or_not() {
+fn read_only_access_leaves_even_torn_log_unchanged() {
     let small = Small::new();
     let read = |dir: &Path| Log::read(dir).unwrap().map(|record| record.unwrap().to_vec()).collect::<Vec<_>>();
     for torn in [false, true] {
@@ -373,7 +373,7 @@ fn a_log_that_is_only_read_has_its_records_and_stays_as_it_is_torn_or_not() {
 }
 
 #[test]
-fn a_log_keeps_back_what_a_snapshot_would_take_and_gives_it_back_once() {
+fn reserve_follows_snapshot_size_and_is_released_once() {
     let root = tempfile::tempdir().unwrap();
     let (mut log, _) = open(root.path(), options(4096)).unwrap();
     let (reserve, file) = (Reserve::default(), root.path().join("reserve"));
@@ -411,7 +411,7 @@ fn a_log_keeps_back_what_a_snapshot_would_take_and_gives_it_back_once() {
 }
 
 #[test]
-fn a_segment_size_out_of_range_is_refused() {
+fn segment_size_out_of_range_is_rejected() {
     let root = tempfile::tempdir().unwrap();
     for size in [0, 248, 1001, (1 << 30) + 8, u64::MAX] {
         let error = open(root.path(), options(size)).unwrap_err();
@@ -420,7 +420,7 @@ fn a_segment_size_out_of_range_is_refused() {
 }
 
 #[test]
-fn after_a_failed_write_the_log_takes_nothing_more_until_it_is_opened_again() {
+fn log_rejects_appends_after_failed_write_until_reopened() {
     let small = Small::new();
     let (mut log, _) = open(&small.dir, small.options).unwrap();
     log.segment.file = File::open(&log.segment.path).unwrap(); // Read-only: the next write fails.
@@ -428,13 +428,13 @@ fn after_a_failed_write_the_log_takes_nothing_more_until_it_is_opened_again() {
     batch.push(b"lost");
     assert!(matches!(log.append(&mut batch), Err(Error::Io { doing: "write to", path, .. }) if path == small.file(3)));
     let (mut other, _) = open(&small.dir, small.options).unwrap();
-    std::mem::swap(&mut log.segment, &mut other.segment); // The cause is gone, the log stays closed all the same.
+    std::mem::swap(&mut log.segment, &mut other.segment); // Appends must still fail with a writable file.
     assert!(matches!(log.append(&mut batch), Err(Error::Failed { dir }) if dir == small.dir));
     assert_eq!(reopened(&small.dir, small.options), (flat(&small.batches), None));
 }
 
 #[test]
-fn a_background_fill_that_fails_is_reported_when_the_segment_is_needed_and_no_sooner() {
+fn background_fill_error_is_reported_only_at_rotation() {
     let small = Small::new();
     let (mut log, _) = open(&small.dir, small.options).unwrap();
     fs::create_dir(small.dir.join("next.tmp")).unwrap(); // Cannot be opened for writing.
@@ -451,7 +451,7 @@ fn a_background_fill_that_fails_is_reported_when_the_segment_is_needed_and_no_so
 
 #[cfg(target_os = "linux")]
 #[test]
-fn a_full_disk_and_a_full_quota_are_told_apart_from_other_failures() {
+fn full_disk_and_exceeded_quota_give_no_space_error() {
     let error = |code| Error::io("fill", Path::new("a"))(io::Error::from_raw_os_error(code));
     assert!(matches!(error(28), Error::NoSpace { .. }));
     assert!(matches!(error(122), Error::NoSpace { .. }));
@@ -466,7 +466,7 @@ fn a_full_disk_and_a_full_quota_are_told_apart_from_other_failures() {
 }
 
 #[test]
-fn errors_name_the_file_and_say_what_to_do() {
+fn corruption_error_names_file_offset_and_remedy() {
     let small = Small::new();
     small.damage(1, |file| file[70] ^= 1);
     let text = open(&small.dir, small.options).unwrap_err().to_string();
@@ -475,7 +475,7 @@ fn errors_name_the_file_and_say_what_to_do() {
 }
 
 #[test]
-fn a_whole_frame_whose_records_do_not_add_up_is_refused() {
+fn intact_frame_with_wrong_record_length_is_rejected() {
     let root = tempfile::tempdir().unwrap();
     let (mut log, _) = open(root.path(), options(1024)).unwrap();
     let mut batch = Batch::new();
@@ -486,10 +486,10 @@ fn a_whole_frame_whose_records_do_not_add_up_is_refused() {
     assert_eq!(refusal(root.path(), options(1024)), Some((1, 64)));
 }
 
-/// Direct I/O writes whole blocks, so frames share blocks with what was durable before.
+/// Direct I/O writes whole blocks, so an append rewrites the end of the previous frame.
 #[test]
 #[expect(clippy::print_stdout, reason = "a skipped test says so")]
-fn frames_that_share_a_block_with_earlier_ones_leave_them_whole_under_direct_writes() {
+fn direct_write_preserves_earlier_frames_in_same_block() {
     let root = tempfile::tempdir().unwrap();
     let (dir, options) = (root.path().join("log"), options(16 << 10));
     let mut expected = Records::new();
@@ -509,7 +509,7 @@ fn frames_that_share_a_block_with_earlier_ones_leave_them_whole_under_direct_wri
 }
 
 #[test]
-fn a_torn_direct_write_costs_no_more_than_the_last_batch() {
+fn torn_direct_write_loses_at_most_last_batch() {
     let root = tempfile::tempdir().unwrap();
     let (dir, options) = (root.path().join("log"), options(16 << 10));
     let batches = sample(7, 3, 300);
@@ -537,7 +537,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
 
     #[test]
-    fn any_batches_with_any_reopens_between_them_are_read_back(batches in any_batches(150), size in 120u64..300) {
+    fn random_batches_survive_random_reopens(batches in any_batches(150), size in 120u64..300) {
         let root = tempfile::tempdir().unwrap();
         let options = options(size * 8);
         let (mut log, _) = open(root.path(), options).unwrap();
@@ -558,7 +558,7 @@ proptest! {
     }
 
     #[test]
-    fn any_damage_is_refused_or_leaves_whole_batches_up_to_the_last_but_one(
+    fn random_damage_is_rejected_or_loses_only_the_tail(
         segment in 1u64..4, at in 0usize..384, bytes in prop::collection::vec(any::<u8>(), 1..200),
     ) {
         let small = Small::new();
@@ -569,7 +569,7 @@ proptest! {
         }
         match open(&small.dir, small.options) {
             Ok((_, recovered)) => {
-                // Damage that reaches from an earlier batch over the last one's header leaves no trace of the latter.
+                // More than one batch may be lost only if the damage also destroys the last batch's header.
                 let whole = small.whole(&files[&small.file(3)]);
                 prop_assert_eq!(segment, 3);
                 prop_assert_eq!(recovered.records, flat(&small.batches[..whole]));
@@ -582,7 +582,7 @@ proptest! {
     }
 
     #[test]
-    fn scanning_any_bytes_ends_without_a_frame(words in prop::collection::vec(any::<u32>(), 0..300), small in any::<bool>()) {
+    fn scan_of_random_bytes_finds_no_frame(words in prop::collection::vec(any::<u32>(), 0..300), small in any::<bool>()) {
         let bytes: Vec<u8> = words.iter().flat_map(|word| if small { word % 600 } else { *word }.to_le_bytes()).collect();
         let segment = &bytes[..bytes.len() / 8 * 8];
         let scan = frame::scan(segment, 0, Seal::new(SALT, 1), 0);

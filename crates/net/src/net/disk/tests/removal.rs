@@ -1,4 +1,4 @@
-//! A log that forgets its beginning, and the crashes in the midst of that.
+//! Tests of compaction, including crashes during the removal of segments.
 
 use super::*;
 
@@ -29,7 +29,7 @@ impl Five {
         Five { _root: root, dir, options, log, batches, places }
     }
 
-    /// Forgets what was before the first or second batch of `segment`, and waits until it is gone.
+    /// Compacts the log to the first or second batch of `segment`, and waits until the old segments are removed.
     fn compact_to(&mut self, segment: u64, batch: usize) -> LogOffset {
         let place = self.places[self.number(segment, batch)];
         self.log.compact_to(place).unwrap();
@@ -37,7 +37,7 @@ impl Five {
         place
     }
 
-    /// The records from there on.
+    /// Returns all records from the given batch of `segment` to the end of the log.
     fn from(&self, segment: u64, batch: usize) -> Records {
         flat(&self.batches[self.number(segment, batch)..])
     }
@@ -56,7 +56,7 @@ impl Five {
 }
 
 #[test]
-fn a_log_begins_with_the_batch_it_was_told_to() {
+fn compacted_log_starts_at_given_batch() {
     let mut five = Five::new();
     let second = five.compact_to(4, 2);
     assert_eq!(five.log.segments(), 2);
@@ -73,7 +73,7 @@ fn a_log_begins_with_the_batch_it_was_told_to() {
 }
 
 #[test]
-fn a_log_that_an_earlier_version_let_begin_with_a_segment_does_so() {
+fn old_marker_without_offset_starts_log_at_segment() {
     let mut five = Five::new();
     append(&mut five.log, &records(&["more"]));
     fs::write(five.dir.join("00000000000000000004.first"), "").unwrap();
@@ -90,12 +90,12 @@ fn a_log_that_an_earlier_version_let_begin_with_a_segment_does_so() {
 }
 
 #[test]
-fn a_removal_that_a_crash_interrupted_anywhere_boots_to_the_same_records_and_is_ended_later() {
+fn interrupted_removal_keeps_records_and_resumes_on_open() {
     let mut five = Five::new();
     let before = snapshot(&five.dir);
     five.compact_to(4, 2);
     let after = snapshot(&five.dir);
-    // The mark is there. Removals may have reached the disk in any order, or not at all.
+    // Crash after the marker is durable: any subset of the old segments may remain.
     for left in 0..1u64 << 3 {
         let mut files = after.clone();
         for segment in (1..=3).filter(|segment| left & 1 << (segment - 1) != 0) {
@@ -110,10 +110,10 @@ fn a_removal_that_a_crash_interrupted_anywhere_boots_to_the_same_records_and_is_
         drop(log);
         assert_eq!(reopened(&five.dir, five.options).0, [five.from(4, 2), records(&["more"])].concat());
     }
-    // The mark did not reach the disk: nothing has been removed yet.
+    // Crash before the marker is durable: no segment has been removed yet.
     restore(&five.dir, &before);
     assert_eq!(reopened(&five.dir, five.options).0, five.from(1, 1));
-    // The mark of an earlier beginning was left beside the later one.
+    // An older marker remains next to the newer one.
     let mut files = after;
     files.insert(five.mark(five.places[2]), vec![]);
     files.insert(five.file(2), before[&five.file(2)].clone());
@@ -122,7 +122,7 @@ fn a_removal_that_a_crash_interrupted_anywhere_boots_to_the_same_records_and_is_
 }
 
 #[test]
-fn a_lost_segment_is_not_taken_for_a_removed_one() {
+fn lost_segment_is_not_mistaken_for_compaction() {
     let mut five = Five::new();
     let whole = snapshot(&five.dir);
     for lost in 1..=4 {
@@ -154,7 +154,7 @@ fn a_lost_segment_is_not_taken_for_a_removed_one() {
 }
 
 #[test]
-fn damage_in_a_log_that_forgot_its_beginning_is_refused_as_in_any_other() {
+fn damage_in_compacted_log_is_rejected() {
     let mut five = Five::new();
     five.compact_to(4, 2);
     let mut files = snapshot(&five.dir);
@@ -169,25 +169,25 @@ fn damage_in_a_log_that_forgot_its_beginning_is_refused_as_in_any_other() {
 }
 
 #[test]
-fn what_cannot_be_removed_is_no_reason_to_stop() {
+fn log_keeps_working_if_segment_removal_fails() {
     let mut five = Five::new();
     fs::remove_file(five.file(1)).unwrap();
-    fs::create_dir(five.file(1)).unwrap(); // in place of the file, and cannot be unlinked
+    fs::create_dir(five.file(1)).unwrap(); // removing a directory as a file fails
     five.compact_to(5, 1);
     append(&mut five.log, &records(&["more"]));
     assert!(five.file(1).exists() && !five.file(2).exists());
     assert_eq!(reopened(&five.dir, five.options).0, [five.from(5, 1), records(&["more"])].concat());
 }
 
-/// What happens to a log.
+/// A step of the property test.
 #[derive(Clone, Debug)]
 enum Deed {
     Append(Records),
-    /// Append, and begin with that one day.
+    /// Appends a batch and marks it as the next compaction point.
     Mark(Records),
-    /// Begin with what was marked last.
+    /// Compacts the log to the last marked batch.
     Begin,
-    /// Wait for what is being removed.
+    /// Waits for pending segment removals.
     Wait,
     Reopen,
 }
@@ -207,7 +207,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
 
     #[test]
-    fn any_life_of_a_log_reads_back_what_came_since_its_beginning(deeds in prop::collection::vec(any_deed(), 0..60)) {
+    fn reopened_log_has_all_records_since_last_compaction(deeds in prop::collection::vec(any_deed(), 0..60)) {
         let root = tempfile::tempdir().unwrap();
         let options = options(1024);
         let (mut log, _) = open(root.path(), options).unwrap();
@@ -244,11 +244,11 @@ proptest! {
     }
 }
 
-/// It had grown into the room that old segments made before it kept any of that back again.
+/// Otherwise the log could use up the space freed by compaction before the reserve is created again.
 #[test]
-fn a_log_that_gave_its_reserve_to_a_full_disk_has_it_back_before_it_grows() {
+fn released_reserve_is_restored_before_log_grows() {
     let root = tempfile::tempdir().unwrap();
-    let (mut log, _) = open(root.path(), options(4 << 20)).unwrap(); // removed in several pieces
+    let (mut log, _) = open(root.path(), options(4 << 20)).unwrap(); // large segments are removed in several steps
     let reserve = Reserve::default();
     log.keep(reserve.clone());
     let mut batches = (1..=4).map(|number| append(&mut log, &[vec![number; 3 << 20]]));
