@@ -1,17 +1,16 @@
-//! How a data directory that goes on is told from a copy of it that went another way.
+//! Distinguishes a data directory from an outdated or diverged copy of it.
 //!
-//! A machine's disk that was cloned, or was put back to how it was, has the incarnation of the original and even its inodes,
-//! but it has forgotten what the original said since. So every start of a node draws a random number, its *boot id*, and keeps
-//! it in `starts.json` behind those of the starts before, durably and before it says a word:
+//! A cloned or restored disk has the same incarnation and even the same inodes as the original, but lacks the original's later votes and
+//! writes. Each start of a node therefore generates a random *boot id*. The node adds this id durably to `starts.json` before it sends any
+//! message:
 //!
 //! ```text
 //! {"format":1,"number":3,"marks":["9f..","3c..","70.."]}     the boot ids, the latest first
 //! ```
 //!
-//! Whoever it meets remembers the latest. A directory whose past has not the start that is remembered is not the one that was
-//! met: it was copied before that start. A node tells its latest 256 when it connects, and of any other the id that it is
-//! asked for: who is dialled says by which start it knows the dialler, and who dials by which it knows the other. Ids go when
-//! every member is known to remember a later one.
+//! Each peer remembers the node's latest boot. A directory whose history lacks the remembered boot was copied before that boot. On
+//! connecting, a node sends its latest 256 boot ids, and any older id on request: each side reports which boot of the other side it
+//! remembers. Old ids are deleted once every member is known to remember a later boot.
 
 use std::fmt;
 use std::path::Path;
@@ -27,12 +26,11 @@ use netbelt_machines::defaults::MAX_STARTS;
 /// The newest format of the file.
 const FORMAT: u32 = 1;
 
-/// A start of a node: its ordinal in the life of the data directory, and its id.
+/// One start of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Boot {
-    /// From 1.
+    /// Sequence number of this start in its data directory, starting at 1.
     pub number: u64,
-    /// Drawn at random.
     #[serde(rename = "mark")]
     pub id: RandomId,
 }
@@ -53,15 +51,15 @@ impl FromStr for Boot {
     }
 }
 
-/// The latest start of a node, and those before it. As text, of at most [`MAX_STARTS`]: `3 9f..,3c..,70..`.
+/// The boot ids of a node. The text form, such as `3 9f..,3c..,70..`, has the latest boot number and at most [`MAX_STARTS`] ids.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BootHistory {
     number: u64,
-    /// The latest first; at least one.
+    /// Boot ids, latest first. Never empty.
     ids: Vec<RandomId>,
 }
 
-/// No starts.
+/// The text is not a valid boot or boot history.
 #[derive(Clone, Copy, Debug, Error)]
 #[error("not a number of starts with the marks of the latest")]
 pub struct InvalidBootHistory;
@@ -75,15 +73,15 @@ struct Written {
 }
 
 impl BootHistory {
-    /// Counts a start of the data directory `dir` and gives it the id `fresh`. It is durable before this returns. On a full
-    /// disk a start is not counted, but for the first: the node goes by the last that was, and is there for its readers.
+    /// Durably records a new boot with the id `fresh` in `dir`. On a full disk, returns the previous history unchanged, if there is one, so
+    /// that the node can still serve reads.
     ///
     /// # Errors
-    /// When the file is damaged or of a newer format, or the disk refuses.
+    /// If the file is damaged, has a newer format, or cannot be read or written.
     pub fn begin(dir: &Path, fresh: RandomId) -> Result<Self, DataDirError> {
         let file = dir.join(STARTS);
         let damaged = |why: String| DataDirError::Damaged { path: file.clone(), why };
-        // None at the first start, or the first with a netbelt that counts.
+        // The file is missing at the first start, and after an upgrade from a version without a boot history.
         let before = read_json(&file, FORMAT)?.unwrap_or(Written { format: FORMAT, number: 0, ids: Vec::new() });
         let last = Self::new(before.number, before.ids.clone());
         let number = before.number.checked_add(1).ok_or_else(|| damaged("no node starts so often".to_owned()))?;
@@ -111,38 +109,37 @@ impl BootHistory {
         if is_possible { Ok(Self { number, ids }) } else { Err(InvalidBootHistory) }
     }
 
-    /// The latest.
     pub fn latest(&self) -> Boot {
         Boot { number: self.number, id: self.ids[0] }
     }
 
-    /// The latest [`MAX_STARTS`] of them, which a node tells unasked.
+    /// Returns the latest [`MAX_STARTS`] boots, which a node sends in every hello.
     #[must_use]
     pub fn latest_told(&self) -> Self {
         Self { number: self.number, ids: self.ids.iter().take(MAX_STARTS).copied().collect() }
     }
 
-    /// The start of that number, unless its id is forgotten.
+    /// Returns the boot with this number, or `None` if its id is not in the history.
     pub fn of(&self, number: u64) -> Option<Boot> {
         let back = usize::try_from(self.number.checked_sub(number)?).ok()?;
         self.ids.get(back).map(|id| Boot { number, id: *id })
     }
 
-    /// Whether that start came before those that are here.
+    /// Returns true if boot `number` is older than all boots in this history.
     pub fn is_before_told(&self, number: u64) -> bool {
         number + self.ids.len() as u64 <= self.number
     }
 
-    /// Whether that start is one of these. What is so long ago that its id is forgotten is not.
+    /// Returns true if `start` is in this history. Returns false for an old boot whose id has been deleted.
     pub fn contains(&self, start: Boot) -> bool {
         self.of(start.number) == Some(start)
     }
 
-    /// The members know of a start not before `number`, each of them: forgets the ids of those before it, when there are so
-    /// many that it is worth a write. The latest [`MAX_STARTS`] stay, which older versions ask for.
+    /// Deletes the ids of the boots before `number`, if that at least halves the history. Every member must know boot `number` or a later
+    /// one. The latest [`MAX_STARTS`] ids are always kept, because older versions need them.
     ///
     /// # Errors
-    /// When the disk refuses; nothing is forgotten then.
+    /// If the write fails. The history is then unchanged.
     pub(super) fn forget_before(&mut self, number: u64, dir: &Path) -> Result<(), DataDirError> {
         let wanted = usize::try_from(self.number.saturating_sub(number)).unwrap_or(usize::MAX).saturating_add(1);
         let wanted = wanted.max(MAX_STARTS);
@@ -185,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn each_start_has_those_before_it_in_its_past_and_a_copy_only_the_ones_it_shares() {
+    fn copy_shares_only_boots_from_before_it_was_copied() {
         let (dir, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         BootHistory::begin(dir.path(), RandomId(11)).unwrap();
         BootHistory::begin(dir.path(), RandomId(12)).unwrap();
@@ -195,14 +192,14 @@ mod tests {
         assert!((11..=13).zip(1..).all(|(mark, number)| original.contains(start(number, mark))));
         assert!(!original.contains(start(4, 14)) && !original.contains(start(0, 0)));
         for mark in 23..33 {
-            // However often it is started, it does not become the original.
+            // No number of restarts gives the copy the original's latest boot.
             let copied = BootHistory::begin(copy.path(), RandomId(mark)).unwrap();
             assert!(copied.contains(start(2, 12)) && !copied.contains(original.latest()), "{copied}");
             assert!(!original.contains(copied.latest()));
         }
     }
 
-    /// A directory with so many starts, whose ids are their numbers.
+    /// Creates a history of `times` boots in `dir`. Each boot's id equals its number.
     fn started(dir: &Path, times: usize) -> BootHistory {
         let marks = (1..times as u64).rev().map(RandomId).collect();
         BootHistory { number: times as u64 - 1, ids: marks }.write(dir).unwrap();
@@ -210,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn every_start_can_be_proved_however_long_ago_and_the_latest_are_told_unasked() {
+    fn all_boots_are_kept_but_only_recent_ones_are_sent() {
         let dir = tempfile::tempdir().unwrap();
         let times = 3 * MAX_STARTS;
         let starts = started(dir.path(), times);
@@ -226,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_are_forgotten_only_when_every_member_knows_a_later_one() {
+    fn old_boot_ids_are_deleted_only_if_members_know_later_one() {
         let dir = tempfile::tempdir().unwrap();
         let times = 4 * MAX_STARTS;
         let mut starts = started(dir.path(), times);
@@ -241,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn starts_are_read_back_from_their_text_and_nothing_else_is() {
+    fn history_text_round_trips_and_invalid_text_is_rejected() {
         for text in ["1 00000000000000aa", "7 00000000000000aa,00000000000000bb"] {
             assert_eq!(text.parse::<BootHistory>().unwrap().to_string(), text);
         }
@@ -254,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_format_and_a_damaged_file_are_refused() {
+    fn newer_or_damaged_history_file_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join(STARTS);
         fs::write(&file, r#"{"format":2,"whatever":"it holds"}"#).unwrap();

@@ -1,13 +1,13 @@
-//! Which cluster a data directory is of, where nodes that nobody votes for take what their leader has: so that two clusters that
-//! somebody has pointed at each other do not become one, and one of them empty.
+//! Stores the cluster id of a data directory, for nodes that copy their leader's data without an election. If two clusters are connected by
+//! mistake, the id prevents one cluster from overwriting the data of the other.
 //!
 //! ```text
 //! DIR/cluster.json   {"format":1,"cluster":"5e.."}
 //! ```
 //!
-//! The leader that gets the first write draws the id. A node without an id or without data adopts the id of the first peer with data
-//! that it meets. Two nodes that both have data and different ids reject each other. A node of an earlier release can have an id and no
-//! data; no other node adopts such an id.
+//! The leader that receives the first write generates the id. A node without an id or without data adopts the id of the first peer with
+//! data that it meets. Two nodes that both have data and different ids reject each other. A node of an earlier release can have an id and
+//! no data; no other node adopts such an id.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -19,13 +19,12 @@ use serde::{Deserialize, Serialize};
 use super::files::{self, CLUSTER, DataDirError};
 use super::random_id::{InvalidRandomId, RandomId};
 
-/// The format of the file.
 const FORMAT: u32 = 1;
 
-/// What follows the number of a node that has no data.
+/// Suffix after the cluster id that marks a node without data.
 const EMPTY: &str = "; empty";
 
-/// The cluster of a data directory.
+/// The cluster id of a data directory, and whether the directory has data.
 #[derive(Debug)]
 pub struct Cluster {
     dir: PathBuf,
@@ -38,12 +37,11 @@ struct State {
     has_data: bool,
 }
 
-/// What a node says of its cluster: `5e..`, or `5e..; empty`.
+/// The cluster id and data flag that a node sends to its peers. The text form is `5e..` or `5e..; empty`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Word {
-    /// The cluster.
     pub id: RandomId,
-    /// Whether the node has any of its data.
+    /// True if the node has data of this cluster.
     pub has_data: bool,
 }
 
@@ -54,36 +52,35 @@ struct File {
 }
 
 impl Cluster {
-    /// That of `dir`, in which there is data, or none yet.
+    /// Loads the cluster id stored in `dir`, if any.
     ///
     /// # Errors
-    /// When the file is damaged or of a newer format, or the disk refuses.
+    /// If the file is damaged, has a newer format or cannot be read.
     pub fn open(dir: &Path, has_data: bool) -> Result<Self, DataDirError> {
         let file: Option<File> = files::read_json(&dir.join(CLUSTER), FORMAT)?;
         let is = Mutex::new(State { id: file.map(|file| file.cluster), has_data });
         Ok(Self { dir: dir.to_owned(), is })
     }
 
-    /// What this node says of it, if it knows.
+    /// Returns the cluster information to send to peers, or `None` if this node has no cluster id yet.
     pub fn word(&self) -> Option<Word> {
         let State { id, has_data } = *self.is();
         id.map(|id| Word { id, has_data })
     }
 
-    /// Whether there is data.
     pub fn has_data(&self) -> bool {
         self.is().has_data
     }
 
-    /// There is data from now on.
+    /// Records that this node has data.
     pub fn gets_data(&self) {
         self.is().has_data = true;
     }
 
-    /// Whether `me`, this node, may speak to `peer`, which says this.
+    /// Checks that this node (`me`) may communicate with `peer`, which sent `theirs`.
     ///
     /// # Errors
-    /// What is to be said to both, where it may not.
+    /// If both nodes have data of different clusters. The error is a message for both nodes.
     pub fn check(&self, me: &str, peer: &str, theirs: Option<Word>) -> Result<(), String> {
         match (self.word(), theirs) {
             (Some(ours), Some(theirs)) if ours.id != theirs.id && ours.has_data && theirs.has_data => Err(format!(
@@ -97,10 +94,10 @@ impl Cluster {
         }
     }
 
-    /// A peer that says this was met.
+    /// Adopts a peer's cluster id if the peer has data and this node has no id or no data.
     ///
     /// # Errors
-    /// When the disk refuses: then nothing has changed.
+    /// If the write fails. The state is then unchanged.
     pub fn meets(&self, theirs: Word) -> Result<(), DataDirError> {
         let State { id, has_data } = *self.is();
         if theirs.has_data && (id.is_none() || !has_data) {
@@ -110,10 +107,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// It is of this one. It is durable when this returns.
+    /// Sets the cluster id. The id is durable when this returns.
     ///
     /// # Errors
-    /// When the disk refuses: then nothing has changed.
+    /// If the write fails. The state is then unchanged.
     pub fn is_of(&self, cluster: RandomId) -> Result<(), DataDirError> {
         let mut is = self.is();
         if is.id != Some(cluster) {
@@ -153,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_nothing_takes_the_others_and_two_that_have_data_are_kept_apart() {
+    fn empty_node_adopts_id_and_node_with_data_rejects_other_id() {
         let dir = tempfile::tempdir().unwrap();
         let cluster = Cluster::open(dir.path(), false).unwrap();
         assert!(cluster.word().is_none() && cluster.check("n1", "n2", Some(word(7, true))).is_ok());
@@ -175,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_is_read_back() {
+    fn cluster_info_round_trips_through_text() {
         for word in [word(7, true), word(u64::MAX, false)] {
             assert_eq!(word.to_string().parse::<Word>().unwrap(), word);
         }

@@ -1,4 +1,4 @@
-//! The files of a data directory: JSON that a crash leaves whole, and what can be wrong with them.
+//! Crash-safe reading and writing of the JSON files in a data directory, and the related errors.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Write};
@@ -8,68 +8,60 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-/// The version of this netbelt.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Whose directory it is; the other files are worth nothing without it.
+/// File that names the directory's owner. The other files are unusable without it.
 pub(super) const IDENTITY: &str = "netbelt.json";
-/// How often its node was started.
+/// File with the node's boot history.
 pub(super) const STARTS: &str = "starts.json";
-/// What its node's peers are called, by where they are.
+/// File with the names of the peers, keyed by address.
 pub(super) const NAMES: &str = "names.json";
-/// Of which cluster its node is, where nobody votes.
+/// File with the cluster id, for nodes that run without elections.
 pub(super) const CLUSTER: &str = "cluster.json";
-/// Whom its node has met.
+/// File with the known peers.
 pub(super) const PEERS: &str = "peers.json";
 
-/// A data directory that cannot be used.
+/// The reason why a data directory cannot be used.
 #[derive(Debug, Error)]
 pub enum DataDirError {
-    /// The system refused.
     #[error("cannot {doing} {}: {source}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed, as a verb.
         doing: &'static str,
-        /// With what.
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
-    /// Another process uses it.
     #[error("another process uses {}", .0.display())]
     InUse(PathBuf),
-    /// It has files that netbelt did not put there.
+    /// The directory contains files that netbelt did not create.
     #[error("{} contains other files, but no data of netbelt", .0.display())]
     Foreign(PathBuf),
-    /// There is no data.
+    /// The directory has no identity file.
     #[error("{} is not a data directory of netbelt, because {IDENTITY} is missing", .0.display())]
     Nothing(PathBuf),
-    /// A crash came between its old content and its new one.
+    /// A crash interrupted the replacement of the directory's content.
     #[error("a crash interrupted --force-new-cluster in {}. Run it again, or start the node, to complete it", .0.display())]
     Interrupted(PathBuf),
-    /// It belongs to another node or tool.
+    /// The directory belongs to another node or tool.
     #[error("{} belongs to {tool} {id}, not to {wanted_tool} {wanted_id}", path.display())]
     Other {
-        /// The directory.
         path: PathBuf,
-        /// The tool it belongs to.
+        /// The tool that owns the directory.
         tool: String,
-        /// The node it belongs to.
+        /// The node that owns the directory.
         id: String,
-        /// The tool that asked.
+        /// The tool that tried to open the directory.
         wanted_tool: String,
-        /// The node that asked.
+        /// The node that tried to open the directory.
         wanted_id: String,
     },
-    /// It is not the one that the node wrote. Two nodes with the same past would vote twice.
+    /// The directory is a copy. If the copy and the original both ran, the same member could vote twice.
     #[error("{} is a copy of the data directory of {id}, and both nodes would vote", path.display())]
     Copied {
-        /// The directory.
         path: PathBuf,
-        /// The node it belongs to.
+        /// The node that owns the original directory.
         id: String,
     },
-    /// A newer netbelt wrote it.
     #[error(
         "{} was written by a newer version of netbelt: it has format {format}, and netbelt {VERSION} reads formats up to {known}. \
          Start that version, or a later one",
@@ -78,31 +70,26 @@ pub enum DataDirError {
     Newer {
         /// The directory or the file.
         path: PathBuf,
-        /// Its format.
+        /// The format version found on the disk.
         format: u32,
-        /// The newest one that this netbelt knows.
+        /// The newest format version that this netbelt reads.
         known: u32,
     },
-    /// Its identity cannot be read.
+    /// A file in the directory has invalid content.
     #[error("{} is damaged: {why}. Replace this node; see docs/nodes.md, 'A lost data directory'", path.display())]
-    Damaged {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong.
-        why: String,
-    },
+    Damaged { path: PathBuf, why: String },
 }
 
 impl DataDirError {
-    /// Whether what is missing is space.
+    /// Returns true if the disk is full or the quota is exceeded.
     pub(super) fn is_full(&self) -> bool {
         matches!(self, Self::Io { source, .. } if matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
     }
 }
 
-/// A JSON file of a data directory, if it is there, in no newer format than the `known` one.
+/// Reads a JSON file, or returns `None` if it is missing. Fails if the file's format is newer than `known`.
 pub(super) fn read_json<T: DeserializeOwned>(file: &Path, known: u32) -> Result<Option<T>, DataDirError> {
-    /// What every format has: a newer one may look otherwise but for that.
+    /// The only field that all format versions are guaranteed to have.
     #[derive(Deserialize)]
     struct Format {
         format: u32,
@@ -120,7 +107,7 @@ pub(super) fn read_json<T: DeserializeOwned>(file: &Path, known: u32) -> Result<
     serde_json::from_str(&text).map(Some).map_err(damaged)
 }
 
-/// Creates a directory and those above it that are missing, so that a crash does not take them away again.
+/// Creates a directory and its missing parents, and makes the new entries durable.
 pub(super) fn create_durably(path: &Path) -> Result<(), DataDirError> {
     let above = path.parent().map(|above| if above.as_os_str().is_empty() { Path::new(".") } else { above });
     match (fs::create_dir(path), above) {
@@ -130,7 +117,7 @@ pub(super) fn create_durably(path: &Path) -> Result<(), DataDirError> {
         (Err(error), _) if error.kind() == ErrorKind::AlreadyExists && path.is_dir() => Ok(()),
         (Err(error), Some(above)) if error.kind() == ErrorKind::NotFound => {
             if above.is_dir() {
-                return Err(io_error("create", path)(error)); // nor will it be possible when it is tried again
+                return Err(io_error("create", path)(error)); // the parent exists, so a retry would fail too
             }
             create_durably(above)?;
             create_durably(path)
@@ -140,7 +127,7 @@ pub(super) fn create_durably(path: &Path) -> Result<(), DataDirError> {
     }
 }
 
-/// Writes a file so that after a crash it is there whole or not at all. `content` may look at the file it goes to.
+/// Writes a file atomically and durably. `content` receives the metadata of the new file and returns the bytes to write.
 pub(super) fn write_durably(
     dir: &Path,
     name: &str,

@@ -1,4 +1,4 @@
-//! Who a node is: its directory, the times it was started, and the peers it knows.
+//! The identity of a node: its data directory, its boot history and its known peers.
 
 pub mod boot_history;
 pub mod cluster;

@@ -1,5 +1,5 @@
-//! What those peers are called of whom the command line says only where they are: they tell their names, and a node that starts
-//! while one is down still knows it.
+//! Stores the names of peers that the command line gives only by address. A node that starts while such a peer is down then still knows the
+//! peer's name.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,10 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::files::{self, DataDirError, NAMES};
 
-/// The format of the file.
 const FORMAT: u32 = 1;
 
-/// The names in a data directory, by address.
+/// The peer names stored in a data directory, keyed by address.
 #[derive(Debug)]
 pub struct PeerNames {
     dir: PathBuf,
@@ -25,24 +24,24 @@ struct File {
 }
 
 impl PeerNames {
-    /// Those in `dir`.
+    /// Loads the names stored in `dir`.
     ///
     /// # Errors
-    /// When the file is damaged or of a newer format, or the disk refuses.
+    /// If the file is damaged, has a newer format or cannot be read.
     pub fn open(dir: &Path) -> Result<Self, DataDirError> {
         let file: Option<File> = files::read_json(&dir.join(NAMES), FORMAT)?;
         Ok(Self { dir: dir.to_owned(), names: file.map(|file| file.names).unwrap_or_default() })
     }
 
-    /// What the one at `addr` was called last.
+    /// Returns the last known name of the peer at `addr`.
     pub fn of(&self, addr: &str) -> Option<&str> {
         self.names.get(addr).map(String::as_str)
     }
 
-    /// These are their names now; what is known of others is forgotten. It is durable when this returns.
+    /// Replaces all stored names with `names`. The change is durable when this returns.
     ///
     /// # Errors
-    /// When the disk refuses: then what was known before is still there.
+    /// If the write fails. The previous names are then kept.
     pub fn set(&mut self, names: BTreeMap<String, String>) -> Result<(), DataDirError> {
         if names == self.names {
             return Ok(());
@@ -60,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_back_and_a_damaged_file_is_refused() {
+    fn names_are_read_back_and_damaged_file_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let mut names = PeerNames::open(dir.path()).unwrap();
         assert_eq!(names.of("node2:4000"), None);

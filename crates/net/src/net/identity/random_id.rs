@@ -1,4 +1,4 @@
-//! Random numbers that name data directories and clusters, and the addresses of members that may be for one of them only.
+//! Random ids of data directories and clusters, and member addresses that can be tied to one data directory.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// A number drawn at random that names a data directory or a cluster; 16 hexadecimal digits as text.
+/// A random id of a data directory, cluster or boot. The text form has 16 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct RandomId(pub u64);
@@ -42,22 +42,21 @@ impl From<RandomId> for String {
     }
 }
 
-/// Not 16 hexadecimal digits.
 #[derive(Clone, Copy, Debug, Error)]
 #[error("not 16 hexadecimal digits")]
 pub struct InvalidRandomId;
 
-/// What the members' configuration says of one of them: `HOST:PORT`, or `HOST:PORT#INCARNATION`.
+/// A member's address in the cluster configuration: `HOST:PORT` or `HOST:PORT#INCARNATION`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberAddr {
-    /// Where it is; empty when that is not known.
+    /// `HOST:PORT`, or empty if unknown.
     pub addr: String,
-    /// The only one that may take it, if that is known.
+    /// If set, only the node with this incarnation is accepted as this member.
     pub incarnation: Option<RandomId>,
 }
 
 impl MemberAddr {
-    /// Reads it back.
+    /// Parses `HOST:PORT` or `HOST:PORT#INCARNATION`.
     pub fn of(text: &str) -> Self {
         match text.rsplit_once('#').map(|(addr, id)| (addr, id.parse())) {
             Some((addr, Ok(incarnation))) => Self { addr: addr.to_owned(), incarnation: Some(incarnation) },

@@ -1,4 +1,4 @@
-//! Whose data a directory holds: the file netbelt.json, and the lock beside it.
+//! The identity file `netbelt.json`, which names the owner of a data directory, and the directory's lock.
 
 use std::collections::BTreeMap;
 use std::fs::{File, Metadata, OpenOptions, TryLockError};
@@ -14,7 +14,7 @@ use crate::net::identity::random_id::RandomId;
 /// The newest format of a data directory that this netbelt knows.
 pub const FORMAT: u32 = 2;
 
-/// The file that is locked by whoever uses the directory.
+/// The file that a process locks while it uses the directory.
 pub(super) const LOCK: &str = "LOCK";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,16 +29,16 @@ pub(super) struct Identity {
     pub(super) incarnation: RandomId,
     pub(super) file: FileName,
     pub(super) members: BTreeMap<String, String>,
-    /// It is new until the node has begun, which `peers.json` says; false where a netbelt wrote this that begins at once.
+    /// True if the node must wait for its peers until `peers.json` has `begun` set. False in files of versions that did not wait.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) founding: bool,
 }
 
-/// What a file system calls a file: a copy has another inode, or at least another time of birth.
+/// Identifies a file in the file system. A copy has a different inode or a different creation time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FileName {
     pub(super) inode: u64,
-    /// Nanoseconds since 1970, where the file system says so.
+    /// Creation time in nanoseconds since 1970, if the file system reports it.
     pub(super) born: Option<u64>,
 }
 
@@ -54,7 +54,7 @@ impl FileName {
 }
 
 impl Identity {
-    /// What the directory says of itself, if it says anything.
+    /// Reads the identity file in the directory `path`. Returns `None` if the file is missing.
     pub(super) fn read(path: &Path) -> Result<Option<Self>, DataDirError> {
         read_json(&path.join(IDENTITY), FORMAT).map_err(|error| match error {
             DataDirError::Newer { format, known, .. } => DataDirError::Newer { path: path.to_owned(), format, known },
@@ -69,17 +69,17 @@ impl Identity {
         })
     }
 
-    /// Whether another netbelt wrote it, or one that speaks another `protocol`.
+    /// Returns true if the stored format, protocol or netbelt version differs from the current one.
     pub(super) fn is_of_another_version(&self, protocol: u32) -> bool {
         (self.format, self.protocol, self.netbelt.as_str()) != (FORMAT, protocol, VERSION)
     }
 
-    /// This netbelt writes it now, and speaks `protocol`.
+    /// Sets the format, protocol and netbelt version to the current values.
     pub(super) fn stamp(&mut self, protocol: u32) {
         (self.format, self.protocol, self.netbelt) = (FORMAT, protocol, VERSION.to_owned());
     }
 
-    /// Whether it is that node's.
+    /// Checks that the directory belongs to node `id` of `tool`.
     pub(super) fn check(&self, path: &Path, tool: &str, id: &str) -> Result<(), DataDirError> {
         if (self.tool.as_str(), self.id.as_str()) == (tool, id) {
             return Ok(());
@@ -94,7 +94,7 @@ impl Identity {
     }
 }
 
-/// Takes the lock of the directory, for itself or with others who only read.
+/// Locks the directory. Readers take a `shared` lock, and writers take an exclusive lock.
 pub(super) fn lock(path: &Path, shared: bool) -> Result<File, DataDirError> {
     let lock_file = path.join(LOCK);
     let mut options = OpenOptions::new();

@@ -1,25 +1,25 @@
-//! Whose data a directory holds.
+//! Opens and locks a data directory, and checks which node owns it.
 //!
 //! ```text
 //! DIR/netbelt.json   {"format":2,"protocol":2,"netbelt":"0.1.0","tool":"raft-node","id":"n1","incarnation":"5f..",
 //!                     "file":{"inode":12,"born":99},"members":{"n1":"127.0.0.1:7001","n2":"127.0.0.1:7002"}}
-//! DIR/starts.json    how often it was started, see `boot_history`
-//! DIR/peers.json     whom the node has met, see `known_peers`
-//! DIR/names.json     what those are called of whom the command line says only where they are, see `peer_names`
-//! DIR/cluster.json   of which cluster a node is that replicates, see `cluster`
+//! DIR/starts.json    the boot history, see `boot_history`
+//! DIR/peers.json     the known peers, see `known_peers`
+//! DIR/names.json     the names of peers that are given only by address, see `peer_names`
+//! DIR/cluster.json   the cluster id of a replica node, see `cluster`
 //! DIR/LOCK           locked by the process that uses the directory
 //! DIR/log/           the log, see `disk`
-//! DIR/before-9f../   what was here before `raft-node --force-new-cluster`, see `remains`
+//! DIR/before-9f../   the content from before `raft-node --force-new-cluster`, see `remains`
 //! ```
 //!
-//! `file` is what the file system calls netbelt.json: a copy of the directory has another one, by which it is known.
+//! `file` holds the inode and creation time of netbelt.json. They differ in a copy of the directory, so a copy can be detected.
 //!
 //! # Versions
 //!
-//! `format` counts the formats of the directory as a whole: whoever changes what any of its files may hold counts it up. A netbelt
-//! that finds an older format writes its own into netbelt.json, durably, before it writes anything else. So one that is too old
-//! for the directory finds out there, and can say so, whatever has become of the other files. `netbelt` is the version that wrote
-//! it last, and `protocol` what its node spoke with its peers. Format 1 had neither.
+//! `format` is the version of the whole directory. Increase it whenever the possible content of any file changes. A netbelt that finds an
+//! older format first writes its own format durably to netbelt.json. An older netbelt can therefore report that it is too old without
+//! reading the other files. `netbelt` is the version that last wrote the directory, and `protocol` is its peer protocol version. Format 1
+//! has neither field.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -38,7 +38,7 @@ pub use remains::Remains;
 
 use identity::{FileName, Identity, LOCK, lock};
 
-/// A data directory that this process, and no other, uses.
+/// A data directory that this process has locked exclusively.
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
@@ -47,28 +47,27 @@ pub struct DataDir {
     _lock: File,
 }
 
-/// Who wants a data directory, and what it is to hold if it is new.
+/// Describes the node that opens a data directory, and the initial values for a new directory.
 #[derive(Clone, Debug)]
 pub struct Claim<'a> {
-    /// The tool.
     pub tool: &'a str,
-    /// The number of what it speaks with its peers.
+    /// Version of the node's peer protocol.
     pub protocol: u32,
-    /// The node.
+    /// Name of the node.
     pub id: &'a str,
-    /// A fresh random number.
+    /// A fresh random id, used only if the directory is new.
     pub incarnation: RandomId,
-    /// The members that the cluster begins with, and their addresses; none for a node that joins one.
+    /// The founding members and their addresses. Empty for a node that joins an existing cluster.
     pub members: &'a BTreeMap<String, String>,
-    /// The operator says that the directory was moved, and that there is no other one left.
+    /// True if the operator confirms that the directory was moved and no other copy exists.
     pub moved: bool,
 }
 
 impl DataDir {
-    /// Opens `path` for whoever claims it, creating it when it is missing or empty.
+    /// Opens `path` for the node in `claim`. Initialises the directory if it is missing or empty.
     ///
     /// # Errors
-    /// When somebody else's data is there, somebody else uses it, it is a copy, or the disk refuses.
+    /// If the directory has another owner, is in use or is a copy, or if an I/O operation fails.
     pub fn open(path: &Path, claim: &Claim<'_>) -> Result<Self, DataDirError> {
         create_durably(path)?;
         let identity_file = path.join(IDENTITY);
@@ -76,7 +75,7 @@ impl DataDir {
             replacement::settle(path, &lock(path, false)?)?;
         }
         if !identity_file.try_exists().map_err(io_error("examine", &identity_file))? {
-            // A start that was cut short leaves at most these behind.
+            // An interrupted first start can leave only these files behind.
             for entry in fs::read_dir(path).map_err(io_error("list", path))? {
                 let name = entry.map_err(io_error("list", path))?.file_name();
                 if ![LOCK, "netbelt.json.tmp", IDENTITY, "lost+found"].iter().any(|ours| name == *ours) {
@@ -121,51 +120,50 @@ impl DataDir {
         Ok(Self { path: path.to_owned(), identity, is_new, _lock: lock })
     }
 
-    /// The directory itself.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The random number that tells it from any other, earlier ones of the same node included.
+    /// Returns the random id that distinguishes this directory from all others, including earlier ones of the same node.
     pub const fn incarnation(&self) -> RandomId {
         self.identity.incarnation
     }
 
-    /// The members that its cluster began with, and their addresses; none, if the node joined it later.
+    /// Returns the founding members and their addresses. Empty if the node joined later.
     pub const fn first_members(&self) -> &BTreeMap<String, String> {
         &self.identity.members
     }
 
-    /// Whether its node has to wait until its peers say that they are as new, as long as it has not begun.
+    /// Returns true if, at its first start, the node must wait until its peers confirm that they are new too.
     pub const fn is_founding(&self) -> bool {
         self.identity.founding
     }
 
-    /// The node has not begun, and is to begin with these members: nothing is lost that was promised.
+    /// Replaces the founding members. Call this only before the node has joined the protocol, when it has no votes or entries to lose.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// If the write fails.
     pub fn begin_with(&mut self, members: &BTreeMap<String, String>) -> Result<(), DataDirError> {
         self.identity.members.clone_from(members);
         self.identity.founding = members.len() > 1;
         self.identity.write(&self.path)
     }
 
-    /// Whether it was made just now.
+    /// Returns true if this process initialised the directory.
     pub const fn is_new(&self) -> bool {
         self.is_new
     }
 
-    /// Where the log lives.
+    /// Returns the path of the log directory.
     pub fn log(&self) -> PathBuf {
         self.path.join(replacement::LOG)
     }
 }
 
-/// Whose directory that is, of the nodes of `tool`: whether it runs or not.
+/// Returns the name of the `tool` node that owns the directory. Works while that node is running.
 ///
 /// # Errors
-/// When it is nobody's or somebody else's, or a newer netbelt wrote it.
+/// If `path` is not a data directory, belongs to another tool or has a newer format.
 pub fn owner(path: &Path, tool: &str) -> Result<String, DataDirError> {
     let identity = Identity::read(path)?.ok_or_else(|| DataDirError::Nothing(path.to_owned()))?;
     identity.check(path, tool, &identity.id)?;
@@ -189,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_keeps_its_owner_and_lets_in_one_process_at_a_time() {
+    fn directory_rejects_second_process_and_other_node() {
         let dir = tempfile::tempdir().unwrap();
         let first = open(dir.path()).unwrap();
         assert!(matches!(open(dir.path()), Err(DataDirError::InUse(_))));
@@ -199,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_keeps_its_incarnation_and_the_members_its_cluster_began_with() {
+    fn directory_keeps_incarnation_and_founding_members() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a/b");
         let first = open(&path).unwrap();
@@ -219,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_whose_node_has_not_begun_may_begin_with_other_members_and_an_older_one_has_begun() {
+    fn founding_members_can_change_and_old_format_is_not_founding() {
         let dir = tempfile::tempdir().unwrap();
         let mut first = open(dir.path()).unwrap();
         assert!(first.is_founding());
@@ -232,13 +230,13 @@ mod tests {
         let file = dir.path().join(IDENTITY);
         let older =
             fs::read_to_string(&file).unwrap().replace(r#""members":{"n1":"""#, r#""members":{"n1":"","n2":"""#);
-        fs::write(&file, older).unwrap(); // in place: the same file
+        fs::write(&file, older).unwrap(); // overwrites in place, so the inode stays the same
         let older = open(dir.path()).unwrap();
         assert!(older.first_members().len() == 2 && !older.is_founding());
     }
 
     #[test]
-    fn a_directory_with_other_files_is_left_alone() {
+    fn directory_with_foreign_files_is_rejected_unchanged() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("thesis.tex"), "x").unwrap();
         assert!(matches!(open(dir.path()), Err(DataDirError::Foreign(_))));
@@ -246,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_format_and_a_damaged_identity_are_refused() {
+    fn newer_or_damaged_identity_file_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(IDENTITY), r#"{"format":3,"whatever":"it holds"}"#).unwrap();
         assert!(matches!(open(dir.path()), Err(DataDirError::Newer { format: 3, .. })));
@@ -257,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_first_start_that_was_cut_short_is_taken_up_again() {
+    fn directory_opens_after_interrupted_first_start() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("LOCK"), "").unwrap();
         fs::write(dir.path().join("netbelt.json.tmp"), "{").unwrap();
@@ -265,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_is_refused_until_somebody_says_that_it_was_moved() {
+    fn copy_is_rejected_unless_declared_as_moved() {
         let dir = tempfile::tempdir().unwrap();
         let (original, copy) = (dir.path().join("original"), dir.path().join("copy"));
         drop(open(&original).unwrap());

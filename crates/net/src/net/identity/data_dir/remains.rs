@@ -1,4 +1,4 @@
-//! A data directory without its node: to be read, or to be given other content.
+//! Offline access to a data directory, to read it or to replace its content.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -10,20 +10,20 @@ use super::replacement::{BEFORE, LOG, READY, is_interrupted, move_into, settle, 
 use crate::net::identity::files::{DataDirError, IDENTITY, io_error, write_durably};
 use crate::net::identity::random_id::RandomId;
 
-/// A data directory that no node uses, and none will while this is there.
+/// The data directory of a stopped node. No node can open the directory while this value exists.
 #[derive(Debug)]
 pub struct Remains {
     path: PathBuf,
     identity: Identity,
-    /// None, where nobody could ever lock anything.
+    /// `None` if the directory has no lock file.
     lock: Option<File>,
 }
 
 impl Remains {
-    /// Looks at the directory of some node of `tool`, a copy as well as the original, and changes nothing in it.
+    /// Opens a data directory of `tool` read-only. Copies are accepted.
     ///
     /// # Errors
-    /// When there is none, a node uses it, or a newer netbelt wrote it.
+    /// If `path` is not a data directory of `tool`, is in use or has a newer format.
     pub fn look(path: &Path, tool: &str) -> Result<Self, DataDirError> {
         let lock = match lock(path, true) {
             Err(DataDirError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => None,
@@ -37,10 +37,10 @@ impl Remains {
         Ok(Self { path: path.to_owned(), identity, lock })
     }
 
-    /// Takes the directory of node `id` of `tool`, a copy as well as the original, to give it other content.
+    /// Locks the directory of node `id` of `tool` in order to replace its content. Copies are accepted.
     ///
     /// # Errors
-    /// When there is none, another process uses it, or a newer netbelt wrote it.
+    /// If `path` is not that node's data directory, is in use or has a newer format.
     pub fn take(path: &Path, tool: &str, id: &str) -> Result<Self, DataDirError> {
         let is_there = path.join(IDENTITY).try_exists().map_err(io_error("examine", path))?;
         if !is_there && !is_interrupted(path)? {
@@ -53,42 +53,41 @@ impl Remains {
         Ok(Self { path: path.to_owned(), identity, lock: Some(lock) })
     }
 
-    /// The node that it belongs to.
+    /// Returns the name of the node that owns the directory.
     pub fn id(&self) -> &str {
         &self.identity.id
     }
 
-    /// The members that its cluster began with, and their addresses; none, if the node joined it later.
+    /// Returns the founding members and their addresses. Empty if the node joined later.
     pub const fn first_members(&self) -> &BTreeMap<String, String> {
         &self.identity.members
     }
 
-    /// Where its log is.
+    /// Returns the path of the log directory.
     pub fn log(&self) -> PathBuf {
         self.path.join(LOG)
     }
 
-    /// Where to make the log that is to replace what is there. Until [`Remains::replace`] nothing has been done.
+    /// Creates the staging directory and returns the path for the new log. The current log stays in use until [`Remains::replace`].
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// If the staging directory cannot be created.
     pub fn new_log(&self) -> Result<PathBuf, DataDirError> {
         let ready = self.path.join(READY);
         fs::create_dir(&ready).map_err(io_error("create", &ready))?;
         Ok(ready.join(LOG))
     }
 
-    /// Nothing replaces what is there.
+    /// Abandons the replacement and deletes the staged files.
     pub fn give_up(self) {
-        let _ = fs::remove_dir_all(self.path.join(READY)); // the next one who takes the directory does it
+        let _ = fs::remove_dir_all(self.path.join(READY)); // on failure, the next `take` removes the files
     }
 
-    /// Gives the directory another incarnation and the log that was made for it: the node joins no cluster and begins none, but is
-    /// in the one that this log says. What was there moves to the directory `before` in it, which is returned.
-    /// The node speaks `protocol` from now on.
+    /// Installs the staged log, a new `incarnation` and the `protocol` version. The node then takes its cluster membership from that log,
+    /// and neither founds nor joins a cluster. Moves the old content to the subdirectory `before` and returns its path.
     ///
     /// # Errors
-    /// When the disk refuses. Then the directory is what it was, or whoever opens it next ends the work.
+    /// If an I/O operation fails. The directory is then either unchanged, or the next process to open it completes the replacement.
     pub fn replace(mut self, before: &str, incarnation: RandomId, protocol: u32) -> Result<PathBuf, DataDirError> {
         let lock = self.lock.take().expect("it was taken");
         let (ready, old) = (self.path.join(READY), self.path.join(before));
@@ -97,7 +96,7 @@ impl Remains {
         identity.stamp(protocol);
         identity.write(&ready)?;
         sync(&self.path)?;
-        let _ = fs::remove_dir(&old); // an empty one, of a try that was interrupted here
+        let _ = fs::remove_dir(&old); // an interrupted attempt may have left an empty directory
         fs::create_dir(&old).map_err(io_error("create", &old))?;
         move_into(&old, &self.path, IDENTITY)?;
         settle(&self.path, &lock)?;
@@ -112,7 +111,7 @@ mod tests {
 
     const NAMES: [&str; 4] = ["netbelt.json", "log", "peers.json", "starts.json"];
 
-    /// A directory of n1 with a log, and the files that nodes keep.
+    /// Creates a data directory for n1 with a log, a peers file and a boot history.
     fn directory() -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
         drop(open(dir.path()).unwrap());
@@ -160,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_gives_way_is_kept_whole() {
+    fn replacement_preserves_old_content() {
         let dir = directory();
         let remains = take(dir.path());
         assert!(matches!(open(dir.path()), Err(DataDirError::InUse(_))));
@@ -172,8 +171,8 @@ mod tests {
     }
 
     #[test]
-    fn a_replacement_that_a_crash_interrupts_anywhere_is_ended_or_was_never_begun() {
-        // As far as `replace` and `settle` come: the old files go in this order, and the new log before the last two.
+    fn interrupted_replacement_is_completed_or_discarded() {
+        // Simulate a crash after each of the file moves that a replacement performs.
         for steps in 0..=5 {
             let dir = directory();
             let remains = take(dir.path());
@@ -203,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn to_look_changes_nothing_and_several_may_do_it() {
+    fn read_only_access_is_shared_and_changes_nothing() {
         let dir = directory();
         let first = Remains::look(dir.path(), "raft-node").unwrap();
         let second = Remains::look(dir.path(), "raft-node").unwrap();

@@ -1,9 +1,9 @@
-//! Other content for a data directory, which a crash leaves as it was or whole.
+//! Replaces the content of a data directory atomically, even across a crash.
 //!
-//! What gives way stays inside the directory, which may be a mount point, in `before-9f..`: a data directory like any other. The
-//! new content is made ready in `new-cluster.tmp`, netbelt.json last. Then the old files move, netbelt.json first, and the new ones,
-//! netbelt.json last. If a crash comes between, there is no netbelt.json in the directory and one in `new-cluster.tmp`: whoever
-//! opens the directory next ends the work.
+//! The old content moves to the subdirectory `before-9f..`, which is itself a valid data directory. It stays inside because the directory
+//! may be a mount point. The new content is prepared in `new-cluster.tmp`, with netbelt.json written last. Then the old netbelt.json moves
+//! out first, the other files follow, and the new netbelt.json moves in last. After a crash in between, only `new-cluster.tmp` has a
+//! netbelt.json, and the next process that opens the directory completes the replacement.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -11,20 +11,19 @@ use std::path::{Path, PathBuf};
 
 use crate::net::identity::files::{DataDirError, IDENTITY, PEERS, STARTS, io_error};
 
-/// Where the new content is made ready.
+/// The staging directory, in which the new content is prepared.
 pub(super) const READY: &str = "new-cluster.tmp";
-/// The file in it that names the place of the old content.
+/// File in the staging directory that names the subdirectory for the old content.
 pub(super) const BEFORE: &str = "before";
 pub(super) const LOG: &str = "log";
 
-/// Whether a replacement was interrupted when the old content was no longer whole, and the new one not yet.
+/// Returns true if a replacement stopped after the old identity file was moved out and before the new one was moved in.
 pub(super) fn is_interrupted(path: &Path) -> Result<bool, DataDirError> {
     let is_there = |file: PathBuf| file.try_exists().map_err(io_error("examine", &file));
     Ok(!is_there(path.join(IDENTITY))? && is_there(path.join(READY).join(IDENTITY))?)
 }
 
-/// Ends what was interrupted: if the old netbelt.json has gone, the rest follows, and otherwise nothing has been done. Whoever
-/// holds the lock may do it.
+/// Completes a replacement if the old netbelt.json has been moved out, and otherwise discards it. The caller must hold the lock.
 pub(super) fn settle(path: &Path, _lock: &File) -> Result<(), DataDirError> {
     let ready = path.join(READY);
     if is_interrupted(path)? {
@@ -50,7 +49,7 @@ pub(super) fn settle(path: &Path, _lock: &File) -> Result<(), DataDirError> {
     }
 }
 
-/// Moves a file from one directory to another one; one that is not there stays so.
+/// Moves the file `name` from directory `from` to directory `to`. A missing file is not an error.
 pub(super) fn move_into(to: &Path, from: &Path, name: &str) -> Result<(), DataDirError> {
     match fs::rename(from.join(name), to.join(name)) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error("move", &from.join(name))(error)),

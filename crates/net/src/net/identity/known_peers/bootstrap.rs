@@ -1,4 +1,4 @@
-//! What a new node waits for before it begins: the rules are those of [`founding`].
+//! Decides when a new node may join the protocol, by the rules of [`founding`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,33 +10,32 @@ use crate::net::identity::random_id::RandomId;
 use netbelt_machines::defaults::MAX_KNOWN;
 use netbelt_machines::founding::{self, Word};
 
-/// A node that has not begun.
+/// The state of a new node that waits for its peers.
 #[derive(Debug)]
 pub(super) struct Bootstrap {
-    /// Those that have to vouch for it.
+    /// Peers that must vouch for this node, by confirming that they know its incarnation.
     peers: BTreeSet<String>,
-    /// Where those are that have to do it, too, and have not told their names.
+    /// Addresses of further peers that must vouch, but whose names are not known yet.
     unnamed: BTreeSet<String>,
-    /// An operator says that none of them has data.
+    /// True if the operator confirms that none of the peers has data.
     they_have_no_data: bool,
-    /// What was heard last of each, and of others that have data.
+    /// The latest status of each peer, and of any other node that has data.
     heard: BTreeMap<String, Heard>,
-    /// Why it has not begun although it might.
+    /// The write error that prevented the founding from completing.
     trouble: Option<String>,
 }
 
-/// What was heard of a peer.
+/// The result of the latest contact with a peer during the founding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Heard {
-    /// It could not be reached.
     Nothing,
-    /// It is of a version that does not say whether it has data.
+    /// The peer runs an older version, which does not report whether it has data.
     NoWord,
-    /// It is as new, and will have met this node when it is asked again.
+    /// The peer is new too, and does not know this node yet. It will vouch at the next contact.
     NotYet,
-    /// It vouches, and has this incarnation.
+    /// The peer vouches for this node. Holds the peer's incarnation.
     Vouched(RandomId),
-    /// It has data, of that cluster.
+    /// The peer has data. Holds the peer's cluster id, if known.
     HasData(Option<RandomId>),
 }
 
@@ -52,23 +51,22 @@ impl Heard {
 }
 
 impl Bootstrap {
-    /// It waits for these peers.
     pub(super) const fn new(peers: BTreeSet<String>, they_have_no_data: bool) -> Self {
         Self { peers, unnamed: BTreeSet::new(), they_have_no_data, heard: BTreeMap::new(), trouble: None }
     }
 
-    /// There are also those who are there, and have not told their names.
+    /// Sets the addresses of further peers whose names are not known yet.
     pub(super) fn also_waits_for(&mut self, unnamed: BTreeSet<String>) {
         self.unnamed = unnamed;
     }
 
-    /// All have told their names.
+    /// Sets the full list of peers, once all their names are known.
     pub(super) fn are_named(&mut self, peers: BTreeSet<String>) {
         self.unnamed.clear();
         self.peers = peers;
     }
 
-    /// What `peer` said last.
+    /// Records the latest status of `peer`. A node that is not in `peers` is recorded only if it has data.
     pub(super) fn note(&mut self, peer: &str, heard: Heard) {
         let is_peer = self.peers.contains(peer);
         if is_peer || (matches!(heard, Heard::HasData(_)) && self.heard.len() < MAX_KNOWN) {
@@ -76,27 +74,27 @@ impl Bootstrap {
         }
     }
 
-    /// Whether `peer` has said what counts, whether it can be reached or not.
+    /// Returns true if `peer` has vouched or reported data. This status stays valid if the peer becomes unreachable.
     pub(super) fn has_heard(&self, peer: &str) -> bool {
         matches!(self.heard.get(peer), Some(Heard::Vouched(_) | Heard::HasData(_)))
     }
 
-    /// Those for whom an operator speaks.
+    /// Returns the peers that need not vouch, because the operator confirms that they have no data.
     pub(super) fn unheard(&self) -> BTreeSet<String> {
         self.peers.iter().filter(|peer| self.is_unheard(peer)).cloned().collect()
     }
 
-    /// It might begin, and cannot.
+    /// Records the error that prevented the founding from completing.
     pub(super) fn fail(&mut self, why: String) {
         self.trouble = Some(why);
     }
 
-    /// Those of whom nothing is known that would speak against it, if an operator speaks for them.
+    /// Returns true if `peer` is unreachable or too old to vouch, and the operator confirms that it has no data.
     fn is_unheard(&self, peer: &str) -> bool {
         self.they_have_no_data && matches!(self.heard.get(peer), Some(Heard::Nothing | Heard::NoWord))
     }
 
-    /// Whether nothing is lacking.
+    /// Returns true if all required peers have vouched and no node has reported data.
     pub(super) fn may_begin(&self, file: &PeersFile) -> bool {
         let vouched = |peer: &String| match self.heard.get(peer) {
             Some(Heard::Vouched(incarnation)) => Some(incarnation.0),
@@ -108,7 +106,7 @@ impl Bootstrap {
         !has_data && self.unnamed.is_empty() && founding::may_begin(needed.map(|peer| (known(peer), vouched(peer))))
     }
 
-    /// What `me` waits for.
+    /// Returns a message that explains what node `me` is waiting for.
     pub(super) fn waits_for(&self, me: &str, refusals: &Refusals) -> String {
         let Self { peers, heard, trouble, .. } = self;
         if let Some(trouble) = trouble {
@@ -142,7 +140,7 @@ impl Bootstrap {
         let unnamed = self.unnamed.iter().map(|addr| format!("the node at {addr} (has not reported its name)"));
         let missing: Vec<_> = missing.chain(unnamed).collect();
         let waits = format!("{me} has a new, empty data directory and waits for {}", missing.join(", "));
-        // A peer that answers and rejects this node is a mistake to correct. The page explains how to start without it.
+        // If a peer rejects this node, the configuration needs fixing, so omit the advice on starting without that peer.
         if is_mistaken {
             waits
         } else {

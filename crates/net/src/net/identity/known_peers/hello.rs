@@ -1,4 +1,4 @@
-//! What nodes tell each other of themselves before anything else.
+//! The hello, in which nodes exchange their identities at the start of a connection.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,29 +7,28 @@ use crate::net::identity::boot_history::{Boot, BootHistory, InvalidBootHistory};
 use crate::net::identity::random_id::RandomId;
 use netbelt_machines::founding::Introduction;
 
-/// What a node tells another.
+/// The identity that a node sends to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// The cluster, once it is known.
+    /// The sender's cluster id, if known.
     pub cluster: Option<RandomId>,
-    /// The data directory.
+    /// Random id of the sender's data directory.
     pub incarnation: RandomId,
-    /// What became of it lately.
+    /// The sender's most recent boots.
     pub starts: BootHistory,
-    /// The start by which the other knows it, when the other has asked for that.
+    /// An older boot of the sender, included if the receiver requested it.
     pub proof: Option<Boot>,
-    /// Whether it has begun. An older version cannot say, and begins at once.
+    /// True if the sender has completed the founding. `None` from older versions, which start without waiting.
     pub has_begun: Option<bool>,
-    /// How it knows the one it speaks to.
+    /// The receiver's identity as stored by the sender.
     pub knows: Option<Known>,
 }
 
-/// How a node knows another. As text: `3c.. 17`, or `3c..` alone.
+/// The identity that a node has stored for a peer. The text form is `3c.. 17`, or `3c..` without a boot number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Known {
-    /// The data directory.
     pub incarnation: RandomId,
-    /// The number of the latest start it was told of.
+    /// Number of the peer's latest known boot.
     pub start: Option<u64>,
 }
 
@@ -53,12 +52,12 @@ impl FromStr for Known {
 }
 
 impl Hello {
-    /// Whether that start is in its past.
+    /// Returns true if this hello shows that `start` is in the sender's boot history.
     pub fn proves(&self, start: Boot) -> bool {
         self.starts.contains(start) || self.proof == Some(start)
     }
 
-    /// Whether that start is so long ago that it is told only when asked for.
+    /// Returns true if boot `start` is too old to be in this hello and no proof is included, so the sender may still prove it on request.
     pub fn may_prove(&self, start: u64) -> bool {
         self.proof.is_none() && self.starts.is_before_told(start)
     }
@@ -77,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn how_a_node_is_known_is_read_back_from_its_text_and_nothing_else_is() {
+    fn known_identity_round_trips_and_invalid_text_is_rejected() {
         for text in ["00000000000000aa", "00000000000000aa 17"] {
             assert_eq!(text.parse::<Known>().unwrap().to_string(), text);
         }

@@ -1,14 +1,13 @@
-//! Whom this node has met: so that a node which lost its past cannot pass for the one that had it.
+//! Remembers the identity of each peer, so that a node that lost its data cannot act as the member that it was before.
 //!
-//! A vote that was given must be remembered, and so must an entry that was acknowledged. A member whose data directory was
-//! wiped remembers neither, and comes back under its old name: it would vote twice in a term, and elect a leader that lacks
-//! what it had vouched for. So each data directory has a random number, its *incarnation*. Nodes tell it to each other when
-//! they connect, and each keeps in `peers.json` the one that it knows every other by.
+//! A member must remember its votes and the entries that it acknowledged. A member that returns under its old name with a wiped data
+//! directory could vote twice in a term, or elect a leader that lacks acknowledged entries. Each data directory therefore has a random id,
+//! its *incarnation*. Nodes exchange incarnations when they connect, and store them in `peers.json`.
 //!
-//! It keeps the latest [start](super::boot_history), too, that it was told of. Another incarnation under the same name is refused,
-//! until that name has been removed from the members. A node that joins says its incarnation when it asks to be added, and gets a
-//! [`MemberAddr`] for that one only, which every member learns from the log. The cluster has a random number, too, so that nodes
-//! of two clusters whose addresses got mixed up do not talk.
+//! The file also holds each peer's latest known [boot](super::boot_history). A different incarnation under a known name is rejected until
+//! that name has been removed from the members. A joining node sends its incarnation with its request, and gets a [`MemberAddr`] that is
+//! tied to this incarnation and replicated through the log. The cluster has a random id too, so that nodes of two clusters reject each
+//! other if their addresses are mixed up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -37,7 +36,7 @@ use bootstrap::{Bootstrap, Heard};
 use peers_file::{Peer, PeersFile};
 use refusals::Refusals;
 
-/// The nodes that this one has met.
+/// The stored identities of this node's peers, and the rules for accepting a peer.
 #[derive(Debug)]
 pub struct KnownPeers {
     dir: PathBuf,
@@ -45,23 +44,23 @@ pub struct KnownPeers {
     incarnation: RandomId,
     starts: Mutex<BootHistory>,
     file: Mutex<PeersFile>,
-    /// What a node waits for that has not begun; locked after the file.
+    /// Founding state, present while the node waits for its peers. Lock `file` before this mutex.
     bootstrap: Mutex<Option<Bootstrap>>,
     has_begun: watch::Sender<bool>,
-    /// By which of its starts the members know this node, as far as they have said; None before they have.
+    /// For each member, the boot of this node that the member remembers. `None` until the member has reported a boot.
     remembered: Mutex<BTreeMap<String, Option<u64>>>,
     refusals: Mutex<Refusals>,
     membership: Membership,
-    /// The highest term that this node has told of, see [`KnownPeers::has_seen_term`].
+    /// The highest term that this node has seen, see [`KnownPeers::has_seen_term`].
     term: AtomicU64,
     disk: OnceLock<DiskMetrics>,
 }
 
 impl KnownPeers {
-    /// Those of node `me`, whose data directory is `dir`, and has this incarnation and these starts.
+    /// Loads the known peers of node `me` from its data directory `dir`.
     ///
     /// # Errors
-    /// When the file is damaged or of a newer format, or the disk refuses.
+    /// If the file is damaged, has a newer format or cannot be read.
     pub fn open(dir: &Path, me: &str, incarnation: RandomId, starts: BootHistory) -> Result<Self, DataDirError> {
         let file = PeersFile::read(dir)?;
         Ok(Self {
@@ -80,10 +79,10 @@ impl KnownPeers {
         })
     }
 
-    /// The node in `dir` takes part where nobody votes: whoever has a name may have been replaced when there are votes again.
+    /// Deletes all known peers in `dir`. Used when the node runs without elections, because peers may be replaced during that time.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// If the file cannot be read or written.
     pub fn forget(dir: &Path) -> Result<(), DataDirError> {
         let mut file = PeersFile::read(dir)?;
         if file.peers.is_empty() {
@@ -93,13 +92,13 @@ impl KnownPeers {
         file.write(dir)
     }
 
-    /// The same, in a cluster whose members change in that way.
+    /// Sets the kind of membership, which determines the wording of rejection messages.
     #[must_use]
     pub fn of(self, membership: Membership) -> Self {
         Self { membership, ..self }
     }
 
-    /// What this node says to one that it rejects for that.
+    /// Returns the message to send to a rejected peer.
     pub fn says(&self, why: &PeerRejected) -> String {
         let said = self.membership.says(why);
         let begins_anew = matches!(why, PeerRejected::OtherIncarnation { .. } | PeerRejected::Emptied { .. });
@@ -111,12 +110,12 @@ impl KnownPeers {
         }
     }
 
-    /// This node knows of that term: whoever is told to begin anew is told the highest.
+    /// Records a term. With fixed membership, the rejection message for a peer that lost its data names the highest term.
     pub fn has_seen_term(&self, term: u64) {
         self.term.fetch_max(term, Ordering::Relaxed);
     }
 
-    /// How the disk does that has the file: while it stands still nothing is written, since the node would stand still, too.
+    /// Sets the disk metrics that reveal a stall. No file is written during a stall, because the write would block the node.
     pub fn watch(&self, disk: DiskMetrics) {
         drop(self.disk.set(disk));
     }
@@ -125,20 +124,20 @@ impl KnownPeers {
         self.disk.get().and_then(DiskMetrics::stands_still)
     }
 
-    /// The random number of this node's data directory.
+    /// Returns the random id of this node's data directory.
     pub const fn incarnation(&self) -> RandomId {
         self.incarnation
     }
 
-    /// The cluster this node belongs to, once it is known.
+    /// Returns this node's cluster id, if known.
     pub fn cluster(&self) -> Option<RandomId> {
         self.file().cluster
     }
 
-    /// This node belongs to that cluster, for ever.
+    /// Stores this node's cluster id, which can never change afterwards.
     ///
     /// # Errors
-    /// When the disk refuses, and when it belongs to another.
+    /// If the write fails, or the node already belongs to another cluster.
     pub fn set_cluster(&self, cluster: RandomId) -> Result<(), PeerRejected> {
         let mut file = self.file();
         match file.cluster {
@@ -153,7 +152,7 @@ impl KnownPeers {
         }
     }
 
-    /// What this node says of itself to `peer`, which asks for that start.
+    /// Builds the hello for `peer`. `asked` is the number of an old boot whose id the peer needs as proof.
     pub fn hello(&self, peer: &str, asked: Option<u64>) -> Hello {
         let file = self.file();
         let known = file.peers.get(peer).filter(|known| !known.removed);
@@ -169,19 +168,21 @@ impl KnownPeers {
         }
     }
 
-    /// The start of this node by which whoever said that knows it, if it has to be told and can be.
+    /// Returns the number of the boot by which the sender of `hello` knows this node, if that boot is stored but too old to be in every
+    /// hello.
     pub fn asked(&self, hello: &Hello) -> Option<u64> {
         let number = hello.knows.filter(|known| known.incarnation == self.incarnation)?.start?;
         let starts = lock(&self.starts);
         (starts.of(number).is_some() && starts.latest_told().of(number).is_none()).then_some(number)
     }
 
-    /// A node says that it is `peer`, of which the members say this, or nothing. What is new about a member is durable
-    /// before this returns, and so before any of its messages is taken; that takes as long as an fsync, once a start. On a full
-    /// disk, a start of a peer that is known is remembered until this node ends.
+    /// Accepts or rejects `peer` based on its `hello`. `member` is the peer's entry in the configuration, if any.
+    ///
+    /// New facts about a member are durable before this returns, and thus before any of its messages is accepted. This costs one fsync per
+    /// boot of the peer. On a full disk, a new boot of a known peer is kept only in memory.
     ///
     /// # Errors
-    /// Why it is not to be spoken to.
+    /// If the peer is rejected.
     pub fn meet(&self, peer: &str, hello: &Hello, member: Option<&MemberAddr>) -> Result<(), PeerRejected> {
         self.take(peer, hello, member)?;
         lock(&self.refusals).takes(peer);
@@ -214,8 +215,8 @@ impl KnownPeers {
             (None, Some(known)) if known.removed && known.incarnation == hello.incarnation => {
                 Err(PeerRejected::Removed { me, peer: name })
             }
-            // A member of this very cluster may call before this node has heard of it. It is remembered all the same: as
-            // soon as it is heard of, nobody else may have its name.
+            // A member of this cluster may connect before this node learns of its membership. Store its incarnation anyway, so that no
+            // other node can use its name once the membership is known.
             (None, known) if hello.cluster.is_some() && hello.cluster == file.cluster => {
                 if is_known || known.is_some_and(|known| known.removed) {
                     return Ok(());
@@ -243,7 +244,7 @@ impl KnownPeers {
         }
     }
 
-    /// A member says by which start it knows this node: what is older than all members know can be forgotten.
+    /// Records which boot of this node `peer` remembers, and deletes boot ids that no member needs any more.
     fn note_what_is_remembered(&self, peer: &str, hello: &Hello) {
         let mut remembered = lock(&self.remembered);
         let Some(said) = remembered.get_mut(peer) else { return };
@@ -275,22 +276,22 @@ impl KnownPeers {
         }
     }
 
-    /// Whether `peer`, a member that may be of any incarnation, may be of this one.
+    /// Returns true if a node with `incarnation` may use the name `peer`: the name is unknown, removed or stored with this incarnation.
     pub fn may_take_name(&self, peer: &str, incarnation: RandomId) -> bool {
         self.file().peers.get(peer).is_none_or(|known| known.removed || known.incarnation == incarnation)
     }
 
-    /// Who `peer` is not, for those who ask on its behalf.
+    /// Returns the error for a node that uses the name `peer` with the wrong incarnation.
     pub fn other_incarnation(&self, peer: &str) -> PeerRejected {
         PeerRejected::OtherIncarnation { me: self.me.clone(), peer: peer.to_owned() }
     }
 
-    /// These are the members now, and whether they vote: whoever was one is told that it is none. A name that comes back as a
-    /// learner was added again, and may be taken by a new node; one that comes back as a voter never left, since its removal
-    /// was not committed.
+    /// Updates the members (name -> is voter), and marks former members as removed. A removed name that returns as a learner was added
+    /// again, so a new node may use it. A removed name that returns as a voter keeps its incarnation, because its removal was never
+    /// committed.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// If the write fails.
     pub fn set_members(&self, members: &BTreeMap<&str, bool>) -> Result<(), PeerRejected> {
         lock(&self.remembered).retain(|name, _| members.contains_key(name.as_str()));
         for name in members.keys().filter(|name| **name != self.me) {
@@ -314,11 +315,11 @@ impl KnownPeers {
         })
     }
 
-    /// From now on nothing is known of the starts of `peer`: the next that comes with its incarnation is taken for it, copy or
-    /// original. False when it is not known at all.
+    /// Clears the stored boot of `peer`, so that the next node with its incarnation is accepted, even a copy. Returns false if the peer is
+    /// unknown or removed.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// If the write fails.
     pub fn vouch(&self, peer: &str) -> Result<bool, PeerRejected> {
         let mut file = self.file();
         if file.peers.get(peer).is_none_or(|known| known.removed) {
@@ -335,7 +336,7 @@ impl KnownPeers {
     /// Accepts `peer` with an empty data directory, because its old one is lost. Returns false if the peer is unknown.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// If the write fails.
     pub fn replace(&self, peer: &str) -> Result<bool, PeerRejected> {
         let mut file = self.file();
         if !file.peers.contains_key(peer) && !file.awaited.contains(peer) {
@@ -348,13 +349,13 @@ impl KnownPeers {
         Ok(true)
     }
 
-    /// Whether the node had to wait for its peers once, and has begun.
+    /// Returns true if the node has completed the founding, in which it waited for its peers.
     pub fn has_waited(&self) -> bool {
         self.file().begun
     }
 
-    /// The node has an empty directory, and waits for these peers to say that they are as new. `they_have_no_data`: an operator
-    /// says so of those that are not there to do it.
+    /// Makes a new node wait until `peers` confirm that they are new too. With `they_have_no_data`, the operator confirms this for
+    /// unreachable peers.
     #[must_use]
     pub fn waiting_for(self, peers: BTreeSet<String>, they_have_no_data: bool) -> Self {
         self.has_begun.send_replace(false);
@@ -362,7 +363,7 @@ impl KnownPeers {
         self
     }
 
-    /// The same, and it waits for those at these addresses, too, who have not told their names.
+    /// Makes a new node also wait for the peers at `addrs`, whose names are not known yet.
     #[must_use]
     pub fn and_for_unnamed(self, addrs: BTreeSet<String>) -> Self {
         if let Some(bootstrap) = lock(&self.bootstrap).as_mut() {
@@ -371,7 +372,7 @@ impl KnownPeers {
         self
     }
 
-    /// All that it waits for have told their names: these.
+    /// Sets the full list of peers to wait for, once all their names are known.
     pub fn are_named(&self, peers: BTreeSet<String>) {
         if let Some(bootstrap) = lock(&self.bootstrap).as_mut() {
             bootstrap.are_named(peers);
@@ -379,22 +380,22 @@ impl KnownPeers {
         self.may_begin_now();
     }
 
-    /// Whether the node has not begun: it must neither send nor take a message of its protocol.
+    /// Returns true while the node waits for the founding. Until then it must not send or accept protocol messages.
     pub fn is_new(&self) -> bool {
         !*self.has_begun.borrow()
     }
 
-    /// Waits until it has.
+    /// Waits until the founding is complete.
     pub async fn begins(&self) {
-        let _ = self.has_begun.subscribe().wait_for(|has_begun| *has_begun).await; // the sender is part of this
+        let _ = self.has_begun.subscribe().wait_for(|has_begun| *has_begun).await; // cannot fail, because `self` owns the sender
     }
 
-    /// What `peer` says of itself, after it was met or refused.
+    /// Records the hello of `peer` for the founding. Call this after the peer was accepted or rejected.
     pub fn heard(&self, peer: &str, hello: &Hello) {
         self.note(peer, Heard::from(hello, self.incarnation));
     }
 
-    /// `peer` could not be reached. What it said before counts all the same.
+    /// Records that `peer` is unreachable, unless it has already given a definite response.
     pub fn heard_nothing(&self, peer: &str) {
         if !lock(&self.bootstrap).as_ref().is_some_and(|bootstrap| bootstrap.has_heard(peer)) {
             self.note(peer, Heard::Nothing);
@@ -411,7 +412,7 @@ impl KnownPeers {
         self.may_begin_now();
     }
 
-    /// Begins, if nothing is lacking any more.
+    /// Completes the founding if all its conditions are met.
     fn may_begin_now(&self) {
         let mut file = self.file();
         let mut slot = lock(&self.bootstrap);
@@ -443,44 +444,44 @@ impl KnownPeers {
         self.has_begun.send_replace(true);
     }
 
-    /// What a node waits for that has not begun.
+    /// Returns a message that explains what the founding waits for, or `None` if the node is not waiting.
     pub fn waits_for(&self) -> Option<String> {
         let slot = lock(&self.bootstrap);
         slot.as_ref().map(|bootstrap| bootstrap.waits_for(&self.me, &lock(&self.refusals)))
     }
 
-    /// `peer` does not take this node, and says why; or it does.
+    /// Records why `peer` rejects this node. `None` clears the rejection.
     pub fn refused_by(&self, peer: &str, why: Option<&str>) {
         lock(&self.refusals).refused_by(peer, why);
     }
 
-    /// Why this node serves nobody, as far as that is known: it has not begun, or is refused, or refuses members that have lost
-    /// their data.
+    /// Returns a known reason why this node cannot serve clients: it waits for the founding, a peer rejects it, or it rejects a member that
+    /// lost its data.
     pub fn refusal(&self) -> Option<String> {
         self.waits_for().or_else(|| lock(&self.refusals).first())
     }
 
-    /// Who refuses this node, and what he says.
+    /// Returns the peers that reject this node, with their messages.
     pub fn refusals(&self) -> BTreeMap<String, String> {
         lock(&self.refusals).of_this().clone()
     }
 
-    /// Whom this node refuses, and why.
+    /// Returns the peers that this node rejects, with the messages.
     pub fn turned_away(&self) -> BTreeMap<String, String> {
         lock(&self.refusals).of_others().clone()
     }
 
-    /// This node refuses `peer`: says so in the log, once, as those who are refused try again.
+    /// Records that this node rejects `peer`. Logs the reason only once, because rejected peers keep retrying.
     pub fn turn_away(&self, peer: &str, why: &PeerRejected) {
         lock(&self.refusals).turn_away(peer, why, self.says(why));
     }
 
-    /// This node does not listen to `peer` any more: says so once, unless `peer` was there for a while, and so may be again.
+    /// Logs that this node disconnected `peer`. A repeated reason is logged only if the connection had been stable (`was_stable`).
     pub fn hung_up(&self, peer: &str, why: &str, was_there: bool) {
         lock(&self.refusals).hung_up(peer, why, was_there);
     }
 
-    /// Changes the file, on the disk first.
+    /// Writes a changed copy of `file` to the disk, and updates `file` in memory only if the write succeeds.
     fn keep(&self, file: &mut PeersFile, what: &str, change: impl FnOnce(&mut PeersFile)) -> Result<(), PeerRejected> {
         if let Some(why) = self.stands_still() {
             return Err(PeerRejected::Forgetful { me: self.me.clone(), peer: what.to_owned(), why });

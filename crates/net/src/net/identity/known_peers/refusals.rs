@@ -1,31 +1,31 @@
-//! Who is refused, by whom and why: told once in the log, and in the health of a node for as long as it is so.
+//! Tracks rejections between this node and its peers. Each rejection is logged once, and shown in the node's health while it lasts.
 
 use std::collections::BTreeMap;
 
 use super::peer_rejected::PeerRejected;
 use netbelt_machines::defaults::MAX_TURNED_AWAY;
 
-/// What was said last.
+/// The latest rejection or disconnection message for each peer.
 #[derive(Debug, Default)]
 pub(super) struct Refusals {
-    /// By those who refused this node, until they take it.
+    /// Messages from peers that currently reject this node.
     of_this: BTreeMap<String, String>,
-    /// To those whom this node refused, until it takes them.
+    /// Messages to peers that this node currently rejects.
     of_others: BTreeMap<String, String>,
-    /// Members that have come with an empty directory, and what they were told.
+    /// Messages to members that were rejected because their data directory is empty.
     emptied: BTreeMap<String, String>,
-    /// Of those on whom this node hung up.
+    /// The last logged reason for disconnecting each peer.
     hung_up: BTreeMap<String, String>,
 }
 
 impl Refusals {
-    /// This node takes `peer` from now on.
+    /// Clears this node's rejection of `peer`.
     pub(super) fn takes(&mut self, peer: &str) {
         self.of_others.remove(peer);
         self.emptied.remove(peer);
     }
 
-    /// `peer` does not take this node, and says why; or it does.
+    /// Records why `peer` rejects this node. `None` clears the rejection.
     pub(super) fn refused_by(&mut self, peer: &str, why: Option<&str>) {
         match why {
             Some(why) => _ = self.of_this.insert(peer.to_owned(), why.to_owned()),
@@ -33,23 +33,23 @@ impl Refusals {
         }
     }
 
-    /// Who refuses this node, and what he says.
+    /// Returns the peers that reject this node, with their messages.
     pub(super) const fn of_this(&self) -> &BTreeMap<String, String> {
         &self.of_this
     }
 
-    /// Whom this node refuses, and why.
+    /// Returns the peers that this node rejects, with the messages.
     pub(super) const fn of_others(&self) -> &BTreeMap<String, String> {
         &self.of_others
     }
 
-    /// One refusal that keeps this node, or a member that has lost its data, from taking part.
+    /// Returns the first rejection of this node, or else the first rejection of a member that lost its data.
     pub(super) fn first(&self) -> Option<String> {
         let of_this = self.of_this.iter().next().map(|(peer, why)| format!("refused by {peer}: {why}"));
         of_this.or_else(|| self.emptied.iter().next().map(|(peer, why)| format!("refused {peer}: {why}")))
     }
 
-    /// This node refuses `peer` with that text: says so in the log, once, as those who are refused try again.
+    /// Records that this node rejects `peer`. Logs `text` only once, because rejected peers keep retrying.
     pub(super) fn turn_away(&mut self, peer: &str, why: &PeerRejected, text: String) {
         if is_news(&mut self.of_others, peer, &text) {
             tracing::warn!("refused {peer}: {text}");
@@ -59,7 +59,7 @@ impl Refusals {
         }
     }
 
-    /// This node does not listen to `peer` any more: says so once, unless `peer` was there for a while, and so may be again.
+    /// Logs that this node disconnected `peer`. A repeated reason is logged only if the connection had been stable (`was_stable`).
     pub(super) fn hung_up(&mut self, peer: &str, why: &str, was_there: bool) {
         if was_there {
             self.hung_up.remove(peer);
@@ -70,7 +70,8 @@ impl Refusals {
     }
 }
 
-/// Whether this was not the last thing said of that name; it is now. Who makes up names is not told of without end.
+/// Stores `message` for `name`, and returns true if it is new and should be logged. The number of names is limited, so that a client with
+/// invented names cannot flood the log.
 fn is_news(said: &mut BTreeMap<String, String>, name: &str, what: &str) -> bool {
     if said.get(name).is_some_and(|last| last == what) {
         return false;
@@ -90,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_said_again_and_names_without_end_are_told_once() {
+    fn repeats_are_not_logged_and_number_of_names_is_limited() {
         let mut said = BTreeMap::new();
         assert!(is_news(&mut said, "n2", "no") && !is_news(&mut said, "n2", "no") && is_news(&mut said, "n2", "never"));
         let told = (0..2 * MAX_TURNED_AWAY).filter(|number| is_news(&mut said, &format!("x{number}"), "no")).count();

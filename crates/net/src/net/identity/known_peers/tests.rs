@@ -1,4 +1,4 @@
-//! What a node remembers, and what it makes of whom it meets.
+//! Tests of how a node stores, accepts and rejects peers.
 
 use std::fs;
 
@@ -34,7 +34,7 @@ fn open(dir: &Path) -> KnownPeers {
 const ANY: Option<&MemberAddr> = Some(&MemberAddr { addr: String::new(), incarnation: None });
 
 #[test]
-fn a_node_is_known_by_the_incarnation_it_had_when_it_was_met_first() {
+fn peer_must_keep_incarnation_of_first_contact() {
     let dir = tempfile::tempdir().unwrap();
     open(dir.path()).meet("n2", &hello(None, 7), ANY).unwrap();
     let again = open(dir.path());
@@ -50,7 +50,7 @@ fn a_node_is_known_by_the_incarnation_it_had_when_it_was_met_first() {
 }
 
 #[test]
-fn of_two_copies_of_a_directory_the_one_that_was_met_stays_known_and_the_other_is_refused() {
+fn outdated_or_diverged_copy_of_known_peer_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let of = |number, marks: &[u64]| Hello { starts: starts(number, marks), ..hello(Some(99), 7) };
     let known = open(dir.path());
@@ -69,14 +69,14 @@ fn of_two_copies_of_a_directory_the_one_that_was_met_stays_known_and_the_other_i
     known.meet("n2", &of(4, &[4, 3, 2, 1]), ANY).unwrap();
     known.meet("n2", &of(5, &[5, 4, 3, 2, 1]), None).expect("this node's members may be older");
     assert!(known.meet("n2", &of(4, &[4, 3, 2, 1]), ANY).is_err());
-    // The remedy.
+    // Removing the member and adding it again lets it return with a new directory.
     known.set_members(&BTreeMap::from([("n1", true)])).unwrap();
     known.set_members(&BTreeMap::from([("n1", true), ("n2", false)])).unwrap();
     known.meet("n2", &hello(None, 8), ANY).unwrap();
 }
 
 #[test]
-fn a_book_of_format_1_is_read_and_keeps_the_first_start_it_is_told_of() {
+fn format_1_file_is_upgraded_with_first_reported_boot() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("peers.json");
     fs::write(&file, r#"{"format":1,"cluster":null,"peers":{"n2":{"incarnation":"0000000000000007"}}}"#).unwrap();
@@ -88,7 +88,7 @@ fn a_book_of_format_1_is_read_and_keeps_the_first_start_it_is_told_of() {
 }
 
 #[test]
-fn a_removed_node_is_told_so_and_its_name_is_free_for_another() {
+fn removed_node_is_rejected_and_its_name_can_be_reused() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     known.set_cluster(RandomId(99)).unwrap();
@@ -101,10 +101,9 @@ fn a_removed_node_is_told_so_and_its_name_is_free_for_another() {
     assert!(matches!(known.meet("n2", &hello(Some(99), 7), ANY), Err(PeerRejected::OtherIncarnation { .. })));
 }
 
-/// A node that joined met the others before it heard that they are members, did not remember them, and later took a
-/// wiped one for a member: an acknowledged write was lost.
+/// Otherwise a node that has just joined could later accept a wiped peer as a member, and lose an acknowledged write.
 #[test]
-fn who_is_met_before_this_node_hears_of_its_seat_is_remembered_when_it_does() {
+fn peer_met_before_its_membership_is_known_is_remembered() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     known.set_cluster(RandomId(99)).unwrap();
@@ -120,7 +119,7 @@ fn who_is_met_before_this_node_hears_of_its_seat_is_remembered_when_it_does() {
 }
 
 #[test]
-fn a_removal_that_was_never_committed_frees_no_name() {
+fn uncommitted_removal_does_not_free_name() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     known.meet("n2", &hello(None, 7), ANY).unwrap();
@@ -130,9 +129,9 @@ fn a_removal_that_was_never_committed_frees_no_name() {
     known.meet("n2", &hello(None, 7), ANY).unwrap();
 }
 
-/// A node that was down while a member was removed and added again hears of the outcome only.
+/// A node that was down while a member was removed and added again sees only the final configuration.
 #[test]
-fn a_seat_for_one_incarnation_outranks_what_is_remembered() {
+fn incarnation_in_configuration_overrides_stored_one() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     known.meet("n2", &hello(None, 7), ANY).unwrap();
@@ -147,7 +146,7 @@ fn a_seat_for_one_incarnation_outranks_what_is_remembered() {
 }
 
 #[test]
-fn the_cluster_speaks_for_a_node_of_which_nobody_has_told_yet() {
+fn unknown_node_is_accepted_only_with_matching_cluster_id() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     assert!(matches!(known.meet("n4", &hello(None, 7), None), Err(PeerRejected::NotAMember { .. })));
@@ -161,17 +160,17 @@ fn the_cluster_speaks_for_a_node_of_which_nobody_has_told_yet() {
 }
 
 #[test]
-fn what_cannot_be_written_down_is_not_known() {
+fn peer_is_rejected_and_forgotten_if_write_fails() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
-    fs::create_dir(dir.path().join("peers.json.tmp")).unwrap(); // in the way
+    fs::create_dir(dir.path().join("peers.json.tmp")).unwrap(); // makes the write fail
     assert!(matches!(known.meet("n2", &hello(None, 7), ANY), Err(PeerRejected::Forgetful { .. })));
     fs::remove_dir(dir.path().join("peers.json.tmp")).unwrap();
     known.meet("n2", &hello(None, 8), ANY).expect("nobody remembers the first");
 }
 
 #[test]
-fn a_newer_format_and_a_damaged_book_are_refused() {
+fn newer_or_damaged_peers_file_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("peers.json");
     fs::write(&file, r#"{"format":3,"whatever":"it holds"}"#).unwrap();
@@ -183,7 +182,7 @@ fn a_newer_format_and_a_damaged_book_are_refused() {
 }
 
 #[test]
-fn the_last_refusal_of_each_peer_is_told_until_it_takes_this_node() {
+fn latest_rejection_is_reported_until_peer_accepts() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     assert_eq!(known.refusal(), None);
@@ -194,7 +193,7 @@ fn the_last_refusal_of_each_peer_is_told_until_it_takes_this_node() {
     assert_eq!(known.refusal(), None);
 }
 
-/// What a node without data says, which knows n1 by that directory.
+/// Returns the hello of a node without data. `knows` is the incarnation that this node has stored for n1.
 fn new(incarnation: u64, knows: Option<u64>) -> Hello {
     let knows = knows.map(|incarnation| Known { incarnation: RandomId(incarnation), start: Some(1) });
     Hello { has_begun: Some(false), knows, ..hello(None, incarnation) }
@@ -213,14 +212,14 @@ fn says(known: &KnownPeers, peer: &str, hello: &Hello) -> Result<(), PeerRejecte
 }
 
 #[test]
-fn a_new_node_begins_when_each_peer_has_vouched_for_it_and_remembers_that() {
+fn founding_completes_durably_once_all_peers_vouch() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), false);
     says(&known, "n2", &new(7, None)).unwrap();
     says(&known, "n3", &new(8, Some(HERE.0))).unwrap();
     assert!(known.is_new() && known.hello("n2", None).knows.is_some_and(|knows| knows.incarnation == RandomId(7)));
     assert!(known.refusal().is_some_and(|why| why.contains("waits for n2") && why.contains("docs/nodes.md")));
-    // A crash costs what was heard, and not what was written down.
+    // After a restart the peers must vouch again, but their stored incarnations remain.
     let known = waiting(dir.path(), false);
     says(&known, "n2", &new(7, Some(HERE.0))).unwrap();
     assert!(known.is_new());
@@ -241,7 +240,7 @@ fn a_new_node_begins_when_each_peer_has_vouched_for_it_and_remembers_that() {
 }
 
 #[test]
-fn a_new_node_does_not_begin_beside_one_that_has_data_whatever_others_say() {
+fn founding_is_blocked_by_any_node_with_data() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), true);
     says(&known, "n2", &new(7, Some(HERE.0))).unwrap();
@@ -252,7 +251,7 @@ fn a_new_node_does_not_begin_beside_one_that_has_data_whatever_others_say() {
         assert!(why.contains(text), "{why}");
     }
     assert!(known.is_new());
-    // One that is no peer, but a member that joined later.
+    // A member that joined later, and is not in the list of peers, also blocks the founding.
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), true);
     drop(known.meet("n4", &hello(Some(99), 9), None).unwrap_err());
@@ -264,7 +263,7 @@ fn a_new_node_does_not_begin_beside_one_that_has_data_whatever_others_say() {
 }
 
 #[test]
-fn an_operator_speaks_for_peers_that_are_not_there_and_only_their_first_directory_is_let_in() {
+fn peer_absent_at_founding_may_join_empty_only_once() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), true);
     says(&known, "n2", &new(7, Some(HERE.0))).unwrap();
@@ -279,7 +278,7 @@ fn an_operator_speaks_for_peers_that_are_not_there_and_only_their_first_director
 }
 
 #[test]
-fn an_older_version_cannot_vouch_and_with_a_cluster_it_has_data() {
+fn old_version_cannot_vouch_and_its_cluster_id_implies_data() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), false);
     let older = Hello { has_begun: None, ..hello(None, 7) };
@@ -289,9 +288,9 @@ fn an_older_version_cannot_vouch_and_with_a_cluster_it_has_data() {
     assert!(known.refusal().is_some_and(|why| why.contains("n2 has data of cluster")));
 }
 
-/// After 257 starts that a peer had missed, it took the node for a copy of itself.
+/// A node must not be mistaken for a copy because a peer missed more than 256 of its boots.
 #[test]
-fn a_start_of_any_distance_is_proved_when_it_is_asked_for() {
+fn boot_of_any_age_is_proved_on_request() {
     let (dir, mine) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let known = open(dir.path());
     let first = starts(1, &[1]);
@@ -312,7 +311,7 @@ fn a_start_of_any_distance_is_proved_when_it_is_asked_for() {
 }
 
 #[test]
-fn a_person_vouches_for_a_directory_and_the_next_start_that_comes_is_taken() {
+fn copy_is_accepted_after_operator_vouches() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     let of = |number, marks: &[u64]| Hello { starts: starts(number, marks), ..hello(None, 7) };
@@ -326,7 +325,7 @@ fn a_person_vouches_for_a_directory_and_the_next_start_that_comes_is_taken() {
 }
 
 #[test]
-fn marks_are_kept_until_every_member_has_said_that_it_knows_a_later_one() {
+fn boot_ids_are_kept_until_all_members_know_later_boot() {
     let dir = tempfile::tempdir().unwrap();
     let many: Vec<_> = (1..=1000).rev().collect();
     let mine = {
