@@ -1,8 +1,7 @@
-//! From `HOST:PORT` to addresses, by one rule for all tools:
+//! Resolves `HOST:PORT` to socket addresses, with the same rules for all tools:
 //!
-//! - a name that this machine has for itself, such as localhost, means 127.0.0.1 first, since that is where servers listen
-//!   unless told otherwise;
-//! - `[fe80::1%eth0]:7000` names the link on which that address is, by its interface; without that it would mean nothing.
+//! - A name of this host, such as localhost, resolves to 127.0.0.1 first, because servers listen there by default.
+//! - A link-local address must name its interface, as in `[fe80::1%eth0]:7000`, because it is ambiguous otherwise.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
@@ -12,40 +11,30 @@ use thiserror::Error;
 
 use crate::threads;
 
-/// Why an address leads nowhere.
+/// The reason why an address cannot be resolved.
 #[derive(Debug, Error)]
 pub enum ResolveError {
     /// The name has no address.
     #[error("cannot find {addr}: {source} (is the name right? does this machine reach its name server?)")]
-    NotFound {
-        /// What was asked for.
-        addr: String,
-        /// What the resolver said.
-        source: io::Error,
-    },
-    /// No interface has that name.
+    NotFound { addr: String, source: io::Error },
+    /// The zone (the part after `%`) is not a network interface.
     #[error("cannot find {addr}: there is no network interface '{zone}' (available: {known})")]
     NoInterface {
-        /// What was asked for.
         addr: String,
-        /// What should be an interface.
         zone: String,
-        /// The names of those there are.
+        /// Names of the available interfaces.
         known: String,
     },
-    /// It is a different address on each link.
+    /// A link-local address has no zone, so its interface is unknown.
     #[error(
         "cannot find {addr}: each link has addresses like that one, so say which is meant: [{ip}%INTERFACE]:{port} (there are: \
          {known})"
     )]
     NoZone {
-        /// What was asked for.
         addr: String,
-        /// Its address.
         ip: Ipv6Addr,
-        /// Its port.
         port: u16,
-        /// The names of the interfaces there are.
+        /// Names of the available interfaces.
         known: String,
     },
 }
@@ -61,10 +50,10 @@ impl From<ResolveError> for io::Error {
     }
 }
 
-/// Every address of `addr`, a `HOST:PORT`, in the order in which they are to be tried.
+/// Resolves a `HOST:PORT`. Returns all its addresses in the order in which to try them.
 ///
 /// # Errors
-/// When the name has no address, or it is not clear on which link it is.
+/// If the name has no address, or a link-local address has no valid zone.
 pub async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, ResolveError> {
     let not_found = |source| ResolveError::NotFound { addr: addr.to_owned(), source };
     let (host, port) = split(addr).ok_or_else(|| not_found(io::Error::other("it is not HOST:PORT")))?;
@@ -72,18 +61,18 @@ pub async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, ResolveError> {
         return Ok(vec![found]);
     }
     let mut addrs = threads::look_up(host, port).await.map_err(not_found)?;
-    addrs.sort_by_key(|addr| addr.ip() != IpAddr::V4(Ipv4Addr::LOCALHOST)); // stable: the others stay in order
+    addrs.sort_by_key(|addr| addr.ip() != IpAddr::V4(Ipv4Addr::LOCALHOST)); // stable sort keeps the other addresses in order
     if addrs.is_empty() { Err(not_found(io::Error::other("the name has no address"))) } else { Ok(addrs) }
 }
 
-/// The host, without brackets, and the port.
+/// Splits `HOST:PORT` into the host, without brackets, and the port.
 fn split(addr: &str) -> Option<(&str, u16)> {
     let (host, port) = addr.rsplit_once(':')?;
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     Some((host, port.parse().ok()?))
 }
 
-/// The address, where the host is one and no name.
+/// Parses `host` as an IP address. Returns `None` if `host` is a name.
 fn literal(addr: &str, host: &str, port: u16) -> Result<Option<SocketAddr>, ResolveError> {
     let (ip, zone) = match host.split_once('%') {
         Some((ip, zone)) => (ip, Some(zone)),
@@ -93,7 +82,7 @@ fn literal(addr: &str, host: &str, port: u16) -> Result<Option<SocketAddr>, Reso
         (Ok(IpAddr::V6(ip)), Some(zone)) => {
             let no_interface =
                 || ResolveError::NoInterface { addr: addr.to_owned(), zone: zone.to_owned(), known: interfaces() };
-            // A number is what the system itself prints.
+            // Accept a numeric zone too, because the operating system prints zones as numbers.
             let index = zone.parse().or_else(|_| if_nametoindex(zone)).map_err(|_| no_interface())?;
             Ok(Some(SocketAddrV6::new(ip, port, 0, index).into()))
         }
@@ -105,13 +94,13 @@ fn literal(addr: &str, host: &str, port: u16) -> Result<Option<SocketAddr>, Reso
     }
 }
 
-/// The names of this machine's interfaces.
+/// Returns the names of this host's interfaces, separated by commas.
 fn interfaces() -> String {
     let names = if_nameindex().map(|all| all.iter().map(|one| one.name().to_string_lossy().into_owned()).collect());
     names.map_or_else(|error| error.to_string(), |names: Vec<_>| names.join(", "))
 }
 
-/// `addr` as HTTP writes it in the header Host: an interface of this machine says nothing to the other (RFC 9110, 7.2).
+/// Removes the IPv6 zone from `addr` for the HTTP `Host` header, because a zone has only local meaning (RFC 9110, 7.2).
 pub fn without_zone(addr: &str) -> String {
     match (addr.find('%'), addr.find(']')) {
         (Some(zone), Some(end)) if zone < end => format!("{}{}", &addr[..zone], &addr[end..]),
@@ -124,13 +113,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn localhost_is_127_0_0_1_first_whatever_the_resolver_says() {
+    async fn localhost_resolves_to_127_0_0_1_first() {
         let found = resolve("localhost:7000").await.unwrap();
         assert_eq!(found[0], "127.0.0.1:7000".parse().unwrap(), "{found:?}");
     }
 
     #[tokio::test]
-    async fn a_zone_is_the_interface_of_that_name_or_number() {
+    async fn zone_selects_interface_by_name_or_index() {
         let loopback = if_nametoindex("lo").unwrap();
         let expected: Vec<SocketAddr> = vec![SocketAddrV6::new("fe80::1".parse().unwrap(), 7000, 0, loopback).into()];
         assert_eq!(resolve("[fe80::1%lo]:7000").await.unwrap(), expected);
@@ -142,7 +131,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn addresses_are_what_they_say() {
+    async fn ip_literals_resolve_and_unknown_host_fails() {
         for addr in ["127.0.0.1:1", "[::1]:2", "[::]:0", "0.0.0.0:65535"] {
             assert_eq!(resolve(addr).await.unwrap(), [addr.parse().unwrap()]);
         }
@@ -151,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn the_host_of_a_request_has_no_zone() {
+    fn zone_is_removed_for_host_header() {
         assert_eq!(without_zone("[fe80::1%eth0]:7000"), "[fe80::1]:7000");
         assert_eq!(without_zone("n1.example:7000"), "n1.example:7000");
     }

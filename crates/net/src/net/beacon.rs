@@ -1,26 +1,26 @@
-//! How a device says on a local network where it listens, so that only those it knows can tell who it is.
+//! Announces a device's port on the local network, in a form that only its known peers can recognise.
 //!
-//! Two devices that know each other's keys share a secret (Diffie-Hellman, X25519) that nobody else has. An announcement has a mark for each peer,
-//! made with that secret and a fresh number: the peer finds its own mark, everybody else sees random bytes. It is a hint where to knock;
-//! who is there is found out by the handshake.
+//! Two devices that know each other's public keys share a secret (Diffie-Hellman, X25519). An announcement contains one mark per peer,
+//! computed from this secret and a fresh nonce. A peer can find its own mark, but other devices see only random bytes. An announcement is
+//! only a hint where to connect: the handshake authenticates the device.
 
 use ed25519_dalek::{SigningKey, VerifyingKey};
 
-/// How an announcement begins.
+/// The first bytes of every announcement.
 const MAGIC: &[u8; 4] = b"nbs1";
 const NONCE: usize = 8;
 const MARK: usize = 8;
-/// So many peers have a mark in an announcement, which then fits into any datagram.
+/// Maximum number of peers with a mark in an announcement, so that the announcement fits into one datagram.
 pub const MOST_PEERS: usize = 140;
 
-/// A device and the peers that may find it.
+/// Creates this device's announcements and recognises those of its peers.
 pub struct Beacon {
     own: [u8; 32],
     peers: Vec<([u8; 32], [u8; 32])>,
 }
 
 impl Beacon {
-    /// The device with this key, for these peers. Of more than [`MOST_PEERS`] the others need its address.
+    /// Only the first [`MOST_PEERS`] of `peers` can discover this device. Further peers must be given its address.
     pub fn new<'a>(key: &SigningKey, peers: impl IntoIterator<Item = &'a VerifyingKey>) -> Self {
         let secret = key.to_scalar_bytes();
         let shared = |peer: &VerifyingKey| {
@@ -30,7 +30,7 @@ impl Beacon {
         Self { own: key.verifying_key().to_bytes(), peers: peers.into_iter().take(MOST_PEERS).map(shared).collect() }
     }
 
-    /// An announcement that this device listens on `port`. `nonce` is another one each time.
+    /// Returns a packet that announces that this device listens on `port`. Use a new `nonce` for each call.
     pub fn announce(&self, port: u16, nonce: u64) -> Vec<u8> {
         let mut packet = [&MAGIC[..], &nonce.to_be_bytes(), &port.to_be_bytes()].concat();
         for (_, secret) in &self.peers {
@@ -40,7 +40,7 @@ impl Beacon {
         packet
     }
 
-    /// Which peer has announced itself, and the port on which it listens. None for everybody else's announcements.
+    /// Returns the public key and port of the peer that sent `packet`, or `None` if the sender is not a known peer.
     pub fn recognise(&self, packet: &[u8]) -> Option<([u8; 32], u16)> {
         let (head, marks) = packet.split_at_checked(MAGIC.len() + NONCE + 2)?;
         if !head.starts_with(MAGIC) || marks.len() > MARK * MOST_PEERS {
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_peer_recognises_an_announcement_and_its_own_is_nobodys() {
+    fn only_known_peers_recognise_an_announcement() {
         let keys = [1, 2, 3].map(|seed| SigningKey::from_bytes(&[seed; 32]));
         let public = keys.each_ref().map(SigningKey::verifying_key);
         let one = Beacon::new(&keys[0], [&public[1]]);

@@ -1,4 +1,4 @@
-//! Ports bound, of TCP and UDP alike.
+//! Port binding shared by TCP and UDP.
 
 use std::io;
 use std::net::SocketAddr;
@@ -7,32 +7,26 @@ use thiserror::Error;
 
 use super::address::ResolveError;
 
-/// Why a port cannot be served.
+/// The reason why a server cannot listen on an address.
 #[derive(Debug, Error)]
 pub enum BindError {
-    /// It is nowhere.
     #[error("{0}")]
     Resolve(#[from] ResolveError),
-    /// The port cannot be had.
+    /// Binding the port failed.
     #[error("cannot listen on {listen}: {source}")]
-    Port {
-        /// Where to listen.
-        listen: String,
-        /// What the system said.
-        source: io::Error,
-    },
+    Port { listen: String, source: io::Error },
 }
 
-/// Whether another address of the same name may do, where one cannot be bound: a port that is taken is somebody's mistake, and
-/// to serve next to it would hide that.
+/// Returns true if the caller may try the next address of the same name after this bind error. A port that is in use or forbidden indicates
+/// a mistake, which listening on another address would hide.
 pub fn another_may_do(error: &io::Error) -> bool {
     !matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied)
 }
 
-/// What `bind` makes of the first of `addrs` that can be bound; `listen` is what they are called.
+/// Calls `bind` on each of `addrs` and returns the first success. `listen` names the addresses in errors.
 ///
 /// # Errors
-/// Says what the system said of the last.
+/// If binding fails. The error is that of the last address tried.
 pub(super) fn bind_first<S>(
     listen: &str,
     addrs: &[SocketAddr],

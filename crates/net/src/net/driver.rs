@@ -14,28 +14,28 @@ use netbelt_machines::defaults::{DISK_PATIENCE, DRIVER_BATCH, DRIVER_QUEUE};
 use netbelt_machines::host::{Host, Output};
 use netbelt_machines::protocol::{Input, Protocol, Time};
 
-/// How others reach the machine.
+/// Lets other tasks send inputs to the machine and inspect its state.
 pub struct Handle<P: Protocol> {
     queue: mpsc::Sender<Post<P>>,
 }
 
-/// What can be put into the driver's queue.
+/// An item in the driver's queue.
 enum Post<P: Protocol> {
     Input(Input<P>),
     Inspect(Box<dyn FnOnce(&P) + Send>),
     Watch(Watch<P>),
 }
 
-/// Is shown the machine after everything that happens to it, as long as it says true.
+/// A callback that is called with the machine after each batch of inputs, until it returns false.
 type Watch<P> = Box<dyn FnMut(&P) -> bool + Send>;
 
-/// The driver has stopped; there is nobody to ask.
+/// The driver has stopped and accepts no more input.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the node has stopped")]
 pub struct Stopped;
 
 impl<P: Protocol> Handle<P> {
-    /// The machine starts: before that it sets no timer, and so does nothing that it was not asked for.
+    /// Starts the machine. Before this call the machine sets no timers, so it only reacts to inputs.
     ///
     /// # Errors
     /// When the driver has stopped.
@@ -43,7 +43,7 @@ impl<P: Protocol> Handle<P> {
         self.post(Post::Input(Input::Started)).await
     }
 
-    /// A peer's message arrived. Waits while the queue is full, which makes a fast peer slow.
+    /// Delivers a peer's message to the machine. Waits while the queue is full, which slows down a fast peer.
     ///
     /// # Errors
     /// When the driver has stopped.
@@ -51,7 +51,7 @@ impl<P: Protocol> Handle<P> {
         self.post(Post::Input(Input::Received { from, message })).await
     }
 
-    /// The application asks for something. Waits while the queue is full.
+    /// Delivers a command of the application to the machine. Waits while the queue is full.
     ///
     /// # Errors
     /// When the driver has stopped.
@@ -59,8 +59,8 @@ impl<P: Protocol> Handle<P> {
         self.post(Post::Input(Input::Requested(command))).await
     }
 
-    /// Looks at the machine as it is between two inputs, not behind the durability barrier: good for reports, and
-    /// for nothing that somebody acts on.
+    /// Calls `look` with the machine between two inputs. The state may not be durable yet, so use the result only for reports, never for
+    /// decisions.
     ///
     /// # Errors
     /// When the driver has stopped.
@@ -71,8 +71,7 @@ impl<P: Protocol> Handle<P> {
         answered.await.map_err(|_| Stopped)
     }
 
-    /// Waits until `look` finds something in the machine, at which it looks after each batch of inputs: as for [`Handle::inspect`],
-    /// not behind the durability barrier.
+    /// Calls `look` after each batch of inputs until it returns `Some`. As with [`Handle::inspect`], the state may not be durable yet.
     ///
     /// # Errors
     /// When the driver has stopped.
@@ -103,7 +102,7 @@ impl<P: Protocol> Clone for Handle<P> {
     }
 }
 
-/// Owns the machine and everything it needs: `T` carries its messages, `J` keeps its records, `F` is told its events.
+/// Owns and runs a machine. `T` sends its messages, `J` stores its records, and `F` receives its events.
 pub struct Driver<P: Protocol, T, J, F> {
     host: Host<P>,
     queue: mpsc::Receiver<Post<P>>,
@@ -112,8 +111,9 @@ pub struct Driver<P: Protocol, T, J, F> {
     on_event: F,
     epoch: Instant,
     busy_poll: Duration,
-    /// When it last had something to do, and whether that was soon after the time before.
+    /// Time of the driver's last wake-up.
     last_busy: Instant,
+    /// True if the last two wake-ups were less than `busy_poll` apart.
     polling: bool,
 }
 
@@ -124,8 +124,8 @@ where
     J: Journal<P::Record>,
     F: FnMut(P::Event),
 {
-    /// A driver for `machine`, whose timers `seed` jitters, and the handle to reach it. While one thing closely follows
-    /// another, it looks for the next one up to `busy_poll` before it sleeps.
+    /// Creates a driver for `machine`, and its handle. `seed` determines the jitter of the timers. While inputs arrive in quick succession,
+    /// the driver polls for up to `busy_poll` before it sleeps.
     pub fn new(machine: P, seed: u64, busy_poll: Duration, journal: J, transport: T, on_event: F) -> (Self, Handle<P>) {
         let (sender, queue) = mpsc::channel(DRIVER_QUEUE);
         let (host, epoch) = (Host::new(machine, seed), Instant::now());
@@ -134,15 +134,15 @@ where
         (driver, Handle { queue: sender })
     }
 
-    /// When the machine's time began.
+    /// Returns the instant that is time zero for the machine.
     pub const fn epoch(&self) -> Instant {
         self.epoch
     }
 
-    /// Drives until `stop`; then makes durable what has been stepped, and lets go what waited for it.
+    /// Runs the machine until `stop` is cancelled. Then finishes the pending writes and releases the effects that waited for them.
     ///
     /// # Errors
-    /// When the disk fails, or stands still at the end. Nothing that waited for that write has been let go, and nothing will be.
+    /// If a write fails, or the disk stalls during shutdown. Effects that waited for that write are never released.
     pub async fn run(&mut self, stop: CancellationToken) -> Result<(), disk::Error> {
         let mut posts = Vec::with_capacity(DRIVER_BATCH);
         let mut alarm = Alarm::default();
@@ -157,7 +157,7 @@ where
                 done = self.journal.done() => self.on_disk(done)?,
                 count = self.queue.recv_many(&mut posts, DRIVER_BATCH) => {
                     if count == 0 {
-                        break; // every handle is gone
+                        break; // all handles were dropped
                     }
                 }
                 () = alarm.rings() => {}
@@ -183,8 +183,7 @@ where
         Ok(())
     }
 
-    /// After [`Driver::run`] has failed: lets others look at the machine, and drops whatever else they bring, until
-    /// `stop`.
+    /// Serves only inspections, and drops all other input, until `stop` is cancelled. Use this after [`Driver::run`] has failed.
     pub async fn only_inspect(&mut self, stop: CancellationToken) {
         loop {
             tokio::select! {
@@ -198,8 +197,8 @@ where
         }
     }
 
-    /// Lets go what waits for no record, then hands the records over. In this order, because the followers' disks are
-    /// further away than this one.
+    /// Sends the messages and events that are ready, then passes new records to the journal. Messages go first because a write on a
+    /// follower takes longer than a local write.
     fn carry_out(&mut self) {
         let mut sent = false;
         while let Some(output) = self.host.next_output() {
@@ -219,9 +218,9 @@ where
         }
     }
 
-    /// Looks for the next thing to do before sleeping. To wake a sleeping processor takes some 20 us on a virtual
-    /// machine, several times a write; three nodes and one client on two processors do 4,300 writes a second with this
-    /// and 3,300 without. Whoever else wants the processor gets it at every look.
+    /// Polls for more work before the driver sleeps, and yields the processor after each poll. On a virtual machine, waking a processor
+    /// takes about 20 us and happens several times per write. Three nodes and one client on two processors reach 4,300 writes per second
+    /// with polling, and 3,300 without.
     async fn busy_poll(&mut self) {
         if !self.polling {
             return;
@@ -243,8 +242,8 @@ where
     }
 }
 
-/// Rings at a deadline, or earlier. Deadlines mostly move away, at every message of a leader; winding the clock up each
-/// time would cost two system calls, waking up once in a while for nothing costs less.
+/// A timer that fires at or before its deadline. Deadlines usually move later, for example with each message from a leader. Resetting the
+/// timer each time would cost two system calls, so an occasional early wake-up is cheaper.
 #[derive(Default)]
 struct Alarm {
     sleep: Option<Pin<Box<Sleep>>>,
@@ -277,7 +276,7 @@ mod tests {
     use crate::net::writer::NoJournal;
     use netbelt_machines::protocol::{Effects, NoRecord};
 
-    /// Counts its requests, and tells the count.
+    /// Counts requests and emits each new count as an event.
     struct Counter(u32);
 
     impl Protocol for Counter {
@@ -305,7 +304,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn until_finds_what_is_there_and_what_comes_and_hears_that_the_node_has_stopped() {
+    async fn until_waits_for_condition_and_fails_after_driver_stops() {
         let (mut driver, node) = Driver::new(Counter(1), 0, Duration::ZERO, NoJournal, NoPeers, |_| {});
         let stop = CancellationToken::new();
         let count = |least| node.until(move |counter| (counter.0 >= least).then_some(counter.0));

@@ -1,11 +1,11 @@
-//! What a node does when its disk is full: it shortens its log, once, with the space that was kept back for that.
+//! Compacts the log when the disk is full, using the space that was reserved for this purpose.
 
 use super::disk::Reserve;
 use super::driver::Stopped;
 use netbelt_machines::defaults::{COMPACT_PAUSE, RESERVE_PAUSE};
 
-/// Tells `reserve` how many bytes a snapshot takes, and has the log shortened by one when the space has been given back; until
-/// the node ends. `shorten` says whether it has done so; if not, it is asked again.
+/// Keeps `reserve` informed of the snapshot size, and compacts the log when a full disk has used up the reserve. `shorten` performs the
+/// compaction, and is retried until it returns true. Runs until the node stops.
 pub async fn compact(
     reserve: Reserve,
     snapshot_bytes: impl AsyncFn() -> Result<u64, Stopped>,

@@ -1,10 +1,10 @@
 //! Messages to and from one peer over a byte stream.
 //!
-//! A link is one way: each node dials each of its peers, and what it has to say goes out on the connection it dialled.
-//! While a link is down its messages are dropped, as a network may; the protocol says again what matters.
+//! A link is one-way: each node dials each of its peers and sends only on the connection that it dialled. While a link is down, its
+//! messages are dropped. The protocol retransmits the messages that matter.
 //!
-//! Who has something to say writes it himself, as far as the peer takes it at once: on the way of every write, to wake a
-//! task that does so costs more than it saves. The task of the link writes what is left.
+//! The sender writes directly to the socket as far as possible without blocking, because waking another task for each write costs more than
+//! it saves. The link's task writes the remainder.
 
 use std::io;
 use std::pin::pin;
@@ -24,7 +24,7 @@ use netbelt_machines::defaults::{LINK_QUEUE_BYTES, LINK_STANDS, RECONNECT};
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::{Wire, WireError};
 
-/// What waits to be sent to a peer.
+/// The queue of outgoing messages for one peer.
 #[derive(Debug, Default)]
 pub struct Outbox {
     queue: Mutex<Queue>,
@@ -41,12 +41,12 @@ struct Queue {
 }
 
 impl Queue {
-    /// Sends what the peer takes at once; what stays waits for it.
+    /// Writes as much as the socket accepts without blocking. The rest stays queued.
     fn send(&mut self) -> io::Result<()> {
         let Some(stream) = &self.stream else { return Ok(()) };
         while !self.frames.is_empty() {
             match stream.try_write(&self.frames) {
-                Ok(sent) if sent == self.frames.len() => self.frames.clear(), // and keeps its memory
+                Ok(sent) if sent == self.frames.len() => self.frames.clear(), // keeps the allocation
                 Ok(sent) => self.frames.advance(sent),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
                 Err(error) => return Err(error),
@@ -57,8 +57,7 @@ impl Queue {
 }
 
 impl Outbox {
-    /// Queues a message. It is dropped while the link is down, and when the peer is so slow that
-    /// [`LINK_QUEUE_BYTES`] wait already.
+    /// Queues a message. Drops the message if the link is down or [`LINK_QUEUE_BYTES`] are already queued.
     pub fn put(&self, message: &impl Wire) {
         let Queue { stream, session, frames } = &mut *self.queue();
         if stream.is_some() && frames.len() < LINK_QUEUE_BYTES {
@@ -68,20 +67,20 @@ impl Outbox {
         }
     }
 
-    /// Sends what is queued, now or as soon as the peer takes it.
+    /// Sends the queued messages immediately, or as soon as the socket is writable.
     pub fn flush(&self) {
         let mut queue = self.queue();
         if queue.send().is_err() || !queue.frames.is_empty() {
-            self.bell.notify_one(); // the task waits until the peer takes more, and finds out by itself what failed
+            self.bell.notify_one(); // the link's task sends the rest, or detects the error itself
         }
     }
 
-    /// Whether the peer is connected.
+    /// Returns true if the peer is connected.
     pub fn is_up(&self) -> bool {
         self.queue().stream.is_some()
     }
 
-    /// How many messages were dropped.
+    /// Returns the number of dropped messages.
     pub fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
     }
@@ -96,7 +95,7 @@ impl Outbox {
         queue.frames.clear();
     }
 
-    /// Sends what [`Outbox::flush`] could not, until the stream fails.
+    /// Sends the data that [`Outbox::flush`] left in the queue. Runs until the stream fails.
     async fn drain_into(&self, stream: &TcpStream) -> io::Result<()> {
         loop {
             tokio::select! {
@@ -111,7 +110,7 @@ impl Outbox {
                 readable = stream.readable() => {
                     readable?;
                     match stream.try_read(&mut [0]) {
-                        // Nothing comes back on a link but its end.
+                        // The peer never sends on this connection, so a successful read means that it has closed.
                         Ok(_) => return Err(io::ErrorKind::ConnectionReset.into()),
                         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                         Err(error) => return Err(error),
@@ -122,9 +121,8 @@ impl Outbox {
     }
 }
 
-/// Keeps a link to `name` up for ever: connects, sends, and connects again when the stream has failed, each time a
-/// little later. Says what is wrong once, not at every attempt, and nothing where `connect` gives no stream: then it has been
-/// said, or is nobody's mistake.
+/// Maintains the link to `name` forever, and reconnects with exponential backoff. A repeated error is logged only once. If `connect`
+/// returns `None`, nothing is logged, because the cause is harmless or has been logged already.
 pub async fn keep_up<F, E>(name: &str, outbox: &Outbox, connect: impl Fn() -> F)
 where
     F: Future<Output = Result<Option<(TcpStream, Session)>, E>>,
@@ -157,16 +155,15 @@ where
     }
 }
 
-/// How a link ended.
+/// The error that ended a connection, classified by how long the connection lasted.
 enum Ended {
-    /// A peer that hangs up as soon as it is connected does so again and again.
+    /// The connection failed soon after it was opened, which is likely to happen again.
     AtOnce(io::Error),
-    /// After it had stood.
+    /// The connection failed after it had been stable.
     Later(io::Error),
 }
 
-/// Sends until the stream fails. That it is connected is said when it has stood for a while, or at once when nothing was
-/// wrong before.
+/// Sends until the stream fails. Logs "connected" immediately, or after an earlier failure only once the connection is stable.
 async fn stand(name: &str, outbox: &Outbox, stream: &TcpStream, said: &mut String) -> Ended {
     let mut drained = pin!(outbox.drain_into(stream));
     let was_well = said.is_empty();
@@ -194,16 +191,15 @@ fn say(said: &mut String, what: impl FnOnce() -> String) {
     }
 }
 
-/// Why a peer's stream is not read on.
+/// The reason why reading from a peer stopped.
 #[derive(Debug, Error)]
 pub enum ReceiveError {
-    /// The stream failed.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// Not a frame.
+    /// The data is not a valid frame.
     #[error("{0}")]
     Frame(#[from] SessionError),
-    /// Not a message.
+    /// A frame does not contain a valid message.
     #[error("not a message: {0}")]
     Message(#[from] WireError),
     /// This node is stopping.
@@ -211,10 +207,10 @@ pub enum ReceiveError {
     Stopped(#[from] Stopped),
 }
 
-/// Hands `from`'s messages to the driver until the stream ends.
+/// Passes the messages of peer `from` to the driver until the stream ends.
 ///
 /// # Errors
-/// When the stream fails or holds what is no message: whoever sent that is not understood, and is hung up on.
+/// If the stream fails or contains invalid data, or the driver has stopped. The connection is then closed.
 pub async fn receive<P>(
     from: P::Peer,
     (mut stream, mut session): (impl AsyncRead + Unpin, Session),
@@ -235,5 +231,5 @@ where
     }
 }
 
-/// A dead peer is noticed within about this time by the keep-alive of TCP.
+/// TCP keep-alive interval, which determines how soon a dead peer is detected.
 pub const KEEP_ALIVE: Duration = Duration::from_secs(10);

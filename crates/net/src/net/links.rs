@@ -1,4 +1,4 @@
-//! The links of a node, which follow its cluster's members.
+//! Keeps one link to each peer as the members of the cluster change.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,7 +10,7 @@ use super::transport::Transport;
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::Wire;
 
-/// A link to each peer whose address is known. Cheap to clone: all clones are the same links.
+/// A link to each peer whose address is known. Clones share the links.
 #[derive(Debug)]
 pub struct Links<P>(Arc<Mutex<BTreeMap<P, Link>>>);
 
@@ -21,20 +21,19 @@ struct Link {
     _up: DropGuard,
 }
 
-/// How a link does.
+/// The status of a link.
 #[derive(Clone, Debug)]
 pub struct LinkState {
-    /// Where the peer is dialled.
+    /// Address at which the peer is dialled.
     pub addr: String,
-    /// Whether it is connected.
     pub is_up: bool,
-    /// How many messages were dropped.
+    /// Number of messages dropped on this link.
     pub dropped: u64,
 }
 
 impl<P: Copy + Ord> Links<P> {
-    /// Links to exactly these peers from now on. A link that is new, or whose address is, is kept up by the future that
-    /// `keep_up` gives for it, until it is not wanted any more.
+    /// Replaces the set of links with `wanted`. For each new peer or changed address, spawns the future that `keep_up` returns. The future
+    /// is cancelled when its link is removed.
     pub fn set<F>(&self, wanted: &BTreeMap<P, String>, keep_up: impl Fn(P, String, Arc<Outbox>) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
@@ -57,7 +56,6 @@ impl<P: Copy + Ord> Links<P> {
         self.lock().get(&peer).is_some_and(|link| link.outbox.is_up())
     }
 
-    /// How each link does.
     pub fn states(&self) -> BTreeMap<P, LinkState> {
         let state = |link: &Link| LinkState {
             addr: link.addr.clone(),
@@ -73,14 +71,14 @@ impl<P: Copy + Ord> Links<P> {
 }
 
 impl<P: Protocol<Message: Wire>> Transport<P> for Links<P::Peer> {
-    /// Queues the message. Dropped when there is no link.
+    /// Queues the message, or drops it if there is no link to the peer.
     fn put(&mut self, to: P::Peer, message: &P::Message) {
         if let Some(link) = self.lock().get(&to) {
             link.outbox.put(message);
         }
     }
 
-    /// Sends what is queued, now or as soon as the peers take it.
+    /// Sends the queued messages immediately, or as soon as each socket is writable.
     fn flush(&mut self) {
         self.lock().values().for_each(|link| link.outbox.flush());
     }
@@ -104,7 +102,7 @@ mod tests {
 
     use super::*;
 
-    /// Counts the links that are kept up.
+    /// Decrements the count of running link tasks when dropped.
     #[derive(Debug)]
     struct Kept(Arc<AtomicUsize>);
 
@@ -115,7 +113,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn links_follow_who_is_wanted_and_where() {
+    async fn links_follow_changes_of_peers_and_addresses() {
         let links = Links::<u8>::default();
         let (kept, started) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
         let keep = |_, _, _| {
@@ -134,7 +132,7 @@ mod tests {
             before.iter().map(|(peer, link)| (*peer, link.addr.as_str())).collect::<Vec<_>>(),
             [(1, "a"), (2, "b")]
         );
-        // One stays, one moves, one comes; then all go but that one.
+        // Peer 1 stays, peer 2 moves and peer 3 is added. Then only peer 3 remains.
         links.set(&BTreeMap::from([(1, addr("a")), (2, addr("c")), (3, addr("d"))]), keep);
         assert_eq!(started.load(Ordering::Relaxed), 4);
         links.set(&BTreeMap::from([(3, addr("d"))]), keep);

@@ -1,20 +1,19 @@
-//! The driver for the real world: sockets, a disk, and time that passes.
+//! The driver that runs a machine with real sockets, a real disk and a real clock.
 //!
-//! One task, [`driver::Driver`], owns the machine, whatever its protocol. It drains its queue, steps every input, hands the
-//! records to a [`writer::Journal`] and messages to a [`transport::Transport`], and lets go what waited for the disk. Everything
-//! else runs on the same single-threaded runtime, so that a request crosses no thread but the disk's.
+//! One task, [`driver::Driver`], owns the machine of any protocol. The task feeds each queued input to the machine, passes records to a
+//! [`writer::Journal`] and messages to a [`transport::Transport`], and releases the effects that waited for the disk. All tasks share a
+//! single-threaded runtime, so a request changes threads only for the disk write.
 //!
-//! - [`driver`]: the task, and the [`driver::Handle`] with which others reach it;
-//! - [`transport`]: how messages leave;
-//! - [`links`]: over TCP, one [`link`] a peer, as they come and go; [`session`]: what stands between message and stream;
-//! - [`trouble`]: with losses and delays, on request;
-//! - [`udp`]: over UDP, one socket for all; [`receiver`]: many datagrams with one system call, each with its time and destination;
-//! - [`writer`]: the thread that makes records durable, or none; [`disk`]: the durable log that it writes; [`full_disk`]: what is
-//!   done when there is no room for it;
-//! - [`node`]: how a node ends that serves;
-//! - [`address`], [`bind`], [`tcp`], [`unix`]: names and addresses, ports, connections, for every tool; [`tcp_info`]: how one fares;
-//! - [`place`]: where the others reach a server; [`peer_addrs`]: where it reaches them;
-//! - [`identity`]: whose data a directory holds, how it is told from a copy, and whom its node has met.
+//! - [`driver`]: the task, and the [`driver::Handle`] through which other tasks reach it;
+//! - [`transport`]: the trait for sending messages;
+//! - [`links`]: the TCP transport, with one [`link`] per peer; [`session`]: framing and encryption;
+//! - [`fault_injection`]: a transport that drops and delays messages on request;
+//! - [`udp`]: the UDP transport, with one socket for all peers; [`receiver`]: receives datagrams in batches;
+//! - [`writer`]: the thread that makes records durable; [`disk`]: the durable log; [`full_disk`]: compaction on a full disk;
+//! - [`node`]: orderly shutdown of a node;
+//! - [`address`], [`bind`], [`tcp`], [`unix`]: name resolution, ports and connections for all tools; [`tcp_info`]: TCP statistics;
+//! - [`advertise`]: the address that a server advertises; [`peer_addrs`]: the addresses at which a node dials its peers;
+//! - [`identity`]: the owner of a data directory, detection of copies, and the known peers.
 
 pub mod address;
 pub mod beacon;

@@ -1,4 +1,4 @@
-//! How a node that serves comes to its end, whatever its protocol.
+//! Runs a node of any protocol and shuts it down in the right order.
 
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -10,14 +10,14 @@ use super::writer::Journal;
 use netbelt_machines::defaults::DRAIN;
 use netbelt_machines::protocol::Protocol;
 
-/// Drives a machine until `stop`. Then `farewell` is what the node does first; `server`, which has been told by the same token,
-/// has [`DRAIN`] to finish its last requests; and the driver, which answers them, ends last.
+/// Runs `driver` until `stop` is cancelled, then shuts down. First `farewell` runs. Next `server`, which watches the same token, gets
+/// [`DRAIN`] to finish its requests. The driver stops last, because it responds to those requests.
 ///
-/// On a full disk the node `halt`s: nothing that is not on the disk has been acknowledged, nor will it be, and all that can be
-/// done until `stop` is to look at the machine.
+/// If the disk is full, calls `halt` and then serves only inspections until `stop`. Writes that did not reach the disk are never
+/// acknowledged.
 ///
 /// # Errors
-/// When the disk fails otherwise, or stands still at the end.
+/// If the disk fails for another reason than lack of space, or stalls during shutdown.
 pub async fn run<P, T, J, F>(
     mut driver: Driver<P, T, J, F>,
     server: JoinHandle<()>,

@@ -1,8 +1,8 @@
-//! To shake hands with a peer by its key, so that nobody else can listen or speak: Noise XX (Noise Protocol Framework, revision 34, §7.5).
+//! A handshake that authenticates both peers by key and sets up encryption: Noise XX (Noise Protocol Framework, revision 34, §7.5).
 //!
-//! A device has one key (Ed25519), which signs what it writes. For the handshake it is turned into one of X25519, as both are points on one
-//! curve; so the peer is who it says it is, and one id is all that people have to compare. Who dials shows its own id only to a peer that it
-//! knows; who listens, to anybody who speaks the protocol.
+//! A device has one Ed25519 key, with which it signs its data. The handshake converts this key to X25519, which uses the same curve, so
+//! users have to compare only one id. The initiator reveals its id only to a known peer. The responder reveals its id to any client that
+//! uses the protocol.
 
 use std::io;
 use std::sync::Arc;
@@ -12,71 +12,70 @@ use snow::{Builder, HandshakeState, StatelessTransportState};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// With AES, which processors have built in.
+/// Uses AES because processors accelerate it in hardware.
 const PATTERN: &str = "Noise_XX_25519_AESGCM_SHA256";
-/// No message of the handshake is longer, in bytes.
+/// Maximum size of a handshake message in bytes.
 const LONGEST: usize = 4096;
-/// The number of the record that ends a handshake. No connection lasts so long that it would come again.
+/// Nonce of the record that accepts or rejects the initiator. No connection lasts long enough for its counter to reach this value.
 const VERDICT: u64 = 1 << 62;
 
-/// Which end of the connection this is.
+/// The role of this side in the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// It has connected.
+    /// The initiator, which opened the connection.
     Dials,
-    /// It was connected to.
+    /// The responder, which accepted the connection.
     Listens,
 }
 
-/// What one says of itself in a handshake.
+/// The data that this side presents in a handshake.
 pub struct Introduction<'a> {
-    /// Of which protocol and version the connection is: text that both send first, and of the same length in all versions.
+    /// Protocol name and version, which both sides send first. The length must be the same in all versions.
     pub protocol: &'a str,
     /// The device's key.
     pub key: &'a SigningKey,
-    /// What else the peer is to know. Nobody on the way can read it.
+    /// Application data for the peer, sent encrypted.
     pub hello: &'a [u8],
 }
 
-/// Why there is no connection.
+/// The reason why a handshake failed.
 #[derive(Debug, Error)]
 pub enum HandshakeError {
-    /// It broke.
     #[error("the connection failed during the handshake: {0}")]
     Broken(#[from] io::Error),
-    /// Something else is there.
+    /// The peer uses another protocol or version.
     #[error("the other side uses another protocol: expected '{}', received '{said}'", .expected.trim_end())]
     Stranger {
-        /// What this end speaks.
         expected: String,
-        /// What came, in readable form.
+        /// The received bytes, escaped for display.
         said: String,
     },
-    /// It has not the key that it says, or somebody on the way interferes.
+    /// The peer does not own the key that it presents, or the handshake was modified in transit.
     #[error("the handshake is not authentic")]
     Forged,
-    /// This end does not want it.
+    /// This side rejected the peer.
     #[error("{0}")]
     Unwanted(String),
-    /// The peer does not want this end.
+    /// The peer rejected this side.
     #[error("the peer rejected the connection: {0}")]
     Refused(String),
 }
 
-/// A connection on which both know each other.
+/// The result of a successful handshake.
 pub struct Shaken<T> {
-    /// Its keys.
+    /// The session keys.
     pub state: Arc<StatelessTransportState>,
-    /// What was made of the peer's introduction.
+    /// The value that the `admit` callback returned for the peer.
     pub admitted: T,
-    /// A hash over the whole handshake, which is the same at both ends, and for no other connection (Noise, §11.2).
+    /// The handshake hash, which is equal at both ends and unique to this connection (Noise, §11.2).
     pub binding: [u8; 32],
 }
 
-/// Shakes hands. `admit` is told the peer's key and what it says, and may refuse it in words that the peer hears.
+/// Performs the handshake. `admit` receives the peer's key and hello, and may reject the peer with a reason. A responder sends this reason
+/// to the initiator.
 ///
 /// # Errors
-/// When there is no such peer, or one of both does not want the other.
+/// If the connection fails, the peer cannot be authenticated, or either side rejects the other.
 pub async fn shake_hands<T>(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     end: End,
@@ -103,7 +102,7 @@ pub async fn shake_hands<T>(
         write(stream, &mut state, &[]).await?;
         check_protocol(stream, own.protocol, &mut said).await?;
         let theirs = read(stream, &mut state).await?;
-        // Whoever is not wanted does not hear who asks.
+        // Check the peer first, so that a rejected peer never learns this device's id.
         let admitted = introduced(&state, &theirs)
             .and_then(|(key, hello)| admit(&key, hello).map_err(HandshakeError::Unwanted))?;
         write(stream, &mut state, &introduction).await?;
@@ -144,7 +143,7 @@ async fn check_protocol(
     Err(HandshakeError::Stranger { expected: expected.to_owned(), said: said.escape_ascii().to_string() })
 }
 
-/// The peer's key and what it says, if the handshake was made with this key.
+/// Splits the peer's payload into its key and hello, and verifies that the handshake used this key.
 fn introduced<'a>(state: &HandshakeState, said: &'a [u8]) -> Result<(VerifyingKey, &'a [u8]), HandshakeError> {
     let (key, hello) = said.split_first_chunk::<32>().ok_or(HandshakeError::Forged)?;
     let key = VerifyingKey::from_bytes(key).map_err(|_| HandshakeError::Forged)?;
@@ -222,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn two_that_know_each_other_understand_each_other_and_notice_any_change() {
+    async fn known_peers_exchange_messages_and_detect_tampering() {
         let (a, b) = duplex(1 << 16);
         let (a, b) = tokio::join!(meet(a, End::Dials, 1, "test 1", 2), meet(b, End::Listens, 2, "test 1", 1));
         let (mut seals, mut opens) = (Session::noise(a.unwrap(), 1 << 20), Session::noise(b.unwrap(), 1 << 20));
@@ -246,7 +245,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_is_not_wanted_hears_so_and_another_protocol_is_named() {
+    async fn handshake_fails_for_unknown_peer_or_other_protocol() {
         let (a, b) = duplex(1 << 16);
         let (a, b) = tokio::join!(meet(a, End::Dials, 1, "test 1", 2), meet(b, End::Listens, 2, "test 1", 9));
         assert_eq!(a.unwrap_err().to_string(), "the peer rejected the connection: who are you?");

@@ -1,9 +1,9 @@
-//! How two people see that their devices talk to each other, and to nobody in between: both devices show a short code, which must be the same.
+//! Detects a man in the middle during pairing: both devices show a short code, and the users check that the codes are equal.
 //!
-//! Who is in between has a connection to each of them, and so two handshakes with different hashes. The code is made of the hash and of a
-//! random number of each side. He could try numbers until both codes are equal, which takes a second for six digits. So the side that dials
-//! binds itself to its number by a hash, before the other one tells its own: then whatever he chooses, he has to choose blindly, and is right once in
-//! a million. (As in ZRTP, RFC 6189, §4.4.1.1, and in Bluetooth's numeric comparison.)
+//! An attacker in the middle has a separate handshake with each device, and the two handshake hashes differ. The code is derived from the
+//! handshake hash and one nonce from each side. An attacker could try nonces until both codes match, which takes a second for six digits.
+//! To prevent this, the initiator commits to its nonce with a hash before the responder reveals its own nonce. The attacker must then
+//! guess, and succeeds once in a million attempts. (As in ZRTP, RFC 6189, §4.4.1.1, and in Bluetooth's numeric comparison.)
 
 use std::fmt;
 
@@ -16,18 +16,17 @@ use netbelt_machines::wire::{Wire, WireError};
 /// A random number that is used once.
 pub type Nonce = [u8; 16];
 
-/// What the two say to each other, through their encrypted connection.
+/// A pairing message, sent over the encrypted connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Saying {
-    /// A hash of the number that follows later.
+    /// Hash of the nonce that the sender will reveal later.
     Commitment([u8; 32]),
-    /// The number.
     Nonce(Nonce),
-    /// Whether the user has seen the same code.
+    /// True if the user confirmed that both codes are equal.
     Verdict(bool),
 }
 
-/// Six digits.
+/// The six-digit code that the users compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Code(pub u32);
 
@@ -37,12 +36,12 @@ impl fmt::Display for Code {
     }
 }
 
-/// The peer does not keep to the protocol, which nobody does by mistake.
+/// The peer violated the pairing protocol, which indicates an attack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("the other side broke the pairing protocol, so the connection may be intercepted")]
 pub struct Cheated;
 
-/// One side, until it knows the code.
+/// The state of one side of a pairing, until the code is known.
 pub struct Pairing {
     end: End,
     /// The hash of the handshake.
@@ -52,20 +51,20 @@ pub struct Pairing {
 }
 
 impl Pairing {
-    /// The side with this number, and what it says first.
+    /// Starts a pairing with the nonce `own`. Also returns the first message to send, if this side is the initiator.
     pub fn new(end: End, binding: [u8; 32], own: Nonce) -> (Self, Option<Saying>) {
         let first = (end == End::Dials).then(|| Saying::Commitment(commitment(&own)));
         (Self { end, binding, own, promised: None }, first)
     }
 
-    /// Hears what the other side says. Gives the answer, and in the end the code.
+    /// Handles a message from the peer. Returns the response, if any, and the code once both nonces are known.
     ///
     /// # Errors
-    /// When that is not what it has to say.
+    /// If the message is unexpected, or a nonce does not match its commitment.
     pub fn hear(&mut self, saying: Saying) -> Result<(Option<Saying>, Option<Code>), Cheated> {
         match (self.end, saying, self.promised) {
             (End::Dials, Saying::Nonce(theirs), None) => {
-                self.promised = Some([0; 32]); // it is asked once
+                self.promised = Some([0; 32]); // placeholder, so that a second nonce is rejected
                 Ok((Some(Saying::Nonce(self.own)), Some(code(&self.binding, &self.own, &theirs))))
             }
             (End::Listens, Saying::Commitment(promised), None) => {
@@ -142,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn both_see_the_same_code() {
+    fn both_sides_compute_same_code() {
         let (mut dials, first) = Pairing::new(End::Dials, [7; 32], [1; 16]);
         let (mut listens, nothing) = Pairing::new(End::Listens, [7; 32], [2; 16]);
         assert_eq!(nothing, None);
@@ -155,13 +154,13 @@ mod tests {
         assert_eq!(dials.hear(Saying::Nonce([3; 16])), Err(Cheated), "no second try");
     }
 
-    /// He has a handshake with each of them, and says what he likes. He wins when both see the same code: of which only two digits count here, so that
-    /// he has a chance of one in a hundred.
+    /// The attacker has a handshake with each side, and wins if both sides show the same code. The test compares only two digits, so
+    /// guessing wins once in a hundred runs.
     #[test]
-    fn who_is_in_between_has_no_better_chance_than_to_guess() {
+    fn man_in_the_middle_does_no_better_than_guessing() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let two = |code: Option<Code>| code.unwrap().0 % 100;
-        // The best of some numbers, if `code` is what comes of it.
+        // Searches 2000 nonces for one whose code ends in the two digits `wanted`.
         let best = |wanted: u32, code: &dyn Fn(&Nonce) -> Code| {
             let tries = (0..2000_u32).map(|number| {
                 let mut nonce = [0; 16];
@@ -178,14 +177,14 @@ mod tests {
                 let (mut listens, _) = Pairing::new(End::Listens, right, random(&mut rng));
                 let Some(Saying::Commitment(_)) = promise else { unreachable!() };
                 let (seen_by_dialer, seen_by_listener) = if strategy == 0 {
-                    // First he finishes with the one who listens, and then looks for a number for the one who dials, whose own he has to guess.
+                    // The attacker finishes with the listener first, then picks a nonce without knowing the dialler's nonce.
                     let own = random(&mut rng);
                     listens.hear(Saying::Commitment(commitment(&own))).unwrap();
                     let (_, theirs) = listens.hear(Saying::Nonce(own)).unwrap();
                     let chosen = best(two(theirs), &|nonce| code(&left, &[0; 16], nonce));
                     (dials.hear(Saying::Nonce(chosen)).unwrap().1, theirs)
                 } else {
-                    // The other way round: he has to promise a number before he hears the listener's.
+                    // The attacker finishes with the dialler first, then must commit without knowing the listener's nonce.
                     let (_, theirs) = dials.hear(Saying::Nonce(random(&mut rng))).unwrap();
                     let chosen = best(two(theirs), &|nonce| code(&right, nonce, &[0; 16]));
                     listens.hear(Saying::Commitment(commitment(&chosen))).unwrap();
@@ -195,11 +194,11 @@ mod tests {
             }
         }
         assert!(wins.iter().all(|wins| (20..90).contains(wins)), "about 50 of {runs}: {wins:?}");
-        // He can choose another number than he has promised: then he is seen.
+        // A nonce that differs from the commitment is detected.
         let (mut listens, _) = Pairing::new(End::Listens, [0; 32], [0; 16]);
         listens.hear(Saying::Commitment(commitment(&[1; 16]))).unwrap();
         assert_eq!(listens.hear(Saying::Nonce([2; 16])), Err(Cheated));
-        // And if nobody had to promise anything, he would always win.
+        // Without a commitment, the attacker could always find a nonce that gives the wanted code.
         let chosen = best(42, &|nonce| code(&[5; 32], nonce, &[6; 16]));
         assert_eq!(code(&[5; 32], &chosen, &[6; 16]).0 % 100, 42);
     }

@@ -1,50 +1,51 @@
-//! Where a node dials its peers, of all that is said about it.
+//! Chooses the address at which a node dials each peer, if several sources give an address.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Longest address of a peer: a DNS name and a port.
+/// Maximum length of a peer's address: a DNS name and a port.
 const MAX_ADDR_BYTES: usize = 260;
 
-/// What is said beside what the protocol knows.
+/// Peer addresses that override or extend the addresses known to the protocol.
 #[derive(Clone, Debug)]
 pub struct PeerAddrs<P> {
-    /// By the operator at the start, whatever the protocol knows: until they are gone, since one that comes back may be
-    /// anywhere.
+    /// Addresses that the operator gave at start-up, which take precedence. An entry is dropped when its peer leaves, because the peer may
+    /// return at another address.
     given: BTreeMap<P, String>,
-    /// By nodes that called: newer than what the protocol knows, and the only way to answer one of which nobody has told yet.
+    /// Addresses that peers reported when they connected. These are newer than the protocol's addresses, and are the only way to respond to
+    /// a peer that the protocol does not know yet.
     callers: BTreeMap<P, String>,
-    /// Whom this node is to ignore, for a while, to show what a partition does.
+    /// Peers that this node temporarily ignores, to demonstrate a partition.
     cut: BTreeSet<P>,
 }
 
 impl<P: Copy + Ord> PeerAddrs<P> {
-    /// These are where the operator says.
+    /// Starts with the addresses that the operator gave.
     pub const fn given(given: BTreeMap<P, String>) -> Self {
         Self { given, callers: BTreeMap::new(), cut: BTreeSet::new() }
     }
 
-    /// `peer`, which was let in, says where it is. Whether that is news, and an address.
+    /// Records the address that an accepted `peer` reported. Returns true if the address is valid and new.
     pub fn called(&mut self, peer: P, addr: &str) -> bool {
         is_addr(addr) && self.callers.insert(peer, addr.to_owned()).is_none_or(|before| before != addr)
     }
 
-    /// Forgets what was said of those that are gone, and what those said themselves that have moved.
+    /// Removes the operator's addresses of peers that have left, and the reported addresses of peers that have moved.
     pub fn forget(&mut self, is_gone: impl Fn(P) -> bool, has_moved: impl Fn(P) -> bool) {
         self.given.retain(|peer, _| !is_gone(*peer));
         self.callers.retain(|peer, _| !has_moved(*peer));
     }
 
-    /// From now on this node neither speaks to these nor hears them, and all others again.
+    /// Partitions this node from `peers`. Replaces any earlier partition.
     pub fn cut(&mut self, peers: BTreeSet<P>) {
         self.cut = peers;
     }
 
-    /// Whether this node is to ignore `peer`.
+    /// Returns true if this node is partitioned from `peer`.
     pub fn is_cut(&self, peer: P) -> bool {
         self.cut.contains(&peer)
     }
 
-    /// Whom to dial where, if the protocol knows these.
+    /// Returns the address to dial for each peer. `known` holds the addresses known to the protocol.
     pub fn to_dial(&self, known: BTreeMap<P, String>) -> BTreeMap<P, String> {
         let mut addrs = known;
         addrs.extend(self.callers.clone());
@@ -58,7 +59,7 @@ impl<P: Copy + Ord> PeerAddrs<P> {
     }
 }
 
-/// Whether it is `HOST:PORT`, as peers can dial it.
+/// Returns true if `addr` is a valid `HOST:PORT` that peers can dial.
 pub fn is_addr(addr: &str) -> bool {
     addr.len() <= MAX_ADDR_BYTES
         && addr.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#')
@@ -72,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_operator_counts_most_then_who_called_then_what_the_protocol_knows() {
+    fn address_precedence_is_operator_then_peer_then_protocol() {
         let known = || BTreeMap::from([(1, "known:1".to_owned()), (2, "known:2".to_owned()), (3, String::new())]);
         let dialled = |addrs: &PeerAddrs<u8>| -> Vec<_> {
             addrs.to_dial(known()).into_iter().map(|(peer, addr)| format!("{peer} {addr}")).collect()

@@ -1,61 +1,46 @@
-//! Where the others reach a server: which of a machine's addresses that is depends on who they are.
+//! Chooses the address that a server advertises to a peer. On a host with several addresses, the choice depends on the peer.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use thiserror::Error;
 
-/// Where a server is.
+/// The address of a server: either set explicitly, or derived from its listening socket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// Where somebody who knows says that it is: a `HOST:PORT`.
+    /// An explicit `HOST:PORT`, for example from `--advertise`.
     Said(String),
-    /// Where it listens, which may be every address of this machine.
+    /// The listening address, which may be a wildcard address such as `0.0.0.0`.
     Listening(SocketAddr),
 }
 
-/// Why somebody does not reach a server.
+/// The reason why a peer cannot reach this server.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum OutOfReach {
-    /// The other is on another machine, and the server on the loopback of this one.
+    /// The peer is on another host, but the server listens only on loopback.
     #[error(
         "{remote} is on another machine, but this node listens on {listening}, which only this machine can reach. Choose another \
          address with --listen and --insecure (in the environment: PORT and INSECURE=1)"
     )]
-    OnlyHere {
-        /// The other.
-        remote: SocketAddr,
-        /// Where the server listens.
-        listening: SocketAddr,
-    },
-    /// The other is reached over a protocol that the server does not take.
+    OnlyHere { remote: SocketAddr, listening: SocketAddr },
+    /// The peer is reached over IPv6, but the server listens only on IPv4.
     #[error(
         "{remote} has an IPv6 address, but this node listens on {listening}, which is only IPv4. Listen on [::]:{port}, or set \
          --advertise HOST:PORT", port = .listening.port()
     )]
-    OtherProtocol {
-        /// The other.
-        remote: SocketAddr,
-        /// Where the server listens.
-        listening: SocketAddr,
-    },
-    /// The way between the two has no addresses that a third would understand.
+    OtherProtocol { remote: SocketAddr, listening: SocketAddr },
+    /// The connection uses a link-local address, which nodes on other links cannot use.
     #[error(
         "{remote} is reached from {local}, which is valid only on one link. Set --advertise to an address that the others can reach"
     )]
-    OneLink {
-        /// The other.
-        remote: SocketAddr,
-        /// This end.
-        local: SocketAddr,
-    },
+    OneLink { remote: SocketAddr, local: SocketAddr },
 }
 
 impl Place {
-    /// Where the other end of a connection from `local` to `remote` reaches this server.
+    /// Returns the address to advertise to the peer of a connection from `local` to `remote`.
     ///
     /// # Errors
-    /// Why it does not.
+    /// If the peer cannot reach this server.
     pub fn toward(&self, local: SocketAddr, remote: SocketAddr) -> Result<String, OutOfReach> {
         let listening = match self {
             Self::Said(addr) => return Ok(addr.clone()),
@@ -69,7 +54,7 @@ impl Place {
                 own => Ok(SocketAddr::new(own, listening.port()).to_string()),
             };
         }
-        // A connection of a machine with itself has the same address at both ends.
+        // If both ends have the same IP address, the peer is on this host and can reach loopback.
         if listening.ip().is_loopback() && !own.is_loopback() && own != other {
             return Err(OutOfReach::OnlyHere { remote, listening });
         }
@@ -77,10 +62,10 @@ impl Place {
     }
 }
 
-/// From which address this machine reaches `remote`. Sends nothing.
+/// Returns the local address that this host uses to reach `remote`. Sends no packet.
 ///
 /// # Errors
-/// When no route leads there.
+/// If there is no route to `remote`.
 pub fn local_toward(remote: SocketAddr) -> io::Result<SocketAddr> {
     let any = if remote.is_ipv4() { IpAddr::V4(Ipv4Addr::UNSPECIFIED) } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0))?;
@@ -101,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn on_every_address_it_is_where_the_other_was_reached_from() {
+    fn wildcard_listener_advertises_local_ip_of_connection() {
         let there = Ok("192.0.2.4:7001".to_owned());
         assert_eq!(toward("0.0.0.0:7001", "192.0.2.4:40000", "192.0.2.1:7001"), there);
         assert_eq!(toward("[::]:7001", "192.0.2.4:40000", "192.0.2.1:7001"), there);
@@ -110,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nobody_reaches_it_it_says_so() {
+    fn unreachable_listener_gives_error_with_reason() {
         let why = |listening, local, remote| toward(listening, local, remote).unwrap_err().to_string();
         let only_here = why("127.0.0.1:7001", "192.0.2.4:40000", "192.0.2.1:7001");
         assert!(only_here.contains("127.0.0.1:7001, which only this machine can reach"), "{only_here}");
@@ -119,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_and_what_is_one_address_stands() {
+    fn explicit_or_specific_address_is_advertised_unchanged() {
         assert_eq!(toward("192.0.2.4:7001", "192.0.2.9:1", "192.0.2.1:7001"), Ok("192.0.2.4:7001".to_owned()));
         assert_eq!(toward("127.0.0.1:7001", "127.0.0.1:1", "127.0.0.1:7002"), Ok("127.0.0.1:7001".to_owned()));
         assert_eq!(toward("127.0.0.1:7001", "192.0.2.4:1", "192.0.2.4:7002"), Ok("127.0.0.1:7001".to_owned()));
@@ -128,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_to_oneself_is_the_loopback() {
+    fn local_address_toward_loopback_is_loopback() {
         assert_eq!(local_toward(addr("127.0.0.1:9")).unwrap().ip(), IpAddr::V4(Ipv4Addr::LOCALHOST));
     }
 }

@@ -1,6 +1,6 @@
-//! Many datagrams with one system call (`recvmmsg`), each with the kernel's time and its destination.
+//! Receives many datagrams with one system call (`recvmmsg`), optionally with their kernel timestamps and destinations.
 //!
-//! Not UDP_GRO, which hands over many as one and is far faster: a bundle of 64 that is lost counts as one drop.
+//! `UDP_GRO` is much faster, but is not used because the kernel counts a lost bundle of 64 datagrams as a single drop.
 
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -17,69 +17,66 @@ use socket2::Socket;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
-/// A datagram, as long as its batch is looked at.
+/// A received datagram, borrowed from the receiver's buffer.
 #[derive(Clone, Copy, Debug)]
 pub struct Datagram<'a> {
-    /// What was kept of it.
+    /// The payload, possibly truncated.
     pub bytes: &'a [u8],
-    /// How long it was; more than was kept when it was truncated.
+    /// Original length, which exceeds `bytes.len()` if the datagram was truncated.
     pub len: usize,
-    /// Who sent it, as the socket names it: IPv4 at an IPv6 socket is a mapped address.
+    /// Address of the sender. On an IPv6 socket, an IPv4 sender has an IPv4-mapped address.
     pub from: SocketAddr,
-    /// When the kernel took it in, since 1970: from [`Details::Time`] on.
+    /// Kernel receive timestamp, as time since 1970. Requires [`Details::Time`] or higher.
     pub at: Option<Duration>,
-    /// Where it was sent: from [`Details::Destination`] on.
+    /// Destination address. Requires [`Details::Destination`] or higher.
     pub to: Option<Destination>,
-    /// How many more routers might have passed it on: with [`Details::Header`].
+    /// Remaining TTL or hop limit. Requires [`Details::Header`].
     pub hops: Option<u8>,
-    /// Its traffic class, of which six bits are the DSCP: with [`Details::Header`].
+    /// Traffic class, of which six bits are the DSCP. Requires [`Details::Header`].
     pub class: Option<u8>,
 }
 
 impl<'a> Datagram<'a> {
-    /// A datagram of which no details are known.
     pub const fn new(bytes: &'a [u8], len: usize, from: SocketAddr) -> Self {
         Self { bytes, len, from, at: None, to: None, hops: None, class: None }
     }
 
-    /// Whether only a part was kept.
     pub const fn is_truncated(&self) -> bool {
         self.len > self.bytes.len()
     }
 }
 
-/// What the kernel is to tell of each datagram, beside its length and who sent it. Each costs it some time.
+/// Metadata that the kernel reports for each datagram, besides length and sender. Each level costs more processor time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Details {
-    /// Nothing.
     None,
-    /// When it came.
+    /// The receive timestamp.
     Time,
-    /// Where it was sent, too.
+    /// The timestamp and the destination address.
     Destination,
-    /// And more of its IP header.
+    /// The timestamp, destination address, hop limit and traffic class.
     Header,
 }
 
-/// Where a datagram was sent.
+/// The destination of a received datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Destination {
-    /// The address in its header.
+    /// Destination address in the IP header.
     pub ip: IpAddr,
-    /// The address of this machine that stands for it: the same, unless it was sent to a group or to everybody.
+    /// Local address that received the datagram. Differs from `ip` only for multicast and broadcast.
     pub local: IpAddr,
-    /// The interface through which it came.
+    /// Index of the receiving interface.
     pub interface: u32,
 }
 
-/// The source address of a datagram that is about to be sent, in the form of the kernel.
+/// The source address of an outgoing datagram, in the kernel's `pktinfo` format.
 pub(crate) enum Source {
     V4(in_pktinfo),
     V6(in6_pktinfo),
 }
 
 impl Destination {
-    /// Returns the source that an answer to this datagram must have.
+    /// Returns the source address that a response to this datagram must have.
     pub(crate) fn as_source(self) -> Source {
         let v4 = |ip: Ipv4Addr| in_addr { s_addr: u32::from_ne_bytes(ip.octets()) };
         match self.local {
@@ -110,10 +107,10 @@ impl Source {
     }
 }
 
-/// Takes datagrams from a socket, as many at a time as are there.
+/// Receives datagrams from a socket in batches.
 #[derive(Debug)]
 pub struct Receiver {
-    /// `batch` times `kept` bytes. Pages that no datagram reaches are never touched.
+    /// `batch` slots of `slot_bytes` each. Unused pages are never touched.
     buffer: Vec<u8>,
     kept: usize,
     batch: usize,
@@ -121,8 +118,8 @@ pub struct Receiver {
 }
 
 impl Receiver {
-    /// Takes up to `batch` datagrams at a time, keeps up to `kept` bytes of each, and asks for `details` (the socket must have
-    /// been asked, too: [`crate::datagram::socket::Listen`]).
+    /// Creates a receiver for up to `batch` datagrams per call, each truncated to `kept` bytes. The requested `details` must also be
+    /// enabled on the socket ([`crate::datagram::socket::Listen`]).
     ///
     /// # Panics
     /// If `batch` is zero.
@@ -131,10 +128,10 @@ impl Receiver {
         Self { buffer: vec![0; batch * kept.max(1)], kept, batch, details }
     }
 
-    /// Has the kernel tell the time of each from now on, if it does not yet.
+    /// Enables kernel receive timestamps, unless they are already enabled.
     ///
     /// # Errors
-    /// The kernel's.
+    /// If the socket option cannot be set.
     pub fn ask_for_times(&mut self, socket: &UdpSocket) -> io::Result<()> {
         if self.details < Details::Time {
             setsockopt(socket, sockopt::ReceiveTimestampns, &true)?;
@@ -143,11 +140,11 @@ impl Receiver {
         Ok(())
     }
 
-    /// Waits for datagrams, shows each to `each`, tells how many there were: at least one, at most `at_most`.
-    /// Cancelling it loses none.
+    /// Waits for datagrams, calls `each` for every one, and returns their number, which is between 1 and `at_most`. Cancelling the future
+    /// does not lose a datagram.
     ///
     /// # Errors
-    /// The kernel's; on a connected socket also what came back for an earlier datagram, such as "connection refused".
+    /// If receiving fails. A connected socket also reports errors caused by an earlier datagram, such as "connection refused".
     pub async fn receive(
         &mut self,
         socket: &UdpSocket,
@@ -160,7 +157,7 @@ impl Receiver {
     /// Like [`receive`](Self::receive), but does not wait.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] when nothing is there.
+    /// [`io::ErrorKind::WouldBlock`] if no datagram is queued.
     pub fn take(
         &mut self,
         socket: &UdpSocket,
@@ -168,7 +165,7 @@ impl Receiver {
         mut each: impl FnMut(Datagram<'_>),
     ) -> io::Result<usize> {
         let batch = self.batch.min(at_most);
-        // The headers serve once: the kernel leaves the lengths in them that it used, and nix does not reset them.
+        // The headers cannot be reused, because the kernel overwrites their lengths and nix does not reset them.
         let control = match self.details {
             Details::None => None,
             Details::Time => Some(cmsg_space!(timespec)),
@@ -178,7 +175,7 @@ impl Receiver {
         let mut headers = MultiHeaders::<SockaddrStorage>::preallocate(batch, control);
         let parts = self.buffer.chunks_mut(self.kept.max(1)).take(batch);
         let mut slices: Vec<_> = parts.map(|part| [IoSliceMut::new(&mut part[..self.kept])]).collect();
-        // MSG_TRUNC: tell the real length, even if less is kept.
+        // MSG_TRUNC makes the kernel report the original length of a truncated datagram.
         let flags = MsgFlags::MSG_DONTWAIT | MsgFlags::MSG_TRUNC;
         let mut count = 0;
         for message in recvmmsg(socket.as_raw_fd(), &mut headers, slices.iter_mut(), flags, None)? {
@@ -192,17 +189,17 @@ impl Receiver {
     }
 }
 
-/// Asks the kernel to keep so many bytes for a slow reader: without privileges it grants up to `net.core.rmem_max`.
+/// Sets the size of the socket's receive buffer. Without privileges, the kernel caps the size at `net.core.rmem_max`.
 ///
 /// # Errors
-/// The kernel's.
+/// If the socket option cannot be set.
 pub fn ask_for_buffer(socket: &Socket, bytes: usize) -> io::Result<()> {
     setsockopt(socket, sockopt::RcvBufForce, &bytes).or_else(|_| socket.set_recv_buffer_size(bytes))
 }
 
-/// Asks the kernel for the destination of each datagram that arrives at a socket with this address.
+/// Enables reporting of each datagram's destination address on a socket for `addr`.
 pub(crate) fn ask_for_destinations(socket: &Socket, addr: SocketAddr) -> io::Result<()> {
-    // IPv4 that arrives at an IPv6 socket has its destination and the local address in IP_PKTINFO only.
+    // A dual-stack socket needs IP_PKTINFO too: only that option gives both the destination and local address of IPv4 datagrams.
     if addr.is_ipv4() || addr.ip().is_unspecified() {
         setsockopt(socket, sockopt::Ipv4PacketInfo, &true)?;
     }
@@ -217,7 +214,7 @@ fn address(address: SockaddrStorage) -> Option<SocketAddr> {
     v4.or_else(|| address.as_sockaddr_in6().map(|v6| SocketAddr::from(*v6)))
 }
 
-/// Adds what the kernel has told.
+/// Adds the metadata from the kernel's control messages to `datagram`.
 fn with_details<'a>(message: &RecvMsg<'_, '_, SockaddrStorage>, mut datagram: Datagram<'a>) -> Datagram<'a> {
     let mut v4 = None;
     for control in message.cmsgs().into_iter().flatten() {

@@ -1,7 +1,7 @@
-//! What stands between a message and the stream of a link: an envelope, and on demand encryption.
+//! Frames the messages of a link in envelopes, and optionally encrypts them.
 //!
-//! A session is made together with the connection. It keeps its keys and counters for one direction, and does its work in its two
-//! functions: all that is ever sent goes through the one, and all that is received through the other.
+//! A session is created with its connection, and holds the keys and counters for one direction. All outgoing data passes through `seal`,
+//! and all incoming data through `open`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,38 +14,37 @@ use netbelt_machines::defaults::MAX_FRAME_BYTES;
 use netbelt_machines::wire::Wire;
 use netbelt_machines::wire::envelope::{self, EnvelopeError};
 
-/// The longest record of the Noise protocol, in bytes, and what its tag takes of that (Noise 34, §3).
+/// Maximum size of a Noise record, and the size of its authentication tag (Noise 34, §3).
 const RECORD: usize = 65_535;
 const TAG: usize = 16;
 
 /// One direction of a connection between peers.
 #[derive(Default)]
 pub enum Session {
-    /// Whoever is on the way may read and write.
+    /// No encryption or authentication.
     #[default]
     Plain,
-    /// Only the two that shook hands can.
+    /// Encrypted and authenticated with the keys from a Noise handshake.
     Noise(Noise),
 }
 
-/// One direction of a connection after a handshake of the Noise protocol. Envelopes go through it in records of at most 64 KiB, each
-/// after its length in two bytes.
+/// One direction of a Noise connection. Envelopes are split into records of at most 64 KiB, each with a two-byte length prefix.
 pub struct Noise {
     state: Arc<StatelessTransportState>,
-    /// Counts records, so that none can be left out, repeated or moved.
+    /// Record counter, which makes dropped, replayed or reordered records fail authentication.
     nonce: u64,
-    /// Envelopes that are not encrypted yet, or are decrypted.
+    /// Plaintext buffer: envelopes before encryption or after decryption.
     plain: BytesMut,
     longest: usize,
 }
 
-/// Why a stream cannot be read on.
+/// An error that makes the rest of a stream unreadable.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum SessionError {
-    /// What came is no envelope.
+    /// The received data is not a valid envelope.
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),
-    /// Somebody on the way has changed it, or it was never meant for this connection.
+    /// Authentication failed: the data was modified in transit or belongs to another connection.
     #[error("the received data was changed on its way")]
     Forged,
 }
@@ -54,18 +53,18 @@ impl fmt::Debug for Session {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Plain => "Plain",
-            Self::Noise(_) => "Noise", // its keys are nobody's business
+            Self::Noise(_) => "Noise", // never print the keys
         })
     }
 }
 
 impl Session {
-    /// A direction of a connection that has shaken hands. No message is longer than `longest` bytes.
+    /// Creates an encrypted session from a completed handshake. `longest` limits the size of a received message in bytes.
     pub fn noise(state: Arc<StatelessTransportState>, longest: usize) -> Self {
         Self::Noise(Noise { state, nonce: 0, plain: BytesMut::new(), longest })
     }
 
-    /// Appends a message as it leaves.
+    /// Encodes `message`, encrypts it in a Noise session, and appends the result to `frames`.
     pub fn seal(&mut self, frames: &mut BytesMut, message: &impl Wire) {
         match self {
             Self::Plain => envelope::put(frames, |out| message.encode(out)),
@@ -85,10 +84,10 @@ impl Session {
         }
     }
 
-    /// Takes the first message's bytes off the front of what has arrived, once all of it is there.
+    /// Removes the first message from `arrived` and returns its bytes. Returns `None` if the message is still incomplete.
     ///
     /// # Errors
-    /// After an error there are no more: the stream is hung up on.
+    /// If the data is invalid or forged. The caller must then close the connection.
     pub fn open(&mut self, arrived: &mut BytesMut) -> Result<Option<Bytes>, SessionError> {
         match self {
             Self::Plain => Ok(envelope::take(arrived, MAX_FRAME_BYTES)?),

@@ -1,5 +1,4 @@
-//! TCP as every tool wants it: ports bound, connections made and taken, with errors that say which of these
-//! failed.
+//! Binds, connects and accepts TCP sockets for all tools, with errors that name the failed step.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,77 +13,55 @@ use super::address::{ResolveError, resolve};
 use super::bind::{BindError, bind_first};
 use netbelt_machines::defaults::{ACCEPT_PAUSE, BACKLOG, RESERVED_FILES};
 
-/// Why there is no connection.
+/// The reason why a connection attempt failed.
 #[derive(Debug, Error)]
 pub enum ConnectError {
-    /// It leads nowhere.
     #[error("{0}")]
     Resolve(#[from] ResolveError),
-    /// Nobody listens there.
     #[error("cannot connect to {addr}: connection refused")]
-    Refused {
-        /// Where to.
-        addr: String,
-    },
-    /// No answer in time.
+    Refused { addr: String },
     #[error("cannot connect to {addr}: no answer within {}", humantime::format_duration(*.after))]
-    TimedOut {
-        /// Where to.
-        addr: String,
-        /// The time it had.
-        after: Duration,
-    },
-    /// This machine cannot: no file descriptor, no free port, no permission.
+    TimedOut { addr: String, after: Duration },
+    /// A local failure: this host has no free file descriptor, no free port or no permission.
     #[error("cannot connect to {addr}: {source}")]
-    Local {
-        /// Where to.
-        addr: String,
-        /// What the system said.
-        source: io::Error,
-    },
-    /// No way there.
+    Local { addr: String, source: io::Error },
+    /// Any other failure, typically a missing route to the host.
     #[error("cannot connect to {addr}: {source}")]
-    Unreachable {
-        /// Where to.
-        addr: String,
-        /// What the system said.
-        source: io::Error,
-    },
+    Unreachable { addr: String, source: io::Error },
 }
 
-/// Connects to the first address of `addr` (a `host:port`) that answers, all within `timeout`. Small messages leave at
-/// once.
+/// Connects to the first reachable address of `addr` (a `host:port`) and sets `TCP_NODELAY`. `timeout` covers all attempts.
 ///
 /// # Errors
-/// Says what failed at the last address tried.
+/// If no connection is made. The error is that of the last address tried.
 pub async fn connect(addr: &str, timeout: Duration) -> Result<TcpStream, ConnectError> {
     let attempt = async { connect_to(&resolve(addr).await?).await.map_err(|source| failed(addr, timeout, source)) };
     let late = |_| ConnectError::TimedOut { addr: addr.to_owned(), after: timeout };
     tokio::time::timeout(timeout, attempt).await.map_err(late)?
 }
 
-/// The same, for whoever has a time-out of its own and words for what failed.
+/// Resolves `addr` and connects, for callers that have their own timeout and error messages.
 ///
 /// # Errors
-/// What the resolver said, or the system of the last address.
+/// If `addr` cannot be resolved, or all its addresses fail. In that case the last error is returned.
 pub async fn dial(addr: &str) -> io::Result<TcpStream> {
     connect_to(&resolve(addr).await?).await
 }
 
-/// Connects to the first of `addrs` that answers. Small messages leave at once.
+/// Connects to the first reachable address in `addrs` and sets `TCP_NODELAY`.
 ///
 /// # Errors
-/// What the system said of the last.
+/// If all addresses fail. The last error is returned.
 pub async fn connect_to(addrs: &[SocketAddr]) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(addrs).await?;
     stream.set_nodelay(true)?;
     Ok(stream)
 }
 
-/// The same, from one of this machine's own addresses. Port 0 takes a free one.
+/// Connects from the local address `from` to the first reachable address in `to`. Port 0 in `from` selects a free port.
 ///
 /// # Errors
-/// What the system said of the last, or that none is of the same kind, IPv4 or IPv6.
+/// If all addresses fail, or none has the same IP version as `from`. The last error is returned.
 pub async fn connect_from(from: SocketAddr, to: &[SocketAddr]) -> io::Result<TcpStream> {
     let mut last = io::Error::new(io::ErrorKind::AddrNotAvailable, "one address is of IPv4, the other of IPv6");
     for to in to.iter().filter(|to| to.is_ipv4() == from.is_ipv4()) {
@@ -103,24 +80,24 @@ pub async fn connect_from(from: SocketAddr, to: &[SocketAddr]) -> io::Result<Tcp
 fn bound_to(from: SocketAddr) -> io::Result<TcpSocket> {
     let socket = if from.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     if from.port() == 0 {
-        setsockopt(&socket, IpBindAddressNoPort, &true)?; // a port may serve once for each server, and not once in all
+        setsockopt(&socket, IpBindAddressNoPort, &true)?; // lets connections to different servers share a port
     } else {
-        socket.set_reuseaddr(true)?; // a connection of an earlier life may linger there
+        socket.set_reuseaddr(true)?; // a connection of an earlier process may linger on this port
     }
     socket.bind(from)?;
     socket.set_nodelay(true)?;
     Ok(socket)
 }
 
-/// Asks the other side after `time` without a word whether it is still there, and again each `time` while it does not answer.
+/// Enables TCP keep-alive. The first probe is sent after `time` without traffic, and unanswered probes are repeated every `time`.
 ///
 /// # Errors
-/// When the system refuses.
+/// If the socket option cannot be set.
 pub fn keep_alive(stream: &TcpStream, time: Duration) -> io::Result<()> {
     SockRef::from(stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(time).with_interval(time))
 }
 
-/// What an attempt to connect to `addr` failed by.
+/// Classifies the I/O error of an attempt to connect to `addr`.
 pub fn failed(addr: &str, timeout: Duration, source: io::Error) -> ConnectError {
     use io::ErrorKind::{AddrInUse, AddrNotAvailable, ConnectionRefused, PermissionDenied, TimedOut};
     let addr = addr.to_owned();
@@ -133,17 +110,17 @@ pub fn failed(addr: &str, timeout: Duration, source: io::Error) -> ConnectError 
     }
 }
 
-/// Listens on the first of `addrs` that can be bound; `listen` is what they are called. On `[::]` it takes IPv4, too.
+/// Listens on the first usable address in `addrs`. `listen` names the addresses in errors. A socket on `[::]` also accepts IPv4.
 ///
 /// # Errors
-/// Says what the system said of the last.
+/// If binding fails. The error is that of the last address tried.
 pub fn bind(listen: &str, addrs: &[SocketAddr]) -> Result<TcpListener, BindError> {
     bind_first(listen, addrs, bind_to)
 }
 
 fn bind_to(addr: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(addr), Type::STREAM.nonblocking(), Some(Protocol::TCP))?;
-    socket.set_reuse_address(true)?; // connections of an earlier life may linger; another listener is still refused
+    socket.set_reuse_address(true)?; // ignores lingering connections; a second listener is still rejected
     if addr.is_ipv6() {
         socket.set_only_v6(!addr.ip().is_unspecified())?;
     }
@@ -152,12 +129,12 @@ fn bind_to(addr: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
-/// Where connections come in.
+/// A listening socket that accepts connections.
 pub trait Listen {
-    /// What is known of who connects.
+    /// Identifies the connecting client, for example by its address.
     type Peer;
 
-    /// The next connection. Cancelling this loses none.
+    /// Waits for the next connection. Cancelling the future does not lose a connection.
     fn accept(&self) -> impl Future<Output = io::Result<(TcpStream, Self::Peer)>> + Send;
 }
 
@@ -169,7 +146,7 @@ impl Listen for TcpListener {
     }
 }
 
-/// Takes connections for as long as the process lives: running out of files neither ends it nor keeps it busy.
+/// Accepts connections indefinitely. If file descriptors run out, it waits and retries instead of failing or spinning.
 #[derive(Debug)]
 pub struct Acceptor<L = TcpListener> {
     listener: L,
@@ -177,12 +154,11 @@ pub struct Acceptor<L = TcpListener> {
 }
 
 impl<L: Listen> Acceptor<L> {
-    /// Takes connections off this listener.
     pub const fn new(listener: L) -> Self {
         Self { listener, said_exhausted: false }
     }
 
-    /// The next connection. Cancelling this loses none.
+    /// Waits for the next connection. Cancelling the future does not lose a connection.
     pub async fn next(&mut self) -> (TcpStream, L::Peer) {
         loop {
             match self.listener.accept().await {
@@ -191,28 +167,27 @@ impl<L: Listen> Acceptor<L> {
                     return accepted;
                 }
                 Err(error) if is_exhaustion(&error) => {
-                    // What is open goes on, and closing makes room. Whoever waits to be accepted, waits.
+                    // Wait until open connections close and free resources. New clients stay in the backlog.
                     if !std::mem::replace(&mut self.said_exhausted, true) {
                         tracing::error!("cannot accept connections until others close: {error}");
                     }
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
-                // The connection failed before it was accepted; the listener is well.
+                // Only this connection failed. The listener still works.
                 Err(error) => tracing::debug!("a connection failed before it was accepted: {error}"),
             }
         }
     }
 }
 
-/// Out of file descriptors, memory or buffers.
+/// Returns true if the error means a lack of file descriptors, memory or buffers.
 fn is_exhaustion(error: &io::Error) -> bool {
     use rustix::io::Errno;
     let exhausted = [Errno::MFILE, Errno::NFILE, Errno::NOBUFS, Errno::NOMEM];
     exhausted.iter().any(|errno| error.raw_os_error() == Some(errno.raw_os_error()))
 }
 
-/// How many connections may be open, of the `wanted`: as many as the limit of open files allows, less what the process
-/// itself needs; a quarter, where there are few.
+/// Caps `wanted` connections at the open-file limit minus `RESERVED_FILES`. The cap is at least a quarter of the limit.
 pub fn most_connections(wanted: usize) -> usize {
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     let files = files.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX));

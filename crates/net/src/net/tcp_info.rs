@@ -1,4 +1,4 @@
-//! What the kernel knows of a TCP connection: TCP_INFO in tcp(7).
+//! Reads the kernel's statistics of a TCP connection (`TCP_INFO` in tcp(7)).
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use nix::{getsockopt_impl, libc, sockopt_impl};
 use tokio::net::TcpStream;
 
 sockopt_impl!(
-    /// The option, which nix itself does not have.
+    /// The `TCP_INFO` socket option, which nix does not provide.
     Info,
     GetOnly,
     libc::IPPROTO_TCP,
@@ -15,19 +15,19 @@ sockopt_impl!(
     libc::tcp_info
 );
 
-/// How a connection fares.
+/// Statistics of a TCP connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TcpInfo {
-    /// Segments that were sent once more, since the connection was made.
+    /// Number of segments retransmitted since the connection was opened.
     pub retransmits: u64,
     /// The smoothed round trip time.
     pub rtt: Duration,
-    /// The congestion window: segments that may be on their way.
+    /// The congestion window: the number of segments that may be in flight.
     pub cwnd: u64,
 }
 
 impl TcpInfo {
-    /// That of `stream`; nothing when it is no TCP.
+    /// Reads the statistics of `stream`. Returns `None` if it is not a TCP socket.
     pub fn of(stream: &TcpStream) -> Option<Self> {
         let info = getsockopt(stream, Info).ok()?;
         Some(Self {

@@ -1,12 +1,12 @@
-//! How a machine's messages leave: what a driver asks of the network.
+//! The interface through which a driver sends messages.
 
 use netbelt_machines::protocol::Protocol;
 
-/// Carries the messages of one machine. It never waits: a message that cannot go is dropped, as a network may.
+/// Sends the messages of one machine. A transport never blocks: it drops any message that it cannot send.
 pub trait Transport<P: Protocol> {
-    /// Queues a message for a peer, or sends it.
+    /// Queues a message for a peer, or sends it immediately.
     fn put(&mut self, to: P::Peer, message: &P::Message);
 
-    /// Sends what is queued: after the last of several messages.
+    /// Sends the queued messages. The driver calls this after the last message of a batch.
     fn flush(&mut self);
 }

@@ -1,4 +1,4 @@
-//! Trouble on request, to see what it does: a transport whose messages are lost, or late.
+//! A transport that drops or delays messages on request, to show the effect of a bad network.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::transport::Transport;
 use netbelt_machines::defaults::DRIVER_QUEUE;
 use netbelt_machines::protocol::Protocol;
 
-/// Loses some messages, and holds the others back.
+/// Wraps a transport, drops some messages at random and delays the rest.
 #[derive(Debug)]
 pub struct Trouble<P: Protocol, T> {
     inner: T,
@@ -21,7 +21,7 @@ pub struct Trouble<P: Protocol, T> {
     late: Option<Late<P>>,
 }
 
-/// Messages on their way, oldest first; what finds no place is lost.
+/// Delayed messages, oldest first. New messages are dropped while the queue is full.
 #[derive(Debug)]
 struct Late<P: Protocol> {
     delay: Duration,
@@ -33,7 +33,7 @@ where
     P: Protocol<Peer: Send, Message: Send> + 'static,
     T: Transport<P> + Clone + Send + 'static,
 {
-    /// What goes through `inner` comes `delay` later, or not at all, with probability `loss`, as `seed` decides.
+    /// Drops each message with probability `loss`, and passes the rest to `inner` after `delay`. `seed` determines the losses.
     pub fn new(inner: T, delay: Duration, loss: f64, seed: u64) -> Self {
         let late = (!delay.is_zero()).then(|| {
             let (queue, mut waiting) = mpsc::channel(DRIVER_QUEUE);
@@ -60,7 +60,7 @@ impl<P: Protocol, T: Transport<P>> Transport<P> for Trouble<P, T> {
         match &self.late {
             None => self.inner.put(to, message),
             Some(Late { delay, queue }) => {
-                let _ = queue.try_send((Instant::now() + *delay, to, message.clone())); // as a network that is full
+                let _ = queue.try_send((Instant::now() + *delay, to, message.clone())); // a full queue drops messages
             }
         }
     }
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn messages_come_late_and_in_order_and_some_are_lost() {
+    async fn messages_are_delayed_in_order_and_some_are_dropped() {
         let (seen, begun) = (Seen::default(), Instant::now());
         let delay = Duration::from_millis(50);
         let mut trouble = Trouble::<Mute, _>::new(seen.clone(), delay, 0.3, 7);
@@ -113,7 +113,7 @@ mod tests {
         }
         let first = 1000;
         while !seen.0.lock().unwrap().iter().any(|(_, number)| *number >= first) {
-            Transport::<Mute>::put(&mut trouble, 1, &first); // until one of these gets through
+            Transport::<Mute>::put(&mut trouble, 1, &first); // repeated until one is not dropped
             tokio::task::yield_now().await;
         }
         let seen = seen.0.lock().unwrap();
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_trouble_everything_passes_at_once() {
+    async fn all_messages_pass_at_once_without_delay_or_loss() {
         let seen = Seen::default();
         let mut trouble = Trouble::<Mute, _>::new(seen.clone(), Duration::ZERO, 0.0, 7);
         (0..1000).for_each(|number| Transport::<Mute>::put(&mut trouble, 1, &number));

@@ -1,12 +1,12 @@
-//! Messages as datagrams: one each, to and from whoever has an address.
+//! The UDP transport, which sends each message as one datagram.
 //!
-//! A datagram is a message's bytes ([`Wire`]) and nothing else, so that another program's format can be spoken. Nobody is known
-//! by his address: what proves who he is belongs into the message. How long a message may be is for its protocol to say.
+//! A datagram contains only the encoded message ([`Wire`]), so a protocol can use the format of another program. The source address does
+//! not authenticate the sender, so any proof of identity must be in the message. Each protocol limits its own message size.
 //!
-//! Many datagrams cost one system call, each way.
+//! Datagrams are sent and received in batches, with one system call per batch.
 //!
-//! A socket that listens on all addresses answers from the address at which it was asked. The system would choose the address by the route
-//! back, and the peer would then reject the answer.
+//! A socket that listens on all addresses responds from the address at which the request arrived. Otherwise the kernel would choose the
+//! source address by the return route, and the peer would reject the response.
 
 use std::io::{self, IoSlice};
 use std::net::{SocketAddr, SocketAddrV6};
@@ -27,73 +27,67 @@ use netbelt_machines::defaults::{MAX_MESSAGE_DATAGRAM, MESSAGE_RCVBUF, UDP_RECEI
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::Wire;
 
-/// A socket over which a machine speaks. Cheap to clone: all clones are the same socket, one for the driver, one to
-/// [receive](Udp::receive).
+/// The UDP socket of a machine. Clones share the socket: the driver sends on one clone, and another [receives](Udp::receive).
 #[derive(Clone, Debug)]
 pub struct Udp {
     socket: Arc<UdpSocket>,
-    /// Whether IPv4 addresses have to be written as IPv6 ones.
+    /// True for an IPv6 socket, which needs IPv4 addresses in IPv4-mapped form.
     is_v6: bool,
-    /// The queries that the machine answers now. `None` if the socket has only one address.
+    /// Senders of the datagrams that the machine is processing. `None` if the socket is bound to a single address.
     asked: Option<Arc<Mutex<Asked>>>,
     metrics: UdpMetrics,
     outbox: Outbox,
 }
 
-/// Peers that have sent datagrams to the same address of this machine.
+/// Peers that sent datagrams to the same local address.
 #[derive(Debug, Default)]
 struct Asked {
     at: Option<Destination>,
     by: Vec<SocketAddr>,
 }
 
-/// Datagrams that are to leave together.
+/// Datagrams that will be sent with one system call.
 #[derive(Debug, Default)]
 struct Outbox {
-    /// One after the other.
+    /// The concatenated datagrams.
     bytes: BytesMut,
-    /// Where each ends.
+    /// End offset of each datagram in `bytes`.
     ends: Vec<usize>,
     to: Vec<Option<SockaddrStorage>>,
-    /// The source of all of them. With `None`, the system chooses it.
+    /// Source address of all these datagrams. If `None`, the kernel chooses the address.
     from: Option<Destination>,
 }
 
-/// What became of datagrams. Cheap to clone: all clones count together.
+/// Counters of dropped datagrams. Clones share the counters.
 #[derive(Clone, Debug, Default)]
 pub struct UdpMetrics {
-    /// Received, and no message.
+    /// Received datagrams that were not valid messages.
     pub bad: Counter,
-    /// Messages that were too long for a datagram, or that the system did not take at once.
+    /// Messages that were too long for a datagram, or that the kernel did not accept immediately.
     pub unsent: Counter,
 }
 
 impl Udp {
-    /// A socket at the first of `addrs` that can be bound; `listen` is what they are called. On `[::]` it takes IPv4, too.
+    /// Binds to the first usable address in `addrs`. `listen` names the addresses in errors. A socket on `[::]` also accepts IPv4.
     ///
     /// # Errors
-    /// Says what the system said of the last.
+    /// If binding fails. The error is that of the last address tried.
     pub fn bind(listen: &str, addrs: &[SocketAddr]) -> Result<Self, BindError> {
         let (socket, addr) = bind_first(listen, addrs, |addr| Ok((bind_to(addr)?, addr)))?;
         let (socket, is_v6, asked) = (Arc::new(socket), addr.is_ipv6(), addr.ip().is_unspecified().then(Arc::default));
         Ok(Self { socket, is_v6, asked, metrics: UdpMetrics::default(), outbox: Outbox::default() })
     }
 
-    /// Where it is bound.
-    ///
-    /// # Errors
-    /// The system's.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.socket.local_addr()
     }
 
-    /// What became of datagrams so far.
     pub const fn metrics(&self) -> &UdpMetrics {
         &self.metrics
     }
 
-    /// Hands what arrives to the driver until that stops. A datagram that is no message is dropped and counted. While the driver
-    /// is busy datagrams wait in the kernel, which drops what is too much.
+    /// Passes received messages to the driver until the driver stops. Invalid datagrams are dropped and counted. While the driver is busy,
+    /// datagrams wait in the kernel's buffer, and are dropped if that buffer is full.
     ///
     /// # Errors
     /// When the socket fails.
@@ -106,7 +100,7 @@ impl Udp {
         let mut arrived = Vec::with_capacity(UDP_RECEIVE_BATCH);
         loop {
             let take = receiver.receive(&self.socket, UDP_RECEIVE_BATCH, |datagram| {
-                // A copy for each, so that a message that is kept keeps no other's memory.
+                // Copy each datagram, so that a stored message does not keep the memory of the whole batch alive.
                 let bytes = Bytes::copy_from_slice(datagram.bytes);
                 match P::Message::decode(bytes) {
                     Ok(message) if !datagram.is_truncated() => {
@@ -127,7 +121,7 @@ impl Udp {
                         return Ok(());
                     }
                 }
-                // The driver sends its answers before this task runs again.
+                // Wait for the driver, so that its responses are sent before the list of requesters is cleared.
                 if self.asked.is_some() && handle.inspect(|_| ()).await.is_err() {
                     return Ok(());
                 }
@@ -151,11 +145,11 @@ impl Udp {
             let (rest, to) = (&datagrams[gone..], &to[gone..]);
             let mut headers =
                 MultiHeaders::preallocate(rest.len(), source.as_ref().map(super::receiver::Source::control_space));
-            // Not tokio's try_send_to, which sends nothing before the runtime has once looked at the socket.
+            // Avoid tokio's `try_send_to`, which sends nothing until the runtime has polled the socket once.
             let sent =
                 sendmmsg(self.socket.as_raw_fd(), &mut headers, rest, to, control.as_slice(), MsgFlags::MSG_DONTWAIT);
             gone += match sent.map(Iterator::count) {
-                Ok(sent @ 1..) => sent, // what stopped it is said of the next one when that is the first
+                Ok(sent @ 1..) => sent, // after a partial send, the next call reports the error
                 Ok(0) | Err(_) => {
                     self.metrics.unsent.inc();
                     1
@@ -186,7 +180,7 @@ impl<P: Protocol<Peer: Into<SocketAddr>, Message: Wire>> Transport<P> for Udp {
         }
     }
 
-    /// What the system does not take at once, because the socket's buffer is full for instance, is dropped.
+    /// Drops any datagram that the kernel does not accept immediately, for example because the socket's buffer is full.
     fn flush(&mut self) {
         self.send_queued();
     }
@@ -200,7 +194,7 @@ impl Outbox {
     }
 }
 
-/// An empty one: nothing is sent twice.
+/// A clone starts empty, so that no datagram is sent twice.
 impl Clone for Outbox {
     fn clone(&self) -> Self {
         Self::default()
@@ -220,7 +214,7 @@ fn bind_to(addr: SocketAddr) -> io::Result<UdpSocket> {
     UdpSocket::from_std(socket.into())
 }
 
-/// One peer has one address: a socket for both writes IPv4 addresses as IPv6 ones.
+/// Converts an IPv4-mapped address from a dual-stack socket to IPv4, so that each peer has only one address.
 fn canonical(addr: SocketAddr) -> SocketAddr {
     match addr {
         SocketAddr::V6(v6) => v6.ip().to_ipv4_mapped().map_or(addr, |v4| (v4, v6.port()).into()),

@@ -1,10 +1,10 @@
-//! Unix sockets: what ports are to a network, files are to the programs of one machine.
+//! Listens on and connects to Unix domain sockets.
 //!
-//! The file of a socket stays when its server dies, and keeps the next one out. Such a file is taken over here; that of a living
-//! server is not, and no file of another kind is ever removed.
+//! A socket file remains after its server crashes, and prevents the next server from binding. This module replaces such a stale file. It
+//! never removes the socket of a running server, or a file that is not a socket.
 //!
-//! A connection is given as a [`TcpStream`]: it reads, writes and shuts down by the same calls, so that whoever serves the one
-//! serves the other. Only the options of TCP are refused.
+//! Connections are returned as a [`TcpStream`]. Reading, writing and shutdown use the same system calls, so the same code can serve both
+//! kinds of socket. Only setting TCP options fails.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -20,41 +20,38 @@ use tokio::net::{TcpStream, UnixListener};
 use super::tcp::Listen;
 use netbelt_machines::defaults::BACKLOG;
 
-/// Most bytes that the path of a socket may have: an address has room for so many.
+/// Maximum length of a socket path in bytes, limited by the size of the socket address structure.
 pub const MAX_PATH: usize = 107;
 
-/// Between two attempts, where the system does not tell when the next one is worth it.
+/// Interval between retries of operations for which the kernel gives no readiness notification.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// How long others who want to serve in the same directory are waited for.
+/// Maximum time to wait for the directory lock while another server binds a socket in the same directory.
 const TURN: Duration = Duration::from_secs(1);
 
-/// Why a path cannot be served.
+/// The reason why a server cannot listen on a path.
 #[derive(Debug, Error)]
 pub enum ListenError {
-    /// Somebody serves there.
     #[error("a server is running there")]
     Taken,
-    /// It is somebody's file.
     #[error("a file exists there that is not a socket")]
     NoSocket,
-    /// The system refuses.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-/// Takes connections at a path. The file goes when this is dropped.
+/// Accepts connections on a Unix socket. Dropping the listener removes the socket file.
 #[derive(Debug)]
 pub struct Listener {
-    _file: Served, // dropped first: while it is there, somebody listens
+    _file: Served, // dropped first, so that the file never exists without a listener
     listener: UnixListener,
 }
 
 impl Listener {
-    /// Listens at `path`, which may be that of a server that has died.
+    /// Listens on `path`, and replaces a stale socket file if there is one.
     ///
     /// # Errors
-    /// When a server is running there, another file is, or the system refuses.
+    /// If a server is running at `path`, the file there is not a socket, or a system call fails.
     pub async fn bind(path: &Path) -> Result<Self, ListenError> {
         let addr = SockAddr::unix(path)?;
         let socket = Socket::new(Domain::UNIX, Type::STREAM.nonblocking(), None)?;
@@ -73,7 +70,7 @@ impl Listener {
 }
 
 impl Listen for Listener {
-    /// The number of the process, where this one may know it.
+    /// Process id of the client, if available.
     type Peer = Option<i32>;
 
     async fn accept(&self) -> io::Result<(TcpStream, Option<i32>)> {
@@ -83,8 +80,8 @@ impl Listen for Listener {
     }
 }
 
-/// Lets those who want to serve in the same directory do so one after the other: before it listens, a socket looks as dead as one
-/// whose server has gone. Who cannot have his turn goes on without: it is the rare case of a rare case.
+/// Locks the directory of `path`, so that servers bind one at a time. Without the lock, a socket that is bound but not yet listening would
+/// look stale. Returns `None` if locking fails; the caller then continues, because the race is very rare.
 async fn turn(path: &Path) -> Option<File> {
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let dir = File::open(dir).ok()?;
@@ -97,19 +94,19 @@ async fn turn(path: &Path) -> Option<File> {
     Some(dir)
 }
 
-/// Removes a socket on which nobody listens.
+/// Removes the socket file if no server listens on it.
 fn remove_dead(path: &Path, addr: &SockAddr) -> Result<(), ListenError> {
     if !fs::symlink_metadata(path)?.file_type().is_socket() {
         return Err(ListenError::NoSocket);
     }
     match Socket::new(Domain::UNIX, Type::STREAM.nonblocking(), None)?.connect(addr) {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(fs::remove_file(path)?),
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => Err(error.into()), // it may be alive
-        Ok(()) | Err(_) => Err(ListenError::Taken), // its queue may be full, or it may speak in datagrams
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => Err(error.into()), // the server may be running
+        Ok(()) | Err(_) => Err(ListenError::Taken), // an error may mean a full backlog or a datagram socket
     }
 }
 
-/// The file of a socket that is served.
+/// Removes the socket file when dropped.
 #[derive(Debug)]
 struct Served {
     path: PathBuf,
@@ -124,7 +121,7 @@ impl Served {
 
 impl Drop for Served {
     fn drop(&mut self) {
-        // Somebody may have put another one in its place.
+        // Check the inode, because another process may have replaced the file.
         if identity(&self.path).is_ok_and(|file| file == self.file)
             && let Err(error) = fs::remove_file(&self.path)
         {
@@ -137,17 +134,17 @@ fn identity(path: &Path) -> io::Result<(u64, u64)> {
     fs::symlink_metadata(path).map(|file| (file.dev(), file.ino()))
 }
 
-/// Connects to who listens at `path`.
+/// Connects to the server that listens on `path`.
 ///
 /// # Errors
-/// What the system said.
+/// If the path is too long or the connection fails.
 pub async fn connect(path: &Path) -> io::Result<TcpStream> {
     let addr = SockAddr::unix(path)?;
     loop {
         let socket = Socket::new(Domain::UNIX, Type::STREAM.nonblocking(), None)?;
         match socket.connect(&addr) {
             Ok(()) => return TcpStream::from_std(socket.into()),
-            // The server's queue is full. A port would let its client wait.
+            // The server's backlog is full. Retry, because a TCP client would also wait in this case.
             Err(error) if error.kind() == ErrorKind::WouldBlock => tokio::time::sleep(PAUSE).await,
             Err(error) => return Err(error),
         }

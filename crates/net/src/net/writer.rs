@@ -1,4 +1,4 @@
-//! The disk thread: one write and one `fdatasync` a batch, while the machine goes on stepping.
+//! The disk thread, which stores each batch with one write and one `fdatasync` while the machine keeps running.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -15,22 +15,22 @@ use netbelt_machines::defaults::DISK_PATIENCE;
 use netbelt_machines::protocol::NoRecord;
 use netbelt_machines::wire::Wire;
 
-/// Where a machine's records become durable, a batch at a time.
+/// Makes a machine's records durable, one batch at a time.
 pub trait Journal<R> {
-    /// Hands over a batch. There is one at a time: the next one waits for [`Journal::done`].
+    /// Starts to write a batch. Wait for [`Journal::done`] before writing the next batch.
     fn write(&mut self, records: Vec<R>);
 
-    /// Whether a batch is on its way.
+    /// Returns true if a batch is in flight.
     fn is_writing(&self) -> bool;
 
-    /// Whether [`Journal::done`] has an answer already.
+    /// Returns true if [`Journal::done`] would return immediately.
     fn is_done(&self) -> bool;
 
-    /// Waits until the batch on its way is durable, or never will be; for ever, when there is none.
+    /// Waits until the batch in flight is durable or has failed. Never returns if no batch is in flight.
     fn done(&mut self) -> impl Future<Output = Result<(), disk::Error>>;
 }
 
-/// The journal of a machine that has no disk, and so no records.
+/// The journal of a machine that stores no records.
 #[derive(Clone, Copy, Debug)]
 pub struct NoJournal;
 
@@ -50,7 +50,7 @@ impl Journal<NoRecord> for NoJournal {
     }
 }
 
-/// The journal of a machine that may have records, and of one that is configured to have none.
+/// An optional journal, for a machine that can be configured to run without a disk.
 impl<R, J: Journal<R>> Journal<R> for Option<J> {
     fn write(&mut self, records: Vec<R>) {
         let journal = self.as_mut();
@@ -73,15 +73,14 @@ impl<R, J: Journal<R>> Journal<R> for Option<J> {
     }
 }
 
-/// What the disk needs to know of the records it writes. By default the log is never compacted.
+/// Functions that classify records for metrics and compaction. By default the log is never compacted.
 #[derive(Debug)]
 pub struct RecordKind<R> {
-    /// How many log entries it holds.
+    /// Returns the number of log entries in a record.
     pub entries: fn(&R) -> usize,
-    /// Whether a log may begin with it, once all that belongs to it is there.
+    /// Returns true for the first record of a snapshot. The log may start at this record once the snapshot is complete.
     pub begins: fn(&R) -> bool,
-    /// Whether with it, all that belongs to the latest record that `begins` is there: nothing before that one is needed any
-    /// more.
+    /// Returns true for the record that completes the latest snapshot. Records before that snapshot are then obsolete.
     pub completes: fn(&R) -> bool,
 }
 
@@ -91,28 +90,28 @@ impl<R> Default for RecordKind<R> {
     }
 }
 
-/// The disk thread's end at the driver.
+/// The driver's handle to the disk thread.
 #[derive(Debug)]
 pub struct Writer<R> {
-    /// Not the standard library's channel: it wakes the thread while it holds a lock, for which this thread then waits.
+    /// A tokio channel, because the standard library's channel wakes the receiver while holding a lock that the receiver then needs.
     batches: mpsc::UnboundedSender<Vec<R>>,
     done: mpsc::UnboundedReceiver<Result<(), disk::Error>>,
     writing: bool,
     metrics: DiskMetrics,
 }
 
-/// How the disk does. Cheap to clone: all clones count together.
+/// Metrics of the disk thread. Clones share the values.
 #[derive(Clone, Debug)]
 pub struct DiskMetrics {
     /// Seconds a batch took to become durable.
     pub fsync_seconds: Histogram,
-    /// Log entries a batch had.
+    /// Number of log entries per batch.
     pub batch_entries: Histogram,
-    /// Segments that the log has.
+    /// Number of segments in the log.
     pub segments: Gauge,
-    /// Times that the log was compacted.
+    /// Number of log compactions.
     pub snapshots: Counter,
-    /// Since when the batch on its way is on it.
+    /// Start time of the batch in flight, if any.
     busy_since: Arc<Mutex<Option<tokio::time::Instant>>>,
 }
 
@@ -129,12 +128,12 @@ impl Default for DiskMetrics {
 }
 
 impl DiskMetrics {
-    /// For how long the disk has had a batch in hand.
+    /// Returns how long the current batch has been in flight, or zero if there is none.
     pub fn in_hand(&self) -> Duration {
         self.busy_since().map(|since| since.elapsed()).unwrap_or_default()
     }
 
-    /// Why nothing more becomes durable, when the disk has had a batch for so long that it seems to stand still.
+    /// Returns an error message if the current batch has been in flight for so long that the disk counts as stalled.
     pub fn stands_still(&self) -> Option<String> {
         let in_hand = self.in_hand();
         (in_hand >= DISK_PATIENCE)
@@ -146,10 +145,10 @@ impl DiskMetrics {
     }
 }
 
-/// Makes a record durable before there is a thread to do it.
+/// Writes a record durably on the calling thread. Use this before the disk thread is started.
 ///
 /// # Errors
-/// When the disk refuses.
+/// If the write fails.
 pub fn write_now(log: &mut Log, record: &impl Wire) -> Result<(), disk::Error> {
     let mut batch = Batch::new();
     batch.push_with(|out| record.encode(out));
@@ -157,10 +156,10 @@ pub fn write_now(log: &mut Log, record: &impl Wire) -> Result<(), disk::Error> {
 }
 
 impl<R: Wire + Send + 'static> Writer<R> {
-    /// Starts the thread that writes `log`. It ends when the writer is dropped.
+    /// Starts the thread that writes `log`. The thread exits when the writer is dropped.
     ///
     /// # Errors
-    /// When the system gives no thread.
+    /// If the thread cannot be spawned.
     pub fn start(log: Log, metrics: DiskMetrics, kind: RecordKind<R>) -> std::io::Result<Self> {
         let (batches, queue) = mpsc::unbounded_channel();
         let (report, done) = mpsc::unbounded_channel();
@@ -207,18 +206,19 @@ impl<R> Journal<R> for Writer<R> {
     }
 }
 
-/// What the disk thread owns.
+/// The state of the disk thread.
 struct Thread<R> {
     log: Log,
     batch: Batch,
     encoded: BytesMut,
     kind: RecordKind<R>,
-    /// Whether the batch begins with a record that begins a log, and whether it has one that completes such a log.
+    /// True if the batch starts with the first record of a snapshot.
     begins: bool,
+    /// True if the batch contains the record that completes a snapshot.
     completes: bool,
-    /// Where the latest record that begins a log is, until that is complete.
+    /// Offset of the latest snapshot, while that snapshot is incomplete.
     candidate: Option<LogOffset>,
-    /// Where the log may begin.
+    /// Offset of a complete snapshot to which the log can be compacted.
     complete: Option<LogOffset>,
 }
 
@@ -242,8 +242,8 @@ impl<R: Wire> Thread<R> {
         }
     }
 
-    /// Writes the records as one durable batch; as several, in order, when one segment cannot hold them, or when a log may
-    /// begin with one of them.
+    /// Writes the records durably, normally as one batch. Starts a new batch at each snapshot, and when a batch would not fit into a
+    /// segment.
     fn write(&mut self, records: &[R], metrics: &DiskMetrics) -> Result<(), disk::Error> {
         for record in records {
             if (self.kind.begins)(record) {
@@ -267,7 +267,7 @@ impl<R: Wire> Thread<R> {
 
     fn push(&mut self, record: &R) -> Result<(), disk::Error> {
         if self.batch.bytes() > self.log.max_batch_bytes() / 4 {
-            // Large already: the next record might not fit, and its size is known only once it is encoded.
+            // The batch is large, so this record might not fit. Encode the record separately to learn its size.
             self.encoded.clear();
             record.encode(&mut self.encoded);
             let bytes = self.batch.bytes() + self.encoded.len() + Batch::RECORD_OVERHEAD;
@@ -281,7 +281,7 @@ impl<R: Wire> Thread<R> {
         Ok(())
     }
 
-    /// Makes durable what has been pushed.
+    /// Writes the current batch durably.
     fn flush(&mut self) -> Result<(), disk::Error> {
         let Some(at) = self.log.append(&mut self.batch)? else { return Ok(()) };
         if std::mem::take(&mut self.begins) {
@@ -304,7 +304,7 @@ mod tests {
     use super::*;
     use netbelt_machines::wire::WireError;
 
-    /// A record that is its name: `begin` and `end` mean what they say.
+    /// A text record. The texts `begin` and `end` mark the start and end of a snapshot.
     #[derive(Clone, Debug, PartialEq, Eq)]
     struct Note(String);
 
@@ -321,7 +321,7 @@ mod tests {
     const KIND: RecordKind<Note> =
         RecordKind { entries: |_| 1, begins: |note| note.0 == "begin", completes: |note| note.0 == "end" };
 
-    /// Writes each batch to the log in `dir` through a thread of its own, which has then ended.
+    /// Opens the log in `dir` and writes the batches through a new disk thread.
     async fn write(dir: &Path, batches: &[&[&str]]) {
         let (log, _) = Log::open(dir, Options::new(7)).unwrap().finish().unwrap();
         let mut writer = Writer::start(log, DiskMetrics::default(), KIND).unwrap();
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_log_begins_with_the_latest_beginning_that_is_complete() {
+    async fn log_is_compacted_to_latest_complete_snapshot() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("log");
         write(&log, &[&["a"], &["b", "begin", "c"], &["d"]]).await;
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_not_needed_goes_although_nothing_more_is_written() {
+    async fn obsolete_segments_are_removed_without_further_writes() {
         let dir = tempfile::tempdir().unwrap();
         let options = Options { segment_bytes: 1024, ..Options::new(7) };
         let (log, _) = Log::open(dir.path(), options).unwrap().finish().unwrap();
