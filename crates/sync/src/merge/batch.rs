@@ -1,7 +1,8 @@
-//! Batches: events of one author in a row, and the seal over them. What is written, synced and sent as one.
+//! A batch consists of consecutive events of one author and a signature, the seal. Each batch is written, synced and sent as a unit.
 //!
-//! A seal is a line, too: `{"seal":".."}`, the author's signature of the last event's id. That is a hash over a line which names the event
-//! before, so one signature vouches for all that the author ever said. A signature an event would cost more than the transfer.
+//! The seal is the last line of a batch: `{"seal":".."}`. It contains the author's signature of the id of the last event. Each event
+//! contains the hash of the previous event, so one signature covers all earlier events of the author. A signature for each event would cost
+//! more than the transfer.
 
 use std::ops::Range;
 
@@ -15,30 +16,29 @@ use thiserror::Error;
 use super::event::{Change, Event};
 use super::id::{Author, EventId, WallTime};
 
-/// The longest text of a batch, in bytes. [`Batch::fits`] keeps far below it.
+/// The maximum size of a batch, in bytes. [`Batch::fits`] keeps batches far smaller.
 pub const MAX_BATCH: usize = 16 * 1024 * 1024;
 
-/// How long a text gets before another batch begins: a small edit waits behind no more than this.
+/// The size in bytes at which a new batch starts. This limits how much data a small edit has to wait for.
 const LONG: usize = 1024 * 1024;
 
-/// So many events may be replaced by one; more stay in conflict with it, which loses nothing.
+/// The maximum number of events that one event can replace. Any further events stay in conflict with the new event, so no data is lost.
 pub const MAX_REPLACES: usize = 1000;
 
-/// Events of one author in a row, under his seal.
+/// Consecutive events of one author, with the author's signature.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// At least one.
+    /// Never empty.
     pub events: Vec<Event>,
     signature: [u8; 64],
 }
 
-/// What a batch is not, or has not.
+/// The error for a batch with an invalid format or signature.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("line {line} of a batch: {why}")]
 pub struct BadBatch {
-    /// The line that is wrong, from 1.
+    /// Number of the invalid line, starting at 1.
     pub line: usize,
-    /// What is wrong with it.
     pub why: String,
 }
 
@@ -48,10 +48,10 @@ struct Seal {
 }
 
 impl Batch {
-    /// The author's next events, and their text: a line an event, and the seal's line.
+    /// Creates a signed batch with the next events of `author`. Also returns its text: one line per event, followed by the seal.
     ///
     /// # Panics
-    /// When there are no changes or too many for a batch ([`Batch::fits`]), or when the key is not the author's.
+    /// Panics if `changes` is empty or too large for a batch (see [`Batch::fits`]), or if `key` does not belong to `author`.
     pub fn write(
         key: &SigningKey,
         author: Author,
@@ -73,7 +73,7 @@ impl Batch {
         (Self { events, signature }, text)
     }
 
-    /// One that nobody has signed, which takes a hundredth of the time: no rule but [`Batch::verify`] asks for a signature.
+    /// Creates a batch without a signature, which is about 100 times faster. Only [`Batch::verify`] needs the signature.
     #[cfg(test)]
     pub(super) fn unsealed(
         author: Author,
@@ -84,7 +84,7 @@ impl Batch {
         Self { events: write_events(author, after, time, changes, &mut Vec::new()), signature: [0; 64] }
     }
 
-    /// How many of these changes to write as one batch, from the first: about a MiB of text, and at least one change.
+    /// Returns how many of the first `changes` belong in one batch. A batch has about 1 MiB of text, and at least one change.
     pub fn fits(changes: &[Change]) -> usize {
         let lengths = changes.iter().map(|change| {
             let from = change.moved_from.as_ref().map_or(0, |from| from.as_bytes().len());
@@ -97,10 +97,10 @@ impl Batch {
         ends.take_while(|end| *end <= LONG).count().max(1)
     }
 
-    /// Reads exactly one batch: its format, its ids, and that each event follows the one before. Not the signature.
+    /// Parses exactly one batch, and checks that each event follows the previous one. Does not verify the signature.
     ///
     /// # Errors
-    /// Names the first line that is wrong.
+    /// The error names the first invalid line.
     pub fn read(text: &[u8]) -> Result<Self, BadBatch> {
         let (mut rest, mut events) = (text, Vec::<Event>::new());
         loop {
@@ -131,10 +131,10 @@ impl Batch {
         }
     }
 
-    /// Whether the author has signed it. This is asked once, of what comes from a peer; the own log is not asked again.
+    /// Verifies the signature. Each batch from a peer is verified once, on arrival. Batches from the local log are not verified again.
     ///
     /// # Errors
-    /// When somebody else made it, or changed it.
+    /// Fails if the author did not sign the batch, or if the batch was modified.
     pub fn verify(&self) -> Result<(), BadBatch> {
         let last = self.events.last().expect("a batch has an event");
         let signature = Signature::from_bytes(&self.signature);
@@ -162,38 +162,37 @@ fn write_events(
     events.collect()
 }
 
-/// How every seal begins, and no event.
+/// The prefix of every seal line. No event line has this prefix.
 const SEAL: &[u8] = b"{\"seal\"";
 
-/// What a seal signs. It says what it is for, as the key signs other things as well.
+/// Returns the message that a seal signs. The message starts with its purpose, because the same key also signs other data.
 fn sealed(head: EventId) -> Vec<u8> {
     [b"netbelt: events up to ", &head.0[..]].concat()
 }
 
-/// Where a log cannot be read any further.
+/// The reason why the rest of a log cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum BadLog {
-    /// The last write did not reach the disk as a whole. Nobody relies on it: cut the log off at `from`.
+    /// The last write did not reach the disk completely. No peer depends on this batch, so the caller can truncate the log at `from`.
     #[error("the log ends with an incomplete batch, which starts at byte {from} (line {line})")]
     Unfinished {
-        /// Where its first line begins, in bytes.
+        /// Byte offset of the incomplete batch.
         from: usize,
-        /// Which line that is, from 1.
+        /// Number of the first line of the batch, starting at 1.
         line: usize,
     },
-    /// What was written has changed since. To go on would forget what follows.
+    /// The log was corrupted after it was written. Truncating the log here would lose the later events.
     #[error("line {line} of the log, at byte {at}, is damaged: {why}")]
     Damaged {
-        /// Where the line begins, in bytes.
+        /// Byte offset of the damaged line.
         at: usize,
-        /// Which line it is, from 1.
+        /// Number of the damaged line, starting at 1.
         line: usize,
-        /// What is wrong with it.
         why: String,
     },
 }
 
-/// The batches of a log, each with its place in it. An error is the last item.
+/// Returns the batches of a log, each with its byte range. The iterator ends after the first error.
 pub fn batches(log: &[u8]) -> impl Iterator<Item = Result<(Range<usize>, Batch), BadLog>> {
     let (mut start, mut line) = (0, 1);
     std::iter::from_fn(move || {
@@ -201,7 +200,7 @@ pub fn batches(log: &[u8]) -> impl Iterator<Item = Result<(Range<usize>, Batch),
         if rest.is_empty() {
             return None;
         }
-        // No line can have this in its middle: JSON writes the end of a line as \n.
+        // This pattern cannot match inside an event, because JSON escapes newlines.
         let seal = memmem::find(rest, b"\n{\"seal\"").map(|before| before + 1);
         let end = seal.and_then(|seal| memchr(b'\n', &rest[seal..]).map(|length| seal + length + 1));
         let text = &rest[..end.unwrap_or(rest.len())];
@@ -220,8 +219,8 @@ pub fn batches(log: &[u8]) -> impl Iterator<Item = Result<(Range<usize>, Batch),
     })
 }
 
-/// Tells a write that was cut short from damage. What a power cut leaves is the beginning of the write, and zeros for blocks that never came:
-/// where those are, nothing that follows was synced either.
+/// Distinguishes an interrupted write from corruption. After a power failure, the log ends with the start of the last write, and blocks
+/// that did not reach the disk contain zeros. No data after such a block was synced.
 fn what_happened(log: &[u8], from: usize, first: usize, bad: BadBatch) -> BadLog {
     let mut lines = log[from..].split_inclusive(|byte| *byte == b'\n');
     let at = from + lines.by_ref().take(bad.line - 1).map(<[u8]>::len).sum::<usize>();

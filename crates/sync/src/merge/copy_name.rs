@@ -1,5 +1,5 @@
-//! What a conflict copy is called: `notes.txt` becomes `notes.sync-conflict-1a2b3c4d-5e6f7a8.txt`, by eight digits of the content and seven of
-//! the device that wrote it.
+//! Names of conflict copies. For example, `notes.txt` becomes `notes.sync-conflict-1a2b3c4d-5e6f7a8.txt`. The name contains eight digits of
+//! the content id, and seven digits of the id of the device that wrote the content.
 
 use super::entry::Entry;
 use super::path::{MAX_NAME, RelPath};
@@ -8,16 +8,15 @@ use netbelt_machines::wire::hex;
 
 const MARK: &[u8] = b".sync-conflict-";
 
-/// Digits of the content in most names.
+/// Number of digits of the content id in a name. A name gets more digits only after a collision.
 const DIGITS: usize = 8;
 
-/// Digits of the device.
 const DEVICE: usize = 7;
 
-/// What comes after the last dot is an extension up to this length, dot included. It is kept whole.
+/// The maximum length of an extension, including its dot. A longer suffix counts as part of the stem. Extensions are never truncated.
 const EXTENSION: usize = 32;
 
-/// What tells contents apart. None for a directory, which has no copies.
+/// Returns the hash that identifies the content of a file or link. Returns `None` for a directory, which never has conflict copies.
 pub(super) fn digest(entry: &Entry) -> Option<[u8; 32]> {
     match entry {
         Entry::File { content, .. } => Some(content.0),
@@ -26,22 +25,23 @@ pub(super) fn digest(entry: &Entry) -> Option<[u8; 32]> {
     }
 }
 
-/// Where a copy of what was at `path` stands. A copy's own copies are named like those of the first file. None when no file system could
-/// have such a path.
+/// Returns the path of a conflict copy of `path`, or `None` if that path would be invalid. A copy of a copy is named like a copy of the
+/// original.
 pub(super) fn of(path: &RelPath, digest: &[u8; 32], device: u32) -> Option<RelPath> {
     let whole = Name { stem: path.name(), copy: None, extension: b"" };
     let name = if mutant!("merge_copy_of_copy") { whole } else { Name::read(path.name()) };
     Name { copy: Some((DIGITS, format!("{:07x}", device >> 4).as_bytes())), ..name }.write(path, digest)
 }
 
-/// Where it stands when something else has that name: twice as many digits tell them apart. None when all digits do not.
+/// Doubles the number of content digits in the name of a copy, after a name collision. Returns `None` if the name has all digits.
 pub(super) fn longer(copy: &RelPath, digest: &[u8; 32]) -> Option<RelPath> {
     let name = Name::read(copy.name());
     let (digits, device) = name.copy.filter(|(digits, _)| *digits < 2 * digest.len())?;
     Name { copy: Some((2 * digits, device)), ..name }.write(copy, digest)
 }
 
-/// The parts of a name: `stem`, and the extension with its dot. Between them a copy has digits of its content and its device.
+/// The parts of a file name. The extension includes its dot. For a conflict copy, `copy` has the number of content digits, and the device
+/// digits.
 struct Name<'a> {
     stem: &'a [u8],
     copy: Option<(usize, &'a [u8])>,
@@ -70,7 +70,7 @@ impl<'a> Name<'a> {
         is_copy.then_some(Self { stem: &name[..mark], copy: Some((digits, device)), extension })
     }
 
-    /// Beside `sibling`, with the stem cut at a character if the whole would be too long.
+    /// Returns the path of the copy in the directory of `sibling`. If the name is too long, truncates the stem at a character boundary.
     fn write(&self, sibling: &RelPath, digest: &[u8; 32]) -> Option<RelPath> {
         let (digits, device) = self.copy?;
         let tail = [MARK, &hex::of(digest).as_bytes()[..digits], b"-", device, self.extension].concat();

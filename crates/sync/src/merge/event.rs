@@ -1,15 +1,19 @@
-//! Events: what an author says happened at a path, one line of JSON each.
+//! Events and their format. Each event describes the change of one path, and is one line of JSON.
 //!
-//! `jq` reads the log as it is:
+//! Tools such as `jq` can read the log directly:
 //!
 //! ```json
 //! {"author":"5b0e..a1.0123456789abcdef","seq":12,"prev":"77ac..","kind":"update","path":"notes/a.txt","content":"9f31..","size":5,
 //!  "mode":"644","mtime":"2026-01-02T03:04:05.123456789Z","time":"2026-01-02T03:04:06.120Z","replaces":["77ac.."]}
 //! ```
 //!
-//! `type` is `directory` or `symlink` (which has a `target`), and absent for files. What is no UTF-8 stands in `path_b64`, `target_b64` and
-//! `from_b64`. `create` replaces nothing that the author knew. A `delete` with `forget` wants its contents out of all histories, too. An event's id is the hash of its line, and lines travel as they are: fields
-//! that a later version adds are passed over here, and survive.
+//! - `type` is `directory` or `symlink`, and is absent for files. A symlink has a `target`.
+//! - Values that are not valid UTF-8 are stored as Base64 in `path_b64`, `target_b64` and `from_b64`.
+//! - A `create` event replaces no other event.
+//! - A `delete` event with `forget` also removes the old versions of the file on all peers.
+//!
+//! The id of an event is the hash of its line. Peers forward lines unchanged, so fields that a later version adds are ignored but
+//! preserved.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -25,43 +29,41 @@ use super::entry::Entry;
 use super::id::{Author, ContentId, EventId, WallTime};
 use super::path::{MAX_PATH, RelPath};
 
-/// What an author says happened at a path.
+/// The creation, update or deletion of one path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// Where.
     pub path: RelPath,
-    /// What is there now. None: deleted.
+    /// The new entry, or `None` for a deletion (a tombstone).
     pub entry: Option<Entry>,
-    /// The events whose result the author had there before, all of earlier batches: [`OnDisk::base`](super::OnDisk::base). Where he had
-    /// nothing, and the tree has nothing either, these are its [heads](super::Tree::heads). Else there are none: what others have there has
-    /// not come to his disk yet.
+    /// The events that produced the author's previous version of the path ([`OnDisk::base`](super::OnDisk::base)). These events are all in
+    /// earlier batches. If neither the author's disk nor the tree had an entry at the path, the list contains the
+    /// [heads](super::Tree::heads) of the path, which are tombstones. If only the tree had an entry, the list is empty, because the author
+    /// has not seen that entry.
     ///
-    /// They are hashes and not counters, because a directory that was copied or restored from a backup uses the same counters again.
+    /// The list contains hashes instead of counters, because a copied or restored directory would reuse its counters.
     pub replaces: Vec<EventId>,
-    /// Where it was before, if it was renamed: a hint for people.
+    /// The previous path, if the entry was renamed. The tree does not depend on this field.
     pub moved_from: Option<RelPath>,
-    /// What the path had is to be nowhere any more, not even in histories. Only a delete says so.
+    /// True if all peers must also remove the old versions of the path. Only a deletion can set this flag.
     pub forgets: bool,
 }
 
-/// A change, and its place in what its author has said.
+/// A change, with its author and its position in the author's chain of events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// The hash of its line.
+    /// The hash of the event's line in the log.
     pub id: EventId,
-    /// Who says it.
     pub author: Author,
-    /// Counts the author's events, from 1.
+    /// Position among the events of the author, starting at 1.
     pub seq: u64,
-    /// The author's event before it. None for the first.
+    /// The previous event of the same author, or `None` for the author's first event.
     pub prev: Option<EventId>,
-    /// When the author said it, by his clock.
+    /// Time at which the event was written, by the author's clock.
     pub time: WallTime,
-    /// What he said.
     pub change: Change,
 }
 
-/// An event's line, in the order in which its fields are written.
+/// The JSON form of an event. The fields are written in this order.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Line<'a> {
     author: Author,
@@ -83,7 +85,7 @@ struct Line<'a> {
     target: Cow<'a, str>,
     #[serde(borrow, default, skip_serializing_if = "str::is_empty")]
     target_b64: Cow<'a, str>,
-    /// In octal digits.
+    /// Permission bits as octal digits.
     #[serde(borrow, default, skip_serializing_if = "str::is_empty")]
     mode: Cow<'a, str>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -123,7 +125,8 @@ impl Type {
 }
 
 impl Event {
-    /// The next event of an author, whose line is appended to `log`.
+    /// Creates the next event of `author`, and appends its line to `log`. `after` is the sequence number and id of the author's previous
+    /// event.
     pub(super) fn write(
         author: Author,
         after: Option<(u64, EventId)>,
@@ -179,14 +182,14 @@ impl Event {
         Self { id, author, seq, prev, time, change }
     }
 
-    /// The event that a line, without its end, says.
+    /// Parses one line of the log, without its newline.
     ///
     /// # Errors
-    /// Says what is wrong with the line.
+    /// Returns a message that describes why the line is invalid.
     pub(super) fn read(line: &[u8]) -> Result<Self, String> {
         let id = EventId(blake3::hash(line).into());
         let line: Line<'_> = serde_json::from_slice(line).map_err(|error| {
-            // It may quote the line, which may be meant for a terminal.
+            // The error may quote the untrusted line, so replace control characters before they reach a terminal.
             error.to_string().replace(char::is_control, "?").chars().take(200).collect::<String>()
         })?;
         let path = |text: &str, base64: &str, name: &str| {
@@ -229,7 +232,7 @@ impl Event {
     }
 }
 
-/// Bytes as they stand in a line: as text, or else in Base64.
+/// Returns `(text, "")` if the bytes are valid UTF-8, and `("", base64)` otherwise.
 fn text_of(bytes: &[u8]) -> (Cow<'_, str>, Cow<'_, str>) {
     match str::from_utf8(bytes) {
         Ok(text) => (Cow::Borrowed(text), Cow::default()),
@@ -237,12 +240,12 @@ fn text_of(bytes: &[u8]) -> (Cow<'_, str>, Cow<'_, str>) {
     }
 }
 
-/// The other way round.
+/// Decodes `base64`, or returns the bytes of `text` if `base64` is empty.
 fn bytes_of(text: &str, base64: &str) -> Option<Vec<u8>> {
     if base64.is_empty() { Some(text.into()) } else { BASE64.decode(base64).ok() }
 }
 
-/// Reads from JSON what has a text of its own.
+/// A serde visitor that parses a JSON string with `FromStr`.
 struct Text<T>(PhantomData<T>);
 
 impl<T: FromStr<Err: fmt::Display>> de::Visitor<'_> for Text<T> {

@@ -1,8 +1,7 @@
-//! A list that nearly always has one number, and then takes no memory besides.
+//! A list of event numbers that needs no heap allocation for a single number, which is the usual case.
 
 use std::ops::Deref;
 
-/// Numbers of events.
 #[derive(Clone, Debug)]
 pub(super) enum Few {
     One(u32),

@@ -1,4 +1,4 @@
-//! All events that are known, and what a peer lacks of them.
+//! Stores all known events, and finds the batches that a peer lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -15,21 +15,21 @@ use super::path::RelPath;
 use super::record::{Fate, Record};
 use super::tree::Tree;
 
-/// So many branches are told to a peer, the latest first. Of others it sends again what is known already.
+/// The maximum number of branches in the summary for a peer. The summary omits the oldest branches, so the peer sends their events again.
 const MAX_BRANCHES: usize = 1000;
 
-/// A set of events that only grows. With an event it has all that this one builds on.
+/// An append-only set of events. If the set contains an event, it also contains all events on which that event depends.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     tree: Tree,
-    /// By number, as in the tree: where an event comes from.
+    /// The origin of each event, indexed by event number.
     origins: Vec<Origin>,
-    /// The first eight bytes of each id, and the event's number: a third of the memory that whole ids would take.
+    /// Maps the first eight bytes of each event id to the event number. Full ids would need three times as much memory.
     ids: BTreeSet<(u64, u32)>,
     branches: Vec<Branch>,
-    /// The last event of each batch. Who has it has the batch.
+    /// Position of the last event of each batch. A peer that has this event has the whole batch.
     batches: Vec<Position>,
-    /// Events after which their paths' contents are to be nowhere.
+    /// Numbers of the delete events that also remove the old versions of their paths.
     forgets: BTreeSet<u32>,
 }
 
@@ -39,72 +39,72 @@ struct Origin {
     moved_from: Option<Box<RelPath>>,
 }
 
-/// A branch, and how many of its events come before.
+/// The position of an event: its branch, and its index in that branch.
 #[derive(Clone, Copy, Debug)]
 struct Position {
     branch: u32,
     nth: u32,
 }
 
-/// Events of an author in a row. An author has one branch, unless his directory was copied or restored and went on as if it had not been.
+/// Consecutive events of one author. An author has several branches only if a copied or restored directory continued to write events with
+/// its old incarnation.
 #[derive(Clone, Debug)]
 struct Branch {
     author: Author,
-    /// The event before its first one, which is in another branch.
+    /// The event in another branch from which this branch forks.
     from: Option<u32>,
-    /// The number of the first event among the author's.
+    /// Sequence number of the first event in this branch.
     first_seq: u64,
     events: Vec<u32>,
 }
 
-/// What a batch has brought.
+/// The result of adding a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Added {
-    /// Events that were not known. A batch without any gets no number, and need not be kept.
+    /// Number of events that were not yet known. A batch without new events gets no batch number, and the caller need not store it.
     pub new: usize,
-    /// The author has said two different things after the same event. Both count.
+    /// True if the author wrote two different events after the same event. The history keeps both branches.
     pub forked: bool,
 }
 
-/// Why a batch was not taken. Nothing of it was.
+/// The reason why a batch was rejected. No event of a rejected batch is added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum NotAdded {
-    /// Something is missing: tell the peer again what is known.
+    /// An event depends on an unknown event. The caller should send its summary of known events to the peer again.
     #[error("event {event} builds on event {missing}, which is missing here")]
     Gap {
-        /// The event that was to be added.
+        /// The rejected event.
         event: EventId,
-        /// What it names as the one before it, or as replaced.
+        /// The unknown event, which `event` names in `prev` or in `replaces`.
         missing: EventId,
     },
-    /// The author breaks the rules. Asking again does not help.
+    /// The author or sequence number of an event does not match its `prev` event. Requesting the batch again does not help.
     #[error("event {event} does not follow the last event of its author")]
     NotNext {
-        /// The event that was to be added.
+        /// The rejected event.
         event: EventId,
     },
 }
 
 impl History {
-    /// Nothing.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Takes a batch, and passes over what is known. Those that bring something new are numbered from 0.
+    /// Adds the new events of a batch, and skips known events. Batches with new events are numbered from 0.
     ///
     /// # Errors
-    /// When it builds on an event that is not known, or breaks a rule. Then nothing has changed.
+    /// Fails if the batch depends on an unknown event or does not continue its author's chain. The history is then unchanged.
     pub fn add(&mut self, batch: Batch) -> Result<Added, NotAdded> {
         let added = self.add_more(batch);
         self.settle();
         added
     }
 
-    /// The same, with more to come: [`Self::settle`] ends it. Until then the tree is not to be looked at.
+    /// Adds a batch without updating the tree. The caller must call [`Self::settle`] after the last batch, before it reads the tree.
     ///
     /// # Errors
-    /// Those of [`Self::add`].
+    /// Fails in the same cases as [`Self::add`].
     pub fn add_more(&mut self, mut batch: Batch) -> Result<Added, NotAdded> {
         batch.events.drain(..self.known_of(&batch));
         let (last, replaces) = self.built_on(&batch.events)?;
@@ -118,25 +118,26 @@ impl History {
         Ok(Added { new, forked })
     }
 
-    /// Lets the tree be what the events say.
+    /// Updates the tree with the events that were added since the last update.
     pub fn settle(&mut self) {
         self.tree.settle();
     }
 
-    /// Whether [`Self::add`] would take a batch.
+    /// Checks that [`Self::add`] would accept the batch.
     ///
     /// # Errors
-    /// Those of [`Self::add`].
+    /// Fails in the same cases as [`Self::add`].
     pub fn check(&self, batch: &Batch) -> Result<(), NotAdded> {
         self.built_on(&batch.events[self.known_of(batch)..]).map(drop)
     }
 
-    /// How many events of a batch are known. Who knows an event knows those before it, so that they come first.
+    /// Returns the number of known events in a batch. Known events are always at the start of the batch, because the history has no gaps.
     fn known_of(&self, batch: &Batch) -> usize {
         batch.events.iter().take_while(|event| self.number(&event.id).is_some()).count()
     }
 
-    /// What new events build on: the one before the first, and what each replaces.
+    /// Looks up the dependencies of new events. Returns the number of the event before the first one, and for each event the numbers of the
+    /// events that it replaces.
     fn built_on(&self, events: &[Event]) -> Result<(Option<u32>, Vec<Few>), NotAdded> {
         let number =
             |event: &Event, id: &EventId| self.number(id).ok_or(NotAdded::Gap { event: event.id, missing: *id });
@@ -150,7 +151,8 @@ impl History {
         Ok((last, events.iter().map(numbers).collect::<Result<_, _>>()?))
     }
 
-    /// The branch that goes on after this event, and whether the author had gone on otherwise.
+    /// Returns the branch for the event after `last`, and creates that branch if necessary. The flag is true if the new event forks the
+    /// author's chain.
     fn branch_after(&mut self, last: Option<u32>, author: Author, seq: u64) -> (u32, bool) {
         if let Some(last) = last {
             let Position { branch, nth } = self.origins[last as usize].position;
@@ -184,7 +186,6 @@ impl History {
         self.origins.push(Origin { position, moved_from: change.moved_from.map(Box::new) });
     }
 
-    /// An event that is known.
     pub fn get(&self, id: &EventId) -> Option<Event> {
         let number = self.number(id)?;
         let (record, origin) = (&self.tree.records[number], &self.origins[number as usize]);
@@ -200,26 +201,26 @@ impl History {
         Some(Event { id: *id, author, seq, prev: prev.map(id_of), time: record.time, change })
     }
 
-    /// The one before it by the same author.
+    /// Returns the number of the previous event of the same author.
     pub(super) fn previous(&self, number: u32) -> Option<u32> {
         let Position { branch, nth } = self.origins[number as usize].position;
         let branch = &self.branches[branch as usize];
         if nth == 0 { branch.from } else { Some(branch.events[nth as usize - 1]) }
     }
 
-    /// The last event of an author, with its number among his events: what his next one comes after. Of several branches the longest counts.
+    /// Returns the sequence number and id of the author's last event. If the author has several branches, uses the highest sequence number.
     pub fn tip(&self, author: Author) -> Option<(u64, EventId)> {
         let tips =
             self.branches.iter().filter(|branch| branch.author == author).filter_map(|branch| branch.events.last());
         tips.map(|tip| (self.seq(*tip), self.tree.records[*tip].id)).max()
     }
 
-    /// The last event of each branch.
+    /// Returns the last event of each branch.
     pub(super) fn last_events(&self) -> impl Iterator<Item = EventId> {
         self.branches.iter().filter_map(|branch| Some(self.tree.records[*branch.events.last()?].id))
     }
 
-    /// What is known, short enough to be sent.
+    /// Returns a compact summary of the known events, to be sent to a peer.
     pub fn known(&self) -> Known {
         let mut known = BTreeMap::<_, Vec<_>>::new();
         for branch in self.branches.iter().rev().take(MAX_BRANCHES) {
@@ -232,9 +233,9 @@ impl History {
         Known(known)
     }
 
-    /// The numbers of the batches of which they lack an event, in the order in which they can be added.
+    /// Returns the numbers of the batches that a peer with the summary `theirs` lacks, in an order in which the peer can add them.
     pub fn missing(&self, theirs: &Known) -> Vec<usize> {
-        // How many events of each branch they have.
+        // For each branch, the number of events that the peer has.
         let mut have = vec![0; self.branches.len()];
         let has = |have: &mut [u32], number: u32| {
             let Position { branch, nth } = self.origins[number as usize].position;
@@ -244,7 +245,7 @@ impl History {
             has(&mut have, number);
         }
         for (branch, from) in self.branches.iter().enumerate().rev() {
-            // A branch begins after one that was there before.
+            // A peer that has part of a branch also has the event from which the branch forks. That event is always in an earlier branch.
             if let Some(from) = from.from.filter(|_| have[branch] > 0) {
                 has(&mut have, from);
             }
@@ -253,13 +254,13 @@ impl History {
         self.batches.iter().enumerate().filter(|(_, last)| lacks(last)).map(|(number, _)| number).collect()
     }
 
-    /// Whether they know events of `author` that are not known here. Who finds this of himself has a directory that was restored or copied: he
-    /// takes those events, and goes on as another author.
+    /// Returns true if the peer has events of `author` that are unknown here. If `author` is the local author, the local directory was
+    /// restored or copied. The engine then adds those events, and continues with a new incarnation.
     pub fn lacks(&self, theirs: &Known, author: Author) -> bool {
         theirs.0.get(&author).is_some_and(|ids| ids.iter().any(|id| self.number(id).is_none()))
     }
 
-    /// What these paths had and have no more, also under the names that their contents had before: the events that said so.
+    /// Returns the events of the replaced versions of each path. Follows renames, so the result includes versions under earlier names.
     pub fn past_of<'a>(&'a self, paths: &'a BTreeSet<RelPath>) -> BTreeMap<&'a RelPath, Vec<EventId>> {
         let mut all = BTreeMap::<_, Vec<_>>::new();
         for (number, record) in (0..).zip(self.tree.records.iter()) {
@@ -280,8 +281,10 @@ impl History {
         paths.iter().map(|path| (path, past(path))).collect()
     }
 
-    /// Contents that are to be nowhere any more, not even in the history: those of events that somebody wants forgotten. What another path still
-    /// had at that time, or has got since, stays; what it did not have any more, such as the copy that an editor makes while it saves, goes.
+    /// Returns the contents that all peers must remove from their old versions because of a `forget` event.
+    ///
+    /// A content is kept if another path still had it at the time of the `forget` event, or got it later. Earlier uses of the content do
+    /// not keep it. An example is the temporary file that an editor creates while it saves.
     pub fn forgotten(&self) -> BTreeSet<ContentId> {
         let records = &self.tree.records;
         let (mut named, mut contents) = (BTreeSet::new(), BTreeMap::new());
@@ -313,7 +316,7 @@ impl History {
         contents.into_keys().filter(|content| !kept.contains(content)).collect()
     }
 
-    /// Paths that have a content which was forgotten with those.
+    /// Returns the paths in the tree that still have a content of one of the `forgotten` paths. Ignores empty files.
     pub fn still_have(&self, forgotten: &[RelPath]) -> Vec<RelPath> {
         let records = &self.tree.records;
         let forgotten: BTreeSet<_> = forgotten.iter().collect();
@@ -325,12 +328,11 @@ impl History {
         self.tree.iter().filter(|(_, node)| has(&node.entry)).map(|(path, _)| path.clone()).collect()
     }
 
-    /// What is to be at each path.
     pub fn tree(&self) -> &Tree {
         &self.tree
     }
 
-    /// Paths at which the tree may differ since the last call.
+    /// Returns the paths at which the tree may have changed since the last call.
     pub fn take_changed(&mut self) -> BTreeSet<RelPath> {
         mem::take(&mut self.tree.changed).into_iter().collect()
     }

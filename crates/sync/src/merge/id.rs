@@ -1,4 +1,4 @@
-//! Who and what: devices, authors, events, contents, moments. Each is a value that all peers write alike.
+//! Ids of devices, authors, events, contents and chunks, and the type for wall-clock times. All peers encode these values in the same way.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,7 +7,7 @@ use thiserror::Error;
 
 use netbelt_machines::wire::hex;
 
-/// Text that is no id of its kind.
+/// The error for a text that cannot be parsed as an id.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("'{0}' is not an id: an id has {1} digits from 0 to 9 and a to f")]
 pub struct InvalidId(String, usize);
@@ -18,7 +18,7 @@ impl InvalidId {
     }
 }
 
-/// The bytes that exactly so many pairs of digits stand for. A log has several ids a line, so it matters that this is fast.
+/// Decodes exactly `N` pairs of hexadecimal digits. This function must be fast, because each line of a log has several ids.
 fn bytes_of<const N: usize>(text: &str) -> Option<[u8; N]> {
     const VALUES: [u8; 256] = {
         let mut values = [u8::MAX; 256];
@@ -38,7 +38,7 @@ fn bytes_of<const N: usize>(text: &str) -> Option<[u8; N]> {
     (text.len() == 2 * N && all < 16).then_some(bytes)
 }
 
-/// 32 bytes under a name of their own, written as 64 hexadecimal digits.
+/// Defines an id type of 32 bytes, which is written as 64 hexadecimal digits.
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
@@ -51,7 +51,7 @@ macro_rules! id {
             }
         }
 
-        /// The first eight digits: enough to tell a few apart.
+        /// Prints only the first eight digits, which are enough to distinguish a few ids.
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 self.0[..4].iter().try_for_each(|byte| write!(f, "{byte:02x}"))
@@ -69,33 +69,32 @@ macro_rules! id {
 }
 
 id! {
-    /// A device, by its public key (Ed25519), which signs its events and proves who speaks.
+    /// The id of a device: its Ed25519 public key. The key signs the events of the device and authenticates its connections.
     DeviceId
 }
 id! {
-    /// An event, by the BLAKE3 hash of its line in the log.
+    /// The id of an event: the BLAKE3 hash of its line in the log.
     EventId
 }
 id! {
-    /// The content of a file, by the BLAKE3 hash of its chunks' hashes in a row.
+    /// The id of the content of a file: the BLAKE3 hash of the concatenated ids of its chunks.
     ContentId
 }
 id! {
-    /// A chunk, by the BLAKE3 hash of its bytes.
+    /// The id of a chunk: the BLAKE3 hash of its bytes.
     ChunkId
 }
 
-/// Who writes events: a device, and which life of its directory. A directory that was made, copied or restored begins a new one,
-/// and so never uses a sequence number twice.
+/// The writer of events: a device and the incarnation of its directory. A new, copied or restored directory gets a new incarnation, so an
+/// author never uses a sequence number twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Author {
-    /// The device.
     pub device: DeviceId,
-    /// Drawn at random when the life began.
+    /// A random number, chosen when the directory was created, copied or restored.
     pub incarnation: u64,
 }
 
-/// As in the log: the device, a dot, and 16 digits.
+/// Uses the format of the log: the device id, a dot, and the incarnation as 16 hexadecimal digits.
 impl fmt::Display for Author {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{:016x}", self.device, self.incarnation)
@@ -120,6 +119,6 @@ impl FromStr for Author {
     }
 }
 
-/// A moment by the wall: nanoseconds since 1970 began, UTC. From 1677 to 2262.
+/// A wall-clock time in nanoseconds since the Unix epoch (UTC). Covers the years 1677 to 2262.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct WallTime(pub i64);

@@ -1,4 +1,4 @@
-//! What one knows, short enough to be sent.
+//! A compact summary of the events that a peer has. Other peers use the summary to find the events that they must send.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,13 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use super::id::{Author, DeviceId, EventId};
 use netbelt_machines::wire::{Wire, WireError, take};
 
-/// Ids of known events by author: of each branch the last one, and those 1, 2, 4, 8, .. before it. Who knows an event knows all before it, so
-/// a peer finds the last one in common, or one that is not much older.
+/// A sample of the event ids that a peer has, by author. For each branch, the sample contains the last event and the events 1, 2, 4, 8, ...
+/// positions before it. A peer that has an event also has the author's earlier events. The receiver can therefore find the last common
+/// event, or a slightly older one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Known(pub(super) BTreeMap<Author, Vec<EventId>>);
 
-/// For every author in order: his device, his incarnation, how many ids, and the ids.
+/// Encodes the authors in ascending order, each as device id, incarnation, number of event ids, and the event ids.
 impl Wire for Known {
     fn encode(&self, out: &mut BytesMut) {
         for (author, ids) in &self.0 {
@@ -61,12 +62,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_known_survives_its_encoding(known in known()) {
+        fn summary_round_trips_through_encoding(known in known()) {
             prop_assert_eq!(Known::decode(encoded(&known)), Ok(known));
         }
 
         #[test]
-        fn other_bytes_are_refused_or_are_what_they_say(known in known(), at: prop::sample::Index, byte: u8, cut: prop::sample::Index) {
+        fn corrupt_summary_is_rejected_or_encodes_to_same_bytes(known in known(), at: prop::sample::Index, byte: u8, cut: prop::sample::Index) {
             let mut bytes = encoded(&known).to_vec();
             if !bytes.is_empty() {
                 let at = at.index(bytes.len());

@@ -1,4 +1,4 @@
-//! Questions about all events.
+//! Read-only queries on the history of events.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +10,13 @@ use super::path::RelPath;
 use super::record::{Fate, Record};
 
 impl History {
-    /// A hash over all that is known: the same for everybody who knows the same events, in whatever order they came.
+    /// Returns a hash of all known events. Peers with the same events have the same digest, regardless of the order of arrival.
     pub fn digest(&self) -> EventId {
         self.digest_with(&[])
     }
 
-    /// The same for somebody who also knows events that are not known here. Of each chain of them: what comes before it, and its end.
+    /// Returns the digest of a peer that has all local events plus the given `chains` of events. Each chain is a pair of the event before
+    /// the chain and the last event of the chain.
     pub fn digest_with(&self, chains: &[(Option<EventId>, EventId)]) -> EventId {
         let mut last: BTreeSet<_> = self.last_events().collect();
         for (before, end) in chains {
@@ -29,39 +30,38 @@ impl History {
         EventId(all.finalize().into())
     }
 
-    /// How many events are known.
     pub fn count(&self) -> usize {
         self.tree().records.len()
     }
 
-    /// All events, in the order in which they came.
+    /// Returns all events in the order of their arrival.
     pub fn events(&self) -> impl Iterator<Item = Event> {
         self.events_from(0)
     }
 
-    /// All but the first ones.
+    /// Returns the events in the order of their arrival, without the `first` oldest ones.
     pub fn events_from(&self, first: usize) -> impl Iterator<Item = Event> {
         let ids: Vec<_> = self.tree().records.iter().skip(first).map(|record| record.id).collect();
         ids.into_iter().filter_map(|id| self.get(&id))
     }
 
-    /// Those that told of this path.
+    /// Returns all events that changed `path`.
     pub fn events_of(&self, path: &RelPath) -> impl Iterator<Item = Event> {
         self.tree().records.iter().filter(move |record| record.path == *path).filter_map(|record| self.get(&record.id))
     }
 
-    /// All paths that events ever told of.
+    /// Returns every path that occurs in an event.
     pub fn paths(&self) -> BTreeSet<RelPath> {
         self.tree().records.iter().map(|record| record.path.clone()).collect()
     }
 
-    /// Whether some event has brought this content.
+    /// Returns true if any event describes a file with this content.
     pub fn has_content(&self, content: ContentId) -> bool {
         let entries = self.tree().records.latest_first().filter_map(|record| record.node.as_ref());
         entries.into_iter().any(|node| matches!(node.entry, Entry::File { content: other, .. } if other == content))
     }
 
-    /// The latest event that says the same about a path, times and permissions aside.
+    /// Returns the latest event that has this entry at `path`. Ignores permissions and modification times.
     pub fn find(&self, path: &RelPath, entry: &Entry) -> Option<EventId> {
         let says_so = |record: &&Record| {
             record.path == *path && record.node.as_ref().is_some_and(|node| node.entry.is_alike(entry))
@@ -69,12 +69,12 @@ impl History {
         self.tree().records.latest_first().find(says_so).map(|record| record.id)
     }
 
-    /// Whether nobody who had what an event says has replaced it: it is shown, at its path or as a conflict copy.
+    /// Returns true if the event is known and no user has changed or deleted its version. The version can be a conflict copy.
     pub fn counts(&self, event: &EventId) -> bool {
         self.number(event).is_some_and(|number| self.tree().records[number].fate != Fate::Replaced)
     }
 
-    /// These events with all that they replace, and what that replaces, and so on: what somebody has seen who has what they brought.
+    /// Returns `events` and all events that they replace, directly or indirectly.
     pub fn seen_with(&self, events: &[EventId]) -> BTreeSet<EventId> {
         let (mut open, mut seen) = (events.to_vec(), events.iter().copied().collect::<BTreeSet<_>>());
         while let Some(id) = open.pop() {

@@ -1,12 +1,12 @@
-//! What happened to a directory, and what is in it because of that. Pure: no clock, no disk, no network.
+//! The events of a directory, and the files that result from these events. This module uses no clock, disk or network.
 //!
 //! In reading order:
 //!
-//! 1. ids and moments, [`RelPath`], [`Entry`]: values that all peers write alike;
-//! 2. [`Event`] and [`Batch`]: the log, and what travels;
-//! 3. [`History`]: the set of events, and what a peer lacks of it;
-//! 4. [`Tree`]: what follows from the set, with its conflict copies, and [`Why`];
-//! 5. [`plan()`]: the steps from what a disk has to what the tree says.
+//! 1. ids, times, [`RelPath`] and [`Entry`]: values that all peers encode in the same way;
+//! 2. [`Event`] and [`Batch`]: the format of the log, which peers also send to each other;
+//! 3. [`History`]: the set of known events, and which of them a peer lacks;
+//! 4. [`Tree`]: the files and conflict copies that result from the events; [`Why`] explains the result for one path;
+//! 5. [`plan()`]: the steps that reconcile a disk with the tree.
 
 mod batch;
 mod copy_name;

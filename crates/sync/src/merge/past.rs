@@ -1,4 +1,4 @@
-//! What was there at an earlier moment.
+//! Reconstructs the tree as it was at an earlier point in the history.
 
 use super::event::Event;
 use super::history::History;
@@ -7,19 +7,19 @@ use super::path::RelPath;
 use super::record::{Fate, Record};
 use super::tree::Tree;
 
-/// A moment in the past of a directory. An event is never there without those that it builds on.
+/// A point in the history of a directory. If it includes an event, it also includes all events on which that event depends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
-    /// By the clocks of those who changed something.
+    /// Includes the events up to this time, by the clocks of their authors.
     At(WallTime),
-    /// When this had been heard of here, with all that its author told in the same moment.
+    /// Includes the events that arrived here up to this event, and up to the last event with the same author and time.
     After(EventId),
-    /// Before this was heard of here.
+    /// Includes the events that arrived here before this event.
     Before(EventId),
 }
 
 impl History {
-    /// The tree as it was. None when the moment names an event that is not known.
+    /// Returns the tree as it was at `moment`, or `None` if `moment` names an unknown event.
     pub fn past(&self, moment: Moment) -> Option<Tree> {
         let records = &self.tree().records;
         let mut counts = match moment {
@@ -33,7 +33,7 @@ impl History {
             }
             Moment::Before(event) => vec![true; self.number(&event)? as usize],
         };
-        // What an event builds on came before it, and so has a lower number.
+        // Include the dependencies of each included event. One backward pass is enough, because dependencies have lower numbers.
         for number in (0..counts.len() as u32).rev() {
             if counts[number as usize] {
                 let before = records[number].replaces.iter().copied().chain(self.previous(number));
@@ -51,7 +51,8 @@ impl History {
         Some(past)
     }
 
-    /// The moment before the last change at a path, or below it. To delete a directory is one change, however many files it had.
+    /// Returns the moment before the last change at or below `path`. Consecutive deletions by one author count as one change, so that the
+    /// deletion of a whole directory is one change.
     pub fn before_last_change(&self, path: &RelPath) -> Option<Moment> {
         let is_there = |record: &&Record| record.path == *path || record.path.is_below(path);
         let mut latest = self.tree().records.latest_first().filter(is_there).map_while(|record| self.get(&record.id));
@@ -63,7 +64,7 @@ impl History {
         Some(Moment::Before(latest.take_while(is_same).last().map_or(last.id, |event| event.id)))
     }
 
-    /// The events whose ids begin with these digits.
+    /// Returns the event ids that start with `digits`.
     pub fn beginning_with<'a>(&'a self, digits: &'a str) -> impl Iterator<Item = EventId> + 'a {
         let ids = self.tree().records.iter().map(|record| record.id);
         ids.filter(move |id| id.to_string().starts_with(digits))

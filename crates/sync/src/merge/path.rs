@@ -1,4 +1,4 @@
-//! Where a file is: a path below the root of the directory, as bytes.
+//! Validated paths, relative to the root of the synchronised directory and stored as bytes.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -6,56 +6,51 @@ use std::fmt;
 use bytes::{Bytes, BytesMut};
 use thiserror::Error;
 
-/// The directory that sync-peer keeps for itself. No path of a user goes through one of this name, at any depth: it may be that of another
-/// synchronised directory.
+/// The name of the directory for sync-peer's own data. User paths must not contain this name at any depth, because a subdirectory may
+/// itself be a synchronised directory.
 pub const PRIVATE: &[u8] = b".sync";
 
-/// The longest name that file systems take, in bytes.
+/// The maximum length of a file name that file systems accept, in bytes.
 pub const MAX_NAME: usize = 255;
 
-/// The longest path, in bytes: far beyond the 4096 that a system call takes at a time.
+/// The maximum length of a path, in bytes. This is far more than the 4096 bytes that one system call accepts.
 pub const MAX_PATH: usize = 32 * 1024;
 
-/// So many directories are in one another at the most: each of them costs time and memory wherever somebody tells of it.
+/// The maximum depth of nested directories. Each level costs time and memory on every peer that receives the path.
 const MAX_DEPTH: usize = 256;
 
-/// A relative path that stays below the root: names between slashes, none of them empty, `.` or `..`. The root itself has no name.
+/// A relative path that cannot leave the root. It consists of names separated by slashes, and no name is empty, `.` or `..`. The root is
+/// the empty path.
 ///
-/// In their order a directory comes right before all that is below it.
+/// In the sort order, a directory is directly followed by all its descendants.
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct RelPath(Bytes);
 
-/// Why bytes are no such path.
+/// The reason why a path is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum BadPath {
-    /// `/a`, `a//b`, `a/`.
+    /// Examples: `/a`, `a//b`, `a/`.
     #[error("it starts or ends with a slash, or has two slashes in a row")]
     EmptyName,
-    /// Would lead elsewhere.
     #[error("it contains . or .. as a name")]
     Dots,
-    /// No file system takes it.
     #[error("it contains a zero byte")]
     ZeroByte,
-    /// No file system takes it.
     #[error("it contains a name of more than {MAX_NAME} bytes")]
     LongName,
-    /// Too long.
     #[error("it has more than {MAX_PATH} bytes")]
     Long,
-    /// Too deep.
     #[error("it is more than {MAX_DEPTH} directories deep")]
     Deep,
-    /// It is not the user's.
     #[error("it contains the name .sync, which is never synchronised")]
     Private,
 }
 
 impl RelPath {
-    /// A path of the user's.
+    /// Validates the path of a user file.
     ///
     /// # Errors
-    /// When it would lead out of the root or to what is not the user's, or when no file system takes it.
+    /// Fails if the path leaves the root, contains `.sync`, or exceeds a limit, or if file systems do not accept one of its names.
     pub fn new(path: impl Into<Bytes>) -> Result<Self, BadPath> {
         let path = path.into();
         if path.len() > MAX_PATH {
@@ -68,7 +63,7 @@ impl RelPath {
             match name {
                 b"" => return Err(BadPath::EmptyName),
                 b"." | b".." => return Err(BadPath::Dots),
-                // Some file systems take .SYNC for the same.
+                // On a case-insensitive file system, .SYNC is the same directory as .sync.
                 name if name.eq_ignore_ascii_case(PRIVATE) => return Err(BadPath::Private),
                 name if name.len() > MAX_NAME => return Err(BadPath::LongName),
                 name if name.contains(&0) => return Err(BadPath::ZeroByte),
@@ -78,17 +73,16 @@ impl RelPath {
         Ok(Self(path))
     }
 
-    /// The directory itself.
     pub const fn root() -> Self {
         Self(Bytes::new())
     }
 
-    /// A path below `.sync`: `private("tmp/1")` is `.sync/tmp/1`.
+    /// Returns a path below `.sync`: `private("tmp/1")` is `.sync/tmp/1`.
     pub fn private(rest: &str) -> Self {
         Self(Bytes::from([PRIVATE, b"/", rest.as_bytes()].concat()))
     }
 
-    /// The same in the memory of `pool`, where many short paths lie side by side.
+    /// Returns a copy of the path that is stored in `pool`, so that many short paths share one allocation.
     pub(crate) fn copied_to(&self, pool: &mut BytesMut) -> Self {
         if pool.capacity() < self.0.len() {
             *pool = BytesMut::with_capacity(self.0.len().max(64 * 1024));
@@ -97,41 +91,40 @@ impl RelPath {
         Self(pool.split().freeze())
     }
 
-    /// Its bytes; none for the root.
+    /// Returns an empty slice for the root.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// Whether it is the directory itself.
     pub fn is_root(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether it is below `.sync`, and so not the user's.
+    /// Returns true if the path is `.sync` or is below `.sync`.
     pub fn is_private(&self) -> bool {
         self.0.split(|byte| *byte == b'/').next() == Some(PRIVATE)
     }
 
-    /// The last name; empty for the root.
+    /// Returns the last component of the path, which is empty for the root.
     pub fn name(&self) -> &[u8] {
         self.0.rsplit(|byte| *byte == b'/').next().unwrap_or_default()
     }
 
-    /// The directory that it is in. None for the root.
+    /// Returns the parent directory, or `None` for the root.
     pub fn parent(&self) -> Option<Self> {
         let end = self.0.len() - self.name().len();
         (!self.is_root()).then(|| Self(self.0.slice(..end.saturating_sub(1))))
     }
 
-    /// What is called `name` in this directory.
+    /// Returns the path of the entry `name` in this directory.
     ///
     /// # Errors
-    /// As [`RelPath::new`].
+    /// Fails in the same cases as [`RelPath::new`].
     pub fn join(&self, name: &[u8]) -> Result<Self, BadPath> {
         if self.is_root() { Self::new(name.to_vec()) } else { Self::new([&self.0, &b"/"[..], name].concat()) }
     }
 
-    /// Whether it is below `directory`, at any depth. Nothing is below itself.
+    /// Returns true if this path is a descendant of `directory`, at any depth. Returns false if the two paths are equal.
     pub fn is_below(&self, directory: &Self) -> bool {
         match self.0.strip_prefix(directory.as_bytes()) {
             Some(rest) if directory.is_root() => !rest.is_empty(),
@@ -140,17 +133,17 @@ impl RelPath {
         }
     }
 
-    /// The directories that it is in, the nearest first and the root last.
+    /// Returns all parent directories, from the nearest one to the root.
     pub fn ancestors(&self) -> impl Iterator<Item = Self> {
         std::iter::successors(self.parent(), Self::parent)
     }
 }
 
-/// A slash is less than any other byte, so that `a/b` comes before `a-b`.
+/// A slash sorts before every other byte, so that `a/b` comes before `a-b`.
 impl Ord for RelPath {
     fn cmp(&self, other: &Self) -> Ordering {
         let (a, b) = (&self.0[..], &other.0[..]);
-        // Paths often begin alike, so equal beginnings are skipped in blocks, and then in words.
+        // Paths often share a long prefix, so skip it in steps of 128 bytes, and then of 8 bytes.
         let (a, b) = after_equal_chunks::<128>(a, b);
         let (a, b) = after_equal_chunks::<8>(a, b);
         let rest = a.iter().zip(b).find(|(a, b)| a != b);
@@ -158,7 +151,7 @@ impl Ord for RelPath {
     }
 }
 
-/// What follows the first chunks of N bytes that both have.
+/// Strips the leading blocks of `N` bytes that are equal in `a` and `b`.
 fn after_equal_chunks<'a, const N: usize>(a: &'a [u8], b: &'a [u8]) -> (&'a [u8], &'a [u8]) {
     let chunks = a.as_chunks::<N>().0.iter().zip(b.as_chunks::<N>().0);
     let equal = N * chunks.take_while(|(a, b)| a == b).count();
@@ -171,7 +164,7 @@ impl PartialOrd for RelPath {
     }
 }
 
-/// For people: control characters, and what is no text, are escaped, so that no name moves a terminal's cursor.
+/// Escapes control characters and invalid UTF-8, so that a file name cannot move the cursor of a terminal.
 impl fmt::Display for RelPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_root() {
@@ -202,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_stays_below_the_root() {
+    fn invalid_paths_are_rejected() {
         for (text, why) in [
             ("", BadPath::EmptyName),
             ("/etc/passwd", BadPath::EmptyName),
@@ -223,14 +216,14 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_comes_right_before_what_is_below_it() {
+    fn directory_sorts_directly_before_its_descendants() {
         let mut paths = ["a-b", "a/b", "a", "a/b/c", "b", "a/b-c", "a b"].map(path);
         paths.sort_unstable();
         assert_eq!(paths.map(|path| path.to_string()), ["a", "a/b", "a/b/c", "a/b-c", "a b", "a-b", "b"]);
     }
 
     #[test]
-    fn a_path_knows_where_it_is() {
+    fn name_parent_and_ancestors_match_path() {
         let deep = path("a/b/c");
         assert_eq!((deep.name(), deep.parent()), (&b"c"[..], Some(path("a/b"))));
         assert_eq!(deep.ancestors().collect::<Vec<_>>(), [path("a/b"), path("a"), RelPath::root()]);
@@ -243,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_printed_without_harm() {
+    fn display_escapes_control_characters_and_invalid_utf8() {
         let path = RelPath::new(&b"a\x1b[2J\n\xff\xc3\xa4"[..]).unwrap();
         assert_eq!(path.to_string(), "a\\u{1b}[2J\\n\\xffä");
     }

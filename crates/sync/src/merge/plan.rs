@@ -1,7 +1,7 @@
-//! From what a disk has to what the tree says, in steps that work in their order.
+//! Plans the ordered steps that reconcile a disk with the tree.
 //!
-//! Nothing is emptied for long: a file stays at its path until its successor is there to take the place. After any number of steps the disk is
-//! in order, and a new plan leads on from there. So whoever carries one out stops at the first step that does not find what it expects.
+//! A path is never empty for long, because a file stays until its replacement is ready. The disk is consistent after every step, and a new
+//! plan can continue from that state. The caller therefore stops at the first step that finds an unexpected entry on the disk.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -12,22 +12,20 @@ use super::path::RelPath;
 use super::tree::Tree;
 use netbelt_machines::mutant;
 
-/// What a disk has at a path. All of it has been told: there is an event for it.
+/// An entry on the disk that is already recorded in an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OnDisk {
-    /// What it is.
     pub entry: Entry,
-    /// The events whose result it is: what the next change of it replaces. That is the `heads` of the step that put it there, or the one event
-    /// that told of the user's own change.
+    /// The events that produced this entry. The next change of the entry replaces these events. They are the `heads` of the step that
+    /// installed the entry, or the one event that published the user's change.
     pub base: Vec<EventId>,
 }
 
-/// What a disk has.
+/// The state of a disk, as the planner needs it.
 pub trait Disk {
-    /// What is there.
     fn at(&self, path: &RelPath) -> Option<&OnDisk>;
 
-    /// All paths below a directory where something is, at any depth, in any order.
+    /// Returns the paths of all descendants of `directory`, in any order.
     fn below(&self, directory: &RelPath) -> Vec<RelPath>;
 }
 
@@ -42,59 +40,47 @@ impl Disk for BTreeMap<RelPath, OnDisk> {
     }
 }
 
-/// One thing to do on a disk. `heads` is what to remember as [`OnDisk::base`] once it is done.
+/// One operation on a disk. After the step, the caller stores `heads` as the [`OnDisk::base`] of the path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// All is well there: only remember.
-    Know {
-        /// Where.
-        path: RelPath,
-        /// The events whose result it is.
-        heads: Vec<EventId>,
-    },
-    /// Only permissions and time are others.
+    /// The entry on the disk is already correct. Only its base must be updated.
+    Know { path: RelPath, heads: Vec<EventId> },
+    /// Changes only the permissions and the modification time.
     Touch {
-        /// Where.
         path: RelPath,
-        /// What is to be there.
+        /// The new state of the path.
         entry: Entry,
-        /// The events whose result it is.
         heads: Vec<EventId>,
     },
-    /// Rename a file that is not needed where it is. Permissions and time may be others, too.
+    /// Renames a file that is not needed at its old path. May also change the permissions and the modification time.
     Move {
-        /// Where the content is.
         from: RelPath,
-        /// Where it is to be.
         to: RelPath,
-        /// What is to be there.
+        /// The new state of `to`.
         entry: Entry,
-        /// What is there until then: a file or symlink.
+        /// The file or symlink at `to` that this step overwrites.
         instead_of: Option<Entry>,
-        /// The events whose result it is.
         heads: Vec<EventId>,
     },
-    /// Make a directory or symlink, or a file whose content is elsewhere: on this disk, in the history, or with a peer.
+    /// Creates a directory, symlink or file. The content of a file comes from another local file, an old version or a peer.
     Install {
-        /// Where.
         path: RelPath,
-        /// What is to be there.
+        /// The new state of the path.
         entry: Entry,
-        /// What is there until then: a file or symlink.
+        /// The file or symlink that this step overwrites.
         instead_of: Option<Entry>,
-        /// The events whose result it is.
         heads: Vec<EventId>,
     },
-    /// Take it away. A directory is empty by then, as far as is known.
+    /// Removes an entry. For a directory, earlier steps have removed all known children.
     Remove {
-        /// Where.
         path: RelPath,
-        /// What is there until then.
+        /// The entry that this step expects to remove.
         was: Entry,
     },
 }
 
-/// The steps that lead from the disk to the tree, at these paths and at those that stand or fall with them. There are at most two a path.
+/// Returns the steps that reconcile the disk with the tree, at the `changed` paths and at the paths that depend on them. Each path needs at
+/// most two steps.
 pub fn plan(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> Vec<Step> {
     let paths = affected(tree, disk, changed);
     let place = |path| Place {
@@ -114,7 +100,7 @@ pub fn plan(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> Vec<S
         match want {
             Some(want) if have.is_some_and(|have| want.is_alike(have)) => continue,
             Some(want) if want.is_directory() => directories.push(nth),
-            // This has to wait until the directory is empty.
+            // A file can replace a directory only after the directory is empty.
             Some(_) if have.is_some_and(Entry::is_directory) => late.push(nth),
             Some(_) => files.push(nth),
             None => {}
@@ -135,7 +121,7 @@ pub fn plan(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> Vec<S
     planner.steps
 }
 
-/// The changed paths, the directories that they need, and all that is in directories which are to go.
+/// Returns the changed paths, their missing parent directories, and the descendants of directories that must be removed.
 fn affected(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> BTreeSet<RelPath> {
     let is_directory = |path: &RelPath| disk.at(path).is_some_and(|on_disk| on_disk.entry.is_directory());
     let is_to_go = |path: &RelPath| is_directory(path) && !tree.at(path).is_some_and(|node| node.entry.is_directory());
@@ -144,7 +130,7 @@ fn affected(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> BTree
         if tree.at(path).is_some() {
             paths.extend(path.ancestors().take_while(|parent| !parent.is_root() && !is_directory(parent)));
         }
-        // One that goes with its parent is among what is below that.
+        // If the parent is removed too, the descendants of the parent already include those of this path.
         let goes_along = || path.parent().is_some_and(|parent| changed.contains(&parent) && is_to_go(&parent));
         if is_to_go(path) && !goes_along() {
             paths.extend(disk.below(path));
@@ -153,7 +139,7 @@ fn affected(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> BTree
     paths
 }
 
-/// The places in the order of their paths, by number, and the steps so far.
+/// The affected paths in sorted order, and the steps that are planned so far.
 struct Planner<'a, D> {
     tree: &'a Tree,
     disk: &'a D,
@@ -164,15 +150,15 @@ struct Planner<'a, D> {
 struct Place<'a> {
     path: &'a RelPath,
     want: Option<&'a Entry>,
-    /// What was there before the first step.
+    /// The entry on the disk before the first step.
     have: Option<&'a OnDisk>,
-    /// A place that has the content which is wanted here, and does not need it.
+    /// Index of a slot whose file can be renamed to this path, because the file has the right content and is obsolete at its own path.
     source: Option<usize>,
-    /// The place whose source this is.
+    /// Index of the slot to which this slot's file can be renamed. The inverse of `source`.
     taker: Option<usize>,
-    /// What was there is not there any more.
+    /// True if a planned step has moved the old file away.
     is_emptied: bool,
-    /// What is wanted is there.
+    /// True if a planned step has put the new entry in place.
     is_filled: bool,
 }
 
@@ -183,7 +169,7 @@ impl<'a> Place<'a> {
 }
 
 impl<D: Disk> Planner<'_, D> {
-    /// What is alike already needs other permissions, or nothing.
+    /// Plans the steps for paths that already have the right content. These paths need at most new metadata or a new base.
     fn keep(&mut self) {
         for Place { path, want, have, .. } in &self.places {
             let Some((want, have)) = want.zip(*have).filter(|(want, have)| want.is_alike(&have.entry)) else {
@@ -198,8 +184,8 @@ impl<D: Disk> Planner<'_, D> {
         }
     }
 
-    /// Finds for each file one with the same content that is not needed where it is. Those that vanish are taken first, and both sides in the
-    /// order of paths, so that files of the same content keep their names when their directory is renamed.
+    /// Pairs each new file with an obsolete file of the same content, so that a rename can create the new file. Prefers deleted files to
+    /// overwritten files. Pairs the files in path order, so that files with equal content keep their names when their directory is renamed.
     fn find_moves(&mut self, gone: &[usize], files: &[usize]) {
         let mut contents = BTreeMap::<_, VecDeque<_>>::new();
         let (vanishing, replaced): (Vec<usize>, Vec<usize>) =
@@ -217,7 +203,7 @@ impl<D: Disk> Planner<'_, D> {
         }
     }
 
-    /// Makes room for a directory. What is in its way goes where it is needed, if that is possible by now.
+    /// Frees a path for a new directory. If the file at this path can already be renamed to its target, renames it. Otherwise, removes it.
     fn clear(&mut self, nth: usize) {
         let Place { path, taker, .. } = self.places[nth];
         let Some(was) = self.places[nth].have() else { return };
@@ -234,8 +220,8 @@ impl<D: Disk> Planner<'_, D> {
         self.steps.push(Step::Remove { path: path.clone(), was: was.clone() });
     }
 
-    /// Fills a place, with those that take what is there now and those that give what it needs. Whoever takes comes first. In a circle one file
-    /// is made anew, from the history: it had to make room for the first one.
+    /// Plans the whole chain of renames that contains slot `nth`. Each file is moved away before its path is filled again. In a cycle, the
+    /// first step overwrites one file, so that file is installed again from the old versions.
     fn fill_chain(&mut self, nth: usize) {
         if self.places[nth].is_filled {
             return;
@@ -248,7 +234,7 @@ impl<D: Disk> Planner<'_, D> {
         let takers = std::iter::successors(Some(first), |nth| self.places[*nth].taker.filter(|taker| *taker != first));
         for to in takers.collect::<Vec<_>>().into_iter().rev() {
             let instead_of = self.places[to].have().filter(|_| !self.places[to].is_emptied);
-            // Who waits for a content from elsewhere keeps the old one until then.
+            // A source that waits for an install keeps its old file until then, so that file is copied instead of renamed.
             let is_free = |from: &Place<'_>| !from.is_filled && (from.want.is_none() || from.source.is_some());
             match self.places[to].source.filter(|from| is_free(&self.places[*from])) {
                 Some(from) => self.rename(from, to, instead_of),
@@ -280,7 +266,7 @@ impl<D: Disk> Planner<'_, D> {
         self.places[nth].is_filled = true;
     }
 
-    /// Takes away what has neither been renamed nor replaced.
+    /// Removes an obsolete entry, unless another step renames or overwrites it.
     fn remove(&mut self, nth: usize) {
         let place = &self.places[nth];
         let was = place.have().expect("it is there");

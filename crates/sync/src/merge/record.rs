@@ -1,4 +1,4 @@
-//! What the tree keeps of each event, and which of several wins.
+//! The data that the tree stores for each event, and the ranking that selects the winner of a conflict.
 
 use std::ops::{Index, IndexMut};
 
@@ -8,39 +8,40 @@ use super::id::{EventId, WallTime};
 use super::path::RelPath;
 use netbelt_machines::mutant;
 
-/// An event, as far as the tree depends on it.
+/// The parts of an event that the tree needs.
 #[derive(Clone, Debug)]
 pub(super) struct Record {
     pub(super) id: EventId,
     pub(super) path: RelPath,
-    /// None: deleted.
+    /// `None` for a tombstone (a delete event).
     pub(super) node: Option<Node>,
     pub(super) time: WallTime,
-    /// The first 32 bits of the author's device.
+    /// The first 32 bits of the device id of the author.
     pub(super) device: u32,
     pub(super) replaces: Few,
     pub(super) fate: Fate,
 }
 
-/// What others have made of an event. It only ever grows, and so their order does not matter.
+/// Shows whether later events have replaced an event. The status only moves to a later variant, so the order in which events arrive does
+/// not matter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fate {
-    /// Nobody has changed the path since.
+    /// No other event replaces this event.
     Head,
-    /// Somebody has, and had something else there.
+    /// The event lost a conflict, and a later event replaced the winner. The content of this event stays as a conflict copy.
     Aside,
-    /// Somebody had it, and replaced it.
+    /// A user had this version on the disk, and changed or deleted it.
     Replaced,
 }
 
-/// All events, by number: the order in which they came, of which nothing depends.
+/// All events, numbered in the order of their arrival. The tree does not depend on this order.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Records(Vec<Record>);
 
 impl Records {
     pub(super) fn push(&mut self, record: Record) -> u32 {
         if self.0.len() == self.0.capacity() {
-            self.0.reserve_exact(64 + self.0.len() / 8); // doubling would waste half of the memory
+            self.0.reserve_exact(64 + self.0.len() / 8); // doubling the capacity would waste up to half of the memory
         }
         self.0.push(record);
         u32::try_from(self.0.len() - 1).expect("memory ends before four billion events")
@@ -58,8 +59,9 @@ impl Records {
         self.0.iter().rev()
     }
 
-    /// The greatest of several events is what their path shows: what exists wins over a delete, a directory over all else, and then what is
-    /// newer. A file is as old as its content, unless that claims to be from the future.
+    /// Returns the sort key that decides conflicts: the event with the greatest key wins the path. A directory wins over a file or link,
+    /// and a file or link wins over a tombstone. Otherwise, the newer event wins. The time of a file is its mtime, or the time of its event
+    /// if that is earlier.
     ///
     /// No peer compares these times with its own clock, because then the peers would show different trees. A peer whose clock is ahead may
     /// win the name of a file, but the other content stays as a conflict copy.
@@ -75,7 +77,7 @@ impl Records {
         (kind, time, *id)
     }
 
-    /// Whether a user who has what one event says would find the same in the other.
+    /// Returns true if neither event is a tombstone, and their entries are equal apart from permissions and modification times.
     pub(super) fn are_alike(&self, a: u32, b: u32) -> bool {
         self[a].node.as_ref().zip(self[b].node.as_ref()).is_some_and(|(a, b)| a.entry.is_alike(&b.entry))
     }

@@ -1,8 +1,11 @@
-//! How an event changes the tree.
+//! Updates the tree after new events.
 //!
-//! Each place follows from its own events, from whether something is below it, and from the copies that want to be there. So after a change the
-//! place is looked at again, and with it those that depend on it: its parent, and the places of copies that come or go. Names only grow longer
-//! and parents only come nearer to the root, so that this ends, with the same result in whatever order.
+//! The entry at a path depends on three inputs: the events of the path, whether the path has children, and the conflict copies that are
+//! named like the path. After a change, the update recomputes the path and all paths that depend on it. These are the parent, and the paths
+//! of conflict copies that appear or disappear.
+//!
+//! The update terminates, because the names of copies only get longer and parents only get closer to the root. The result does not depend
+//! on the order of the events.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -13,11 +16,11 @@ use super::record::{Fate, Record, Records};
 use super::tree::{Crowd, Place, Shown, Tree};
 use netbelt_machines::mutant;
 
-/// Events that cannot be where they want to be, and the place that they want instead.
+/// Events that become conflict copies, each with the path of its copy.
 type Away = BTreeSet<(u32, RelPath)>;
 
 impl Tree {
-    /// Takes an event. What it replaces is known. What follows from it is only there after [`Self::settle`].
+    /// Adds an event. The events that it replaces must already be known. The tree shows the result only after [`Self::update`].
     pub(super) fn add(&mut self, mut record: Record) {
         record.path = match self.places.get_key_value(&record.path) {
             Some((path, _)) => path.clone(),
@@ -47,7 +50,7 @@ impl Tree {
         self.places.entry(path).or_default().own.push(number);
     }
 
-    /// Looks again at the places of new events, and at all that depend on them. After many events at once that takes no longer than after one.
+    /// Recomputes the paths that have new events, and all paths that depend on them. One call handles any number of new events.
     pub(super) fn settle(&mut self) {
         let mut open: Vec<_> = mem::take(&mut self.open).into_iter().collect();
         while let Some(path) = open.pop() {
@@ -67,14 +70,14 @@ impl Tree {
                 let place = self.places.entry(parent.clone()).or_default();
                 place.below = if is_there { place.below + 1 } else { place.below - 1 };
                 if place.below == u32::from(is_there) {
-                    open.push(parent); // its first, or its last
+                    open.push(parent); // the parent got its first child or lost its last child
                 }
             }
             self.changed.push(path);
         }
     }
 
-    /// Moves copies from the places that they wanted until now to those that they want from now on.
+    /// Replaces the conflict copies of `path` with `copies`. Adds each path that gains or loses a copy to `dirty`.
     fn send_away(&mut self, path: &RelPath, away: &Away, open: &mut Vec<RelPath>) {
         for own in self.places[path].own.iter() {
             let is_away = away.range((*own, RelPath::root())..).next().is_some_and(|(number, _)| number == own);
@@ -99,7 +102,7 @@ impl Tree {
     }
 }
 
-/// What is to be at a path, and which events must stand elsewhere because of it.
+/// Returns the entry that wins `path`, and the events that become conflict copies.
 fn resolve(records: &Records, path: &RelPath, place: &Place, crowd: Option<&Crowd>) -> (Shown, Away) {
     let guests = || crowd.into_iter().flat_map(|crowd| crowd.guests.iter().copied());
     let heads = place.own.iter().copied().filter(|own| records[*own].fate == Fate::Head);
@@ -113,7 +116,7 @@ fn resolve(records: &Records, path: &RelPath, place: &Place, crowd: Option<&Crow
     let mut away = Away::new();
     let is_shown = |number: u32| matches!(shown, Shown::Event(shown) if records.are_alike(shown, number));
     let digest = |number: u32| copy_name::digest(&records[number].node.as_ref()?.entry);
-    // Two who made the same change have made one. Who deletes its copy may have heard of one of them only.
+    // Identical concurrent changes count as one change. Deleting the conflict copy resolves all of them, even if the user knew only one.
     let is_settled = |own: u32| {
         let is_same =
             |other: &u32| *records[own].replaces == *records[*other].replaces && digest(own) == digest(*other);
@@ -123,7 +126,7 @@ fn resolve(records: &Records, path: &RelPath, place: &Place, crowd: Option<&Crow
     let beside = place.own.iter().copied().filter(|own| is_beside(own) && !mutant!("merge_loser_not_kept"));
     let mut beside: Vec<_> = beside.filter_map(|own| Some((digest(own)?, records.rank(own), own))).collect();
     beside.sort_unstable();
-    // The same content twice is one copy, called by who had it first.
+    // Events with the same content share one copy, which is named after the device of the oldest event.
     for alike in beside.chunk_by(|(a, ..), (b, ..)| a == b) {
         let (digest, _, first) = &alike[0];
         if let Some(to) = copy_name::of(path, digest, records[*first].device) {

@@ -1,4 +1,4 @@
-//! Moments as text: RFC 3339 in UTC, to the nanosecond, also before 1970.
+//! Formats and parses times as RFC 3339 in UTC, with nanosecond precision. Supports times before 1970.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,12 +10,12 @@ use super::id::WallTime;
 const SECOND: i64 = 1_000_000_000;
 const DAY: i64 = 24 * 60 * 60;
 
-/// Text that is no moment between 1677 and 2262.
+/// The error for a text that is not a time between 1677 and 2262.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("it is not a time such as 2026-01-02T03:04:05.123456789Z in the years 1677 to 2262")]
 pub struct InvalidTime;
 
-/// As short as it can be said in thousandths, millionths or billionths.
+/// Prints 0, 3, 6 or 9 decimal places: the fewest that represent the time exactly.
 impl fmt::Display for WallTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (seconds, nanos) = (self.0.div_euclid(SECOND), self.0.rem_euclid(SECOND));
@@ -51,7 +51,7 @@ fn parse(text: &[u8]) -> Option<WallTime> {
         [&time[..4], &time[5..7], &time[8..10], &time[11..13], &time[14..16], &time[17..]].map(number);
     let (date_is, day) = ((year?, month?, day?), days(year?, month?, day?));
     let is_time = [4, 7, 10, 13, 16].map(|at| time[at]) == *b"--T::" && hour? < 24 && minute? < 60 && second? < 60;
-    // A 30th of February is another day by the calendar.
+    // An invalid date such as 30 February converts back to a different date.
     if !is_time || date(day) != date_is {
         return None;
     }
@@ -65,8 +65,10 @@ fn parse(text: &[u8]) -> Option<WallTime> {
     i64::try_from(all).ok().map(WallTime)
 }
 
-/// Year, month and day, so many days after 1970 began. The year is taken to begin in March, so that a leap day is its last; all repeats
-/// after 400 years, which have 146,097 days (Hinnant, "chrono-Compatible Low-Level Date Algorithms").
+/// Converts days since 1970-01-01 to year, month and day (Hinnant, "chrono-Compatible Low-Level Date Algorithms").
+///
+/// The calculation starts each year in March, so that a leap day is the last day of a year. The calendar repeats after 400 years, which
+/// have 146,097 days.
 const fn date(days: i64) -> (i64, i64, i64) {
     let since_march_of_0 = days + 719_468;
     let (era, day) = (since_march_of_0.div_euclid(146_097), since_march_of_0.rem_euclid(146_097));
@@ -78,7 +80,7 @@ const fn date(days: i64) -> (i64, i64, i64) {
     (era * 400 + year + is_next_year as i64, if is_next_year { month - 9 } else { month + 3 }, day)
 }
 
-/// The other way round.
+/// Converts a date to days since 1970-01-01.
 const fn days(year: i64, month: i64, day: i64) -> i64 {
     let year = year - (month <= 2) as i64;
     let (era, year) = (year.div_euclid(400), year.rem_euclid(400));
@@ -93,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_written_as_people_write_it() {
+    fn time_is_formatted_and_parsed_as_rfc_3339() {
         for (nanos, text) in [
             (0, "1970-01-01T00:00:00Z"),
             (-1, "1969-12-31T23:59:59.999999999Z"),
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_refused() {
+    fn invalid_times_are_rejected() {
         for text in [
             "",
             "2026-01-02",
@@ -131,7 +133,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_time_survives(nanos: i64) {
+        fn every_time_round_trips_through_text(nanos: i64) {
             prop_assert_eq!(WallTime(nanos).to_string().parse(), Ok(WallTime(nanos)));
         }
     }

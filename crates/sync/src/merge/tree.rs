@@ -1,13 +1,13 @@
-//! The tree that follows from the events, whatever their order.
+//! The tree of files that results from a set of events, regardless of their order.
 //!
-//! An event counts until somebody replaces it. At each path those that count are its heads, and the greatest of them is there. What is unlike
-//! it stands beside it as a conflict copy: the *same* event, shown under another name. So nobody writes a copy, everybody has the same one at
-//! once, and who edits or deletes it replaces that event, which settles it everywhere and for good.
+//! The heads of a path are its events that no other event replaces. The head with the highest rank wins the path. A head with another
+//! content becomes a conflict copy, which is the *same* event under another name. No peer writes an event for the copy, so all peers have
+//! the same copy at once. An edit or deletion of the copy replaces the losing event, which resolves the conflict permanently on all peers.
 //!
-//! Who changes a path replaces all of its heads, for he has seen them all. What he had *at this path* is replaced. What stood beside it was not
-//! his concern: from then on it stands aside, and is a copy until somebody deletes that.
+//! A change of a path replaces all heads of the path, because the user has seen them all. Only the version that the user had *at this path*
+//! disappears. The other heads stay as conflict copies until a user deletes the copies.
 //!
-//! A directory is where something is. A file that is in the way of one is a copy as long as that lasts.
+//! A path with children is always a directory. A file with the same path is a conflict copy for as long as the children exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -20,29 +20,29 @@ use super::id::EventId;
 use super::path::RelPath;
 use super::record::{Fate, Records};
 
-/// A directory that nobody announced, or that somebody deleted, while others have something in it.
+/// The entry for a path that has children, but no directory event of its own. The event is missing, or another event replaced it.
 static PARENT: Node = Node { entry: Entry::Directory { mode: 0o755 }, copy_of: None };
 
-/// What is to be at each path.
+/// The entry that each path should have, according to the events.
 #[derive(Clone, Debug, Default)]
 pub struct Tree {
     pub(super) records: Records,
     pub(super) places: BTreeMap<RelPath, Place>,
-    /// Only for places of conflicts.
+    /// Additional state for the paths that are involved in a conflict.
     pub(super) crowds: BTreeMap<RelPath, Crowd>,
-    /// Where there are new events that nobody has looked at.
+    /// Paths with new events, which the next update must recompute.
     pub(super) open: BTreeSet<RelPath>,
     pub(super) changed: Vec<RelPath>,
-    /// All paths that are known, side by side.
+    /// Shared buffer for the bytes of all paths.
     pub(super) names: BytesMut,
 }
 
-/// A path that somebody has said something about, or where something is.
+/// The state of a path that has events, children or a conflict copy.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Place {
-    /// Its events that are not replaced.
+    /// The events of this path that are heads or conflict copies.
     pub(super) own: Few,
-    /// How many names right below it are shown.
+    /// Number of direct children in the tree.
     pub(super) below: u32,
     pub(super) shown: Shown,
 }
@@ -51,32 +51,31 @@ pub(super) struct Place {
 pub(super) enum Shown {
     #[default]
     Nothing,
-    /// A directory, for something is in it.
+    /// The path is a directory only because it has children.
     Parent,
     Event(u32),
 }
 
-/// What a place of conflicts has besides.
+/// The additional state of a path that has conflict copies, or that is the path of a conflict copy.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Crowd {
-    /// Events of other paths that want to be here as copies.
+    /// Events of other paths whose conflict copies are named like this path.
     pub(super) guests: BTreeSet<u32>,
-    /// Own events and guests that cannot be here, and the place that they want instead.
+    /// Events that lost this path, each with the path of its conflict copy. Includes incoming copies that need a longer name.
     pub(super) away: BTreeSet<(u32, RelPath)>,
-    /// Own events whose copies somebody has edited or deleted.
+    /// Events of this path whose conflict copies a user has edited or deleted.
     pub(super) settled: BTreeSet<u32>,
 }
 
 impl Tree {
-    /// What is there. None: nothing.
     pub fn at(&self, path: &RelPath) -> Option<&Node> {
         self.node(self.places.get(path)?)
     }
 
-    /// The events whose result the path shows now, deletes too: what the next change of it replaces. In the order of their ids.
+    /// Returns the events that the next change of `path` replaces, sorted by id. The result includes tombstones.
     pub fn heads(&self, path: &RelPath) -> Vec<EventId> {
         let Some(place) = self.places.get(path) else { return Vec::new() };
-        // A file in the way of a directory is not what the path shows: who changes the directory has no say about it.
+        // If an implicit directory has displaced a file, a change of the directory must not replace the event of that file.
         let is_own = |number: &u32| {
             let record = &self.records[*number];
             record.fate == Fate::Head && (place.shown != Shown::Parent || record.node.is_none())
@@ -90,19 +89,19 @@ impl Tree {
         heads
     }
 
-    /// All that is there, in the order of paths.
+    /// Returns all entries in path order.
     pub fn iter(&self) -> impl Iterator<Item = (&RelPath, &Node)> {
         self.places.iter().filter_map(|(path, place)| Some((path, self.node(place)?)))
     }
 
-    /// All that is below a directory, at any depth, in the order of paths.
+    /// Returns all descendants of `directory` in path order.
     pub fn below(&self, directory: &RelPath) -> impl Iterator<Item = (&RelPath, &Node)> {
         let after = self.places.range((Bound::Excluded(directory), Bound::Unbounded));
         let below = after.take_while(|(path, _)| path.is_below(directory));
         below.filter_map(|(path, place)| Some((path, self.node(place)?)))
     }
 
-    /// The conflict copies that are there, each with the path that it belongs to.
+    /// Returns the path of each conflict copy, together with the path of its original.
     pub fn conflicts(&self) -> impl Iterator<Item = (&RelPath, &RelPath)> {
         self.crowds.keys().filter_map(|path| Some((path, self.at(path)?.copy_of.as_ref()?)))
     }

@@ -1,52 +1,51 @@
-//! Why the tree is as it is at a path.
+//! Explains which events and which conflict rule determine the entry at a path.
 
 use super::id::EventId;
 use super::path::RelPath;
 use super::record::Fate;
 use super::tree::{Shown, Tree};
 
-/// Which rule decided what a path shows.
+/// The reason for the state of a path in the tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Why {
-    /// Nobody has said anything about it.
+    /// The path has no current events.
     Unknown,
-    /// All events that count say the same.
+    /// All heads of the path describe the same state.
     Agreed(Vec<EventId>),
-    /// Events are in conflict.
+    /// The heads of the path are in conflict.
     Won {
-        /// What the path shows.
+        /// The event whose entry is at the path.
         winner: EventId,
-        /// Why that one.
+        /// The rule that selected the winner.
         rule: Rule,
-        /// Those that say something else. Contents among them are conflict copies.
+        /// The events that lost. Their files and links are conflict copies.
         others: Vec<EventId>,
     },
-    /// Something is below it, so that it is a directory, although these events say something else, or nobody says anything.
+    /// The path is a directory only because it has children. The listed heads, if any, describe a file, a link or a deletion.
     HoldsSomething(Vec<EventId>),
-    /// It is a conflict copy of what these events say about another path.
+    /// The path is a conflict copy of another path.
     Copy {
-        /// The other path.
+        /// The path of the original file.
         of: RelPath,
-        /// The events whose content it is.
+        /// The events that produced the content of the copy.
         events: Vec<EventId>,
     },
 }
 
-/// Which of two events in conflict wins, the first that tells them apart.
+/// The rules that decide a conflict between two events. The first rule that distinguishes the events applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
-    /// What somebody changed outlives that somebody else deleted it.
+    /// A change wins over a deletion.
     ExistsOverDelete,
-    /// A directory stays where it is, and the file goes beside it.
+    /// A directory wins over a file or link, which becomes a conflict copy.
     DirectoryFirst,
-    /// The newer content.
+    /// The newer content wins.
     Newer,
-    /// Both are of the same moment: the larger id.
+    /// If the times are equal, the event with the larger id wins.
     LargerId,
 }
 
 impl Tree {
-    /// Which rule decided what the path shows.
     pub fn why(&self, path: &RelPath) -> Why {
         if let Some(of) = self.at(path).and_then(|node| node.copy_of.clone()) {
             return Why::Copy { of, events: self.heads(path) };

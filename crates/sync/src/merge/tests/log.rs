@@ -1,4 +1,4 @@
-//! The log: what it looks like, what it costs, and how it is read after an accident.
+//! Tests of the format and size of the log, and of reading a truncated or damaged log.
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
@@ -20,7 +20,7 @@ fn change(path: RelPath, entry: Option<Entry>) -> Change {
     Change { path, entry, replaces: Vec::new(), moved_from: None, forgets: false }
 }
 
-/// Three batches, of one, two and one events.
+/// Returns a log of three batches, with one, two and one events.
 fn log() -> (Vec<u8>, Vec<Batch>) {
     let (mut log, mut batches, mut after) = (Vec::new(), Vec::new(), None);
     for names in [&["a"][..], &["b", "b/c"], &["d"]] {
@@ -34,7 +34,7 @@ fn log() -> (Vec<u8>, Vec<Batch>) {
 }
 
 #[test]
-fn an_event_is_a_line_that_people_can_read() {
+fn event_is_written_as_one_json_line() {
     let id = |byte| EventId([byte; 32]);
     let content = Entry::File {
         content: ContentId([0xab; 32]),
@@ -84,7 +84,7 @@ fn an_event_is_a_line_that_people_can_read() {
 }
 
 #[test]
-fn an_event_takes_less_than_600_bytes_on_average() {
+fn event_takes_less_than_600_bytes_on_average() {
     let time = 1_767_323_045_123_456_789;
     let edit = |number, content, replaces| {
         let path = path(&format!("{number:060}"));
@@ -97,7 +97,7 @@ fn an_event_takes_less_than_600_bytes_on_average() {
         after = batch.events.last().map(|last| (last.seq, last.id));
         batch.events
     };
-    // All are created at once, and then each is edited under a seal of its own.
+    // Create all files in one batch, and then edit each file in a separate batch.
     let created = say((0..100).map(|number| edit(number, 200, vec![])).collect());
     for (number, created) in created.iter().enumerate() {
         say(vec![edit(number, 201, vec![created.id])]);
@@ -106,7 +106,7 @@ fn an_event_takes_less_than_600_bytes_on_average() {
 }
 
 #[test]
-fn fields_of_later_versions_are_passed_over_but_count_for_the_id() {
+fn unknown_fields_are_ignored_but_change_event_id() {
     let (text, batches) = log();
     let text = String::from_utf8(text).unwrap();
     let line = text.lines().next().unwrap();
@@ -119,7 +119,7 @@ fn fields_of_later_versions_are_passed_over_but_count_for_the_id() {
 }
 
 #[test]
-fn what_breaks_the_format_is_refused_with_its_line() {
+fn malformed_batch_is_rejected_with_line_number() {
     let (text, _) = log();
     let lines: Vec<_> = str::from_utf8(&text).unwrap().lines().collect();
     let two = lines[2..5].join("\n") + "\n"; // two events and their seal
@@ -154,7 +154,7 @@ fn what_breaks_the_format_is_refused_with_its_line() {
 }
 
 #[test]
-fn a_log_that_was_cut_anywhere_is_good_up_to_its_last_whole_batch() {
+fn truncated_log_is_readable_up_to_last_complete_batch() {
     let (log, written) = log();
     let ends: Vec<_> = batches(&log).map(|batch| batch.unwrap().0.end).collect();
     assert_eq!(batches(&log).map(|batch| batch.unwrap().1).collect::<Vec<_>>(), written);
@@ -162,7 +162,7 @@ fn a_log_that_was_cut_anywhere_is_good_up_to_its_last_whole_batch() {
     for cut in 0..=log.len() {
         let whole = ends.iter().filter(|end| **end <= cut).count();
         let from = if whole == 0 { 0 } else { ends[whole - 1] };
-        // The file may have grown already when the power went, and its blocks be empty.
+        // After a power failure, the file may already have its new length, with zeros in the unwritten blocks.
         for rest in [vec![], vec![0; 100], [&[0; 100][..], &log[cut..]].concat()] {
             let read: Vec<_> = batches(&[&log[..cut], &rest].concat()).collect();
             if cut == from && rest.is_empty() {
@@ -176,7 +176,7 @@ fn a_log_that_was_cut_anywhere_is_good_up_to_its_last_whole_batch() {
 }
 
 #[test]
-fn a_log_that_is_damaged_in_the_middle_is_not_read_beyond_that() {
+fn reading_stops_at_damaged_line_in_middle_of_log() {
     let (log, _) = log();
     let starts: Vec<_> =
         [0].into_iter().chain(log.iter().zip(1..).filter(|(byte, _)| **byte == b'\n').map(|(_, next)| next)).collect();
@@ -192,7 +192,7 @@ fn a_log_that_is_damaged_in_the_middle_is_not_read_beyond_that() {
 }
 
 #[test]
-fn a_large_change_is_written_as_several_batches() {
+fn many_changes_are_split_into_several_batches() {
     let mut changes: Vec<_> =
         (0..10_000).map(|number| change(path(&format!("{number:060}")), Some(file(1, 1)))).collect();
     let (mut after, mut count) = (None, 0);
@@ -227,7 +227,7 @@ fn any_change() -> impl Strategy<Value = Change> {
 
 proptest! {
     #[test]
-    fn every_change_survives_the_log(changes in vec(any_change(), 1..5), time: i64) {
+    fn every_change_round_trips_through_log(changes in vec(any_change(), 1..5), time: i64) {
         let (batch, text) = Batch::write(&key(), myself(), None, WallTime(time), changes.clone());
         let read = Batch::read(&text).unwrap();
         prop_assert_eq!(read.events.iter().map(|event| event.change.clone()).collect::<Vec<_>>(), changes);
@@ -235,7 +235,7 @@ proptest! {
     }
 
     #[test]
-    fn no_text_of_a_peer_does_harm(at: prop::sample::Index, bytes in vec(any::<u8>(), 0..8)) {
+    fn corrupt_input_from_peer_causes_no_panic(at: prop::sample::Index, bytes in vec(any::<u8>(), 0..8)) {
         let (mut text, _) = log();
         let at = at.index(text.len());
         text.splice(at..(at + bytes.len()).min(text.len()), bytes);

@@ -1,4 +1,4 @@
-//! Rules as sentences; peers with disks and users, in whatever order things arrive; every short history.
+//! Tests of the log format, the conflict rules and the planner, and tests that peers converge for every order of events.
 
 mod log;
 mod orders;
@@ -10,29 +10,28 @@ mod steps;
 
 use super::*;
 
-/// Returns true if the tests are to take their long form, for which `NETBELT_LONG=1 cargo test --release` is meant.
+/// Returns true if the tests should run more cases, as with `NETBELT_LONG=1 cargo test --release`.
 fn is_long() -> bool {
     std::env::var_os("NETBELT_LONG").is_some()
 }
 
-/// A path.
 fn path(text: &str) -> RelPath {
     RelPath::new(text.as_bytes().to_vec()).unwrap()
 }
 
-/// A file that says `content`, last changed at `time`.
+/// Returns a file entry with the modification time `time`. The byte `content` fills its content id.
 fn file(content: u8, time: i64) -> Entry {
     Entry::File { content: ContentId([content; 32]), size: content.into(), mode: 0o644, mtime: WallTime(time) }
 }
 
 const DIRECTORY: Entry = Entry::Directory { mode: 0o755 };
 
-/// An author whose device is this number.
+/// Returns an author whose device id is the byte `device`, repeated.
 fn author(device: u8) -> Author {
     Author { device: DeviceId([device; 32]), incarnation: 1 }
 }
 
-/// All that can be asked of a tree about these paths and about what is there.
+/// Returns the entry, heads and explanation of each path in `paths` or in the tree, so that tests can compare trees.
 fn view(tree: &Tree, paths: &[RelPath]) -> Vec<(RelPath, Option<Node>, Vec<EventId>, Why)> {
     let paths = paths.iter().chain(tree.iter().map(|(path, _)| path)).cloned();
     let paths: std::collections::BTreeSet<_> = paths.collect();

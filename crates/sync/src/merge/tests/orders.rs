@@ -1,17 +1,18 @@
-//! Every short history in every order: all that users of three peers can do in a few edits of two paths, each of them knowing any part of what
-//! was said before. Who does not know his own last edit has a restored directory, and forks.
+//! Checks exhaustively that the tree does not depend on the order of events. The test covers all short sequences of edits by three peers on
+//! two paths. Each author may know any subset of the earlier edits. An author that lacks its own last edit represents a restored directory,
+//! and forks its chain.
 
 use std::collections::BTreeMap;
 
 use super::super::*;
 use super::{DIRECTORY, author, file, is_long, path, view};
 
-/// Edits of a history. All histories of five edits take a minute in an optimised build.
+/// Returns the number of edits in each history. Checking all histories of five edits takes a minute in an optimised build.
 fn edits() -> usize {
     if is_long() { 5 } else { 4 }
 }
 
-/// Contents and clocks of the edits. Some say the same; and the clocks do not tell who knew whom.
+/// The content of each edit. Some contents repeat. The `TIMES` of the edits are deliberately not in causal order.
 const CONTENTS: [u8; 5] = [1, 2, 3, 2, 1];
 const TIMES: [i64; 5] = [30, 10, 40, 20, 30];
 
@@ -22,7 +23,7 @@ enum Deed {
     Swap,
 }
 
-/// What is known after some edits, by the set of those edits: bit 0 is the first.
+/// The state of the search. `histories` has the history for each subset of the edits. Its keys are bit masks, and bit 0 is the first edit.
 struct Scope {
     paths: [RelPath; 2],
     batches: Vec<(Batch, u32)>,
@@ -31,7 +32,7 @@ struct Scope {
 }
 
 impl Scope {
-    /// Goes through all that can be the next edit, and all that can follow.
+    /// Tries every possible next edit, recursively.
     fn explore(&mut self) {
         let nth = self.batches.len();
         if nth == edits() {
@@ -56,7 +57,7 @@ impl Scope {
         }
     }
 
-    /// What a user does who has on his disk what the tree says.
+    /// Returns the changes for a user action on a disk that matches `tree`, or `None` if the action is impossible.
     fn changes(&self, tree: &Tree, deed: Deed, file: Entry) -> Option<Vec<Change>> {
         let change = |path: &RelPath, entry| Change {
             path: path.clone(),
@@ -90,8 +91,8 @@ impl Scope {
         }
     }
 
-    /// Adds the last edit to whatever may have been known before, and looks whether it matters that it came last. As this holds for each set
-    /// of edits and for each that can be the last of them, it holds for all orders.
+    /// Adds the newest edit to every history that contains its dependencies. Checks that the tree is the same if another edit arrives last
+    /// instead. By induction over the subsets of edits, this covers all orders.
     fn add_last(&mut self) {
         let last = self.batches.len() - 1;
         let (batch, needs) = self.batches[last].clone();
@@ -114,7 +115,7 @@ impl Scope {
 }
 
 #[test]
-fn every_short_history_ends_alike_in_every_order() {
+fn short_histories_give_same_tree_in_every_order() {
     for paths in [["a", "b"], ["a", "a/b"]] {
         let histories = BTreeMap::from([(0, History::new())]);
         let mut scope = Scope { paths: paths.map(path), batches: Vec::new(), histories, seen: 0 };

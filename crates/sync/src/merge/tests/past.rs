@@ -1,11 +1,11 @@
-//! What was there earlier.
+//! Tests of the reconstruction of earlier trees.
 
 use super::super::*;
 use super::peer::{Peer, meet};
 use super::{author, file, path, view};
 
 #[test]
-fn the_past_is_what_the_tree_was_then() {
+fn past_tree_equals_tree_at_that_time() {
     let mut peers: Vec<_> = (1..=2).map(|device| Peer::new(author(device))).collect();
     let all = ["a", "b", "d", "d/a"].map(path);
     let mut seen: Vec<(WallTime, History)> = Vec::new();
@@ -38,9 +38,9 @@ fn the_past_is_what_the_tree_was_then() {
 }
 
 #[test]
-fn an_event_is_not_there_without_those_that_it_builds_on_whatever_the_clocks_say() {
+fn past_tree_includes_dependencies_despite_clock_skew() {
     let mut peers: Vec<_> = (1..=2).map(|device| Peer::new(author(device))).collect();
-    peers[0].tell(100, vec![(path("a"), Some(file(1, 1)))]); // a clock that is far ahead
+    peers[0].tell(100, vec![(path("a"), Some(file(1, 1)))]); // the clock of peer 0 is far ahead
     meet(&mut peers);
     peers[1].tell(5, vec![(path("a"), Some(file(2, 2)))]);
     let past = peers[1].history.past(Moment::At(WallTime(5))).unwrap();
@@ -49,7 +49,7 @@ fn an_event_is_not_there_without_those_that_it_builds_on_whatever_the_clocks_say
 }
 
 #[test]
-fn a_directory_is_deleted_in_one_change_however_long_it_took() {
+fn slow_directory_deletion_counts_as_one_change() {
     let mut peer = Peer::new(author(1));
     let files = ["d/a", "d/b", "d/c"].map(path);
     peer.tell(1, files.iter().map(|path| (path.clone(), Some(file(1, 1)))).collect());

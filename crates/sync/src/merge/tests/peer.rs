@@ -1,22 +1,22 @@
-//! A peer: what it knows, and a disk that refuses what a real one refuses.
+//! A test peer with a history and an in-memory disk. The disk rejects the same operations as a real disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::*;
 
-/// What a disk has, with the events that it is the result of.
+/// The entries on a disk, each with the events that produced it.
 pub(super) type Files = BTreeMap<RelPath, OnDisk>;
 
 #[derive(Clone)]
 pub(super) struct Peer {
     pub(super) author: Author,
     pub(super) history: History,
-    /// The batches by number.
+    /// The batches, indexed by batch number.
     pub(super) log: Vec<Batch>,
     pub(super) disk: Files,
-    /// Where the disk may not be yet as the tree says.
+    /// Paths at which the disk may still differ from the tree.
     pub(super) behind: BTreeSet<RelPath>,
-    /// What the disk refused first.
+    /// The first error from the disk.
     pub(super) broken: Option<String>,
 }
 
@@ -32,13 +32,13 @@ impl Peer {
         }
     }
 
-    /// The user has changed these paths, and the peer tells it: everything in one batch.
+    /// Applies changes by the user to the disk, and publishes them as one batch.
     pub(super) fn tell(&mut self, time: i64, changes: Vec<(RelPath, Option<Entry>)>) -> Batch {
         let changes = changes.into_iter().map(|(path, entry)| {
             let tree = self.history.tree();
             let replaces = match self.disk.get(&path) {
                 Some(on_disk) => on_disk.base.clone(),
-                // Deletes that others know of are known here, too; what they have there has not come yet.
+                // A new file replaces known tombstones. It does not replace a version that is in the tree but not yet installed.
                 None if tree.at(&path).is_none() => tree.heads(&path),
                 None => Vec::new(),
             };
@@ -63,20 +63,20 @@ impl Peer {
         Ok(added)
     }
 
-    /// Hears at most so many batches that another peer has.
+    /// Receives at most `limit` missing batches from `other`.
     pub(super) fn hear_from(&mut self, other: &Self, limit: usize) {
         for number in other.history.missing(&self.history.known()).into_iter().take(limit) {
             self.hear(other.log[number].clone()).unwrap();
         }
     }
 
-    /// What is on the disk: names, and the first byte of each content. A directory has none.
+    /// Returns each path on the disk with the first byte of its content id. Only files have this byte.
     pub(super) fn files(&self) -> Vec<(String, Option<u8>)> {
         let content = |entry: &Entry| if let Entry::File { content, .. } = entry { Some(content.0[0]) } else { None };
         self.disk.iter().map(|(path, on_disk)| (path.to_string(), content(&on_disk.entry))).collect()
     }
 
-    /// Carries out at most so many steps towards the tree, and says which.
+    /// Runs at most `limit` steps of the plan, and returns these steps.
     pub(super) fn install(&mut self, limit: usize) -> Vec<Step> {
         let mut steps = plan(self.history.tree(), &self.disk, &self.behind);
         if steps.len() <= limit {
@@ -93,7 +93,7 @@ impl Peer {
     }
 }
 
-/// Everybody hears everything, and has it on the disk.
+/// Exchanges all events between all peers, and reconciles every disk.
 pub(super) fn meet(peers: &mut [Peer]) {
     for _ in 0..2 {
         for to in 0..peers.len() {
@@ -105,7 +105,7 @@ pub(super) fn meet(peers: &mut [Peer]) {
     }
 }
 
-/// Does what a step says, unless a disk would refuse, or something would be lost that the step does not name.
+/// Applies a step. Fails if a real disk would reject the step, or if the step would destroy an entry that it does not expect.
 pub(super) fn carry_out(disk: &mut Files, step: Step) -> Result<(), &'static str> {
     let there = |disk: &Files, path: &RelPath| disk.get(path).map(|on_disk| on_disk.entry.clone());
     let check = |disk: &Files, path: &RelPath, expected: &Option<Entry>| {

@@ -1,4 +1,4 @@
-//! Peers whose users do whatever they like, while events arrive late, in parts, and by any way.
+//! A property test in which users make random changes, while events arrive late, incompletely and through any peer.
 
 use std::collections::BTreeMap;
 
@@ -8,27 +8,46 @@ use super::super::*;
 use super::peer::{Peer, meet};
 use super::{DIRECTORY, author, is_long, path, view};
 
-/// Few enough that everybody is in everybody's way.
+/// The test uses few paths, so that conflicts are frequent.
 const PATHS: [&str; 8] = ["a", "a/x", "a/x/y", "a/b", "b", "b/x", "b/b", "c.txt"];
 
 #[derive(Clone, Copy, Debug)]
 enum Deed {
-    /// Writes a file, and makes the directories for it.
-    Write { path: usize, content: u8 },
-    /// Makes a directory.
-    Make { path: usize },
-    /// Removes what is there, with all that is in it. `nth` of all that is on the disk, so that conflict copies are among it.
-    Remove { nth: usize },
-    /// Edits the `nth` of all that is on the disk.
-    Edit { nth: usize, content: u8 },
-    /// Renames a file or directory.
-    Rename { from: usize, to: usize },
-    /// Renames two files to each other.
-    Swap { a: usize, b: usize },
-    /// Hears so many batches from another peer.
-    Hear { from: usize, limit: usize },
-    /// Carries out so many steps.
-    Install { limit: usize },
+    /// Writes a file, and creates its parent directories.
+    Write {
+        path: usize,
+        content: u8,
+    },
+    Make {
+        path: usize,
+    },
+    /// Removes the `nth` entry on the disk recursively. Selecting by index also reaches conflict copies.
+    Remove {
+        nth: usize,
+    },
+    /// Edits the `nth` entry on the disk.
+    Edit {
+        nth: usize,
+        content: u8,
+    },
+    Rename {
+        from: usize,
+        to: usize,
+    },
+    /// Swaps the names of two files.
+    Swap {
+        a: usize,
+        b: usize,
+    },
+    /// Receives at most `limit` batches from another peer.
+    Hear {
+        from: usize,
+        limit: usize,
+    },
+    /// Runs at most `limit` steps of the plan.
+    Install {
+        limit: usize,
+    },
 }
 
 fn deed() -> impl Strategy<Value = Deed> {
@@ -45,14 +64,14 @@ fn deed() -> impl Strategy<Value = Deed> {
     ]
 }
 
-/// A file. Two contents each begin alike, so that their copies want the same name.
+/// Returns a file entry. Pairs of contents share the prefix of their ids, so that the names of their conflict copies collide.
 fn version(content: u8, time: i64) -> Entry {
     let mut id = [content; 32];
     id[..8].fill(content / 2);
     Entry::File { content: ContentId(id), size: 1, mode: 0o644, mtime: WallTime(time) }
 }
 
-/// Everybody, and what each user had at a path when he changed it.
+/// All peers, and for each event the entry that its author had on the disk before the change.
 struct World {
     peers: Vec<Peer>,
     had: BTreeMap<EventId, Option<Entry>>,
@@ -78,7 +97,7 @@ impl World {
     fn act(&mut self, who: usize, time: i64, deed: Deed) {
         let disk = &self.peers[who].disk;
         let is_directory = |path: &RelPath| disk.get(path).is_some_and(|there| there.entry.is_directory());
-        // What has to be a directory for this path, unless a file is in the way.
+        // Returns the missing parent directories of a path, or `None` if a file blocks one of them.
         let parents = |path: &RelPath| {
             let parents =
                 path.ancestors().filter(|parent| !parent.is_root() && !is_directory(parent)).collect::<Vec<_>>();
@@ -132,7 +151,7 @@ impl World {
     }
 }
 
-/// A content is somewhere until somebody who had it replaces it, and nowhere afterwards.
+/// Checks that each version is in the tree exactly once, until a user who has this version replaces it.
 fn every_content_is_where_it_belongs(world: &World) -> Result<(), TestCaseError> {
     let peer = &world.peers[0];
     let tree = peer.history.tree();
@@ -150,7 +169,7 @@ fn every_content_is_where_it_belongs(world: &World) -> Result<(), TestCaseError>
         let Some(entry) = event.change.entry.as_ref().filter(|entry| !entry.is_directory()) else { continue };
         let had = |by: &Event| world.had[&by.id].as_ref().is_some_and(|had| had.is_alike(entry));
         let is_replaced = events().any(|by| by.change.replaces.contains(&event.id) && had(by));
-        // Who deletes a copy deletes it for all that made the same change.
+        // Deleting a conflict copy also resolves all other events that made the same change.
         let is_same = |other: &Event| {
             let (a, b) = (&event.change, &other.change);
             a.path == b.path && a.replaces == b.replaces && b.entry.as_ref().is_some_and(|other| other.is_alike(entry))
@@ -169,14 +188,14 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(if is_long() { 100_000 } else { 300 }))]
 
     #[test]
-    fn whatever_users_do_all_end_alike_and_nothing_is_lost(
+    fn peers_converge_without_data_loss_after_random_actions(
         deeds in proptest::collection::vec((0usize..3, deed()), 1..60),
         clocks: [i8; 3],
         mut order: u64,
     ) {
         let mut world = World::new(3);
         for (now, (who, deed)) in deeds.into_iter().enumerate() {
-            // Their clocks differ by more than the whole story takes.
+            // The clocks of the peers can differ by more than the duration of the test.
             world.act(who, now as i64 + i64::from(clocks[who]), deed);
         }
         meet(&mut world.peers);
@@ -192,7 +211,7 @@ proptest! {
             prop_assert_eq!(&wanted.collect::<BTreeMap<_, _>>(), &other.disk);
         }
 
-        // In another order; what comes too early comes again.
+        // Add the batches again in a random order. Retry each batch that arrives before its dependencies.
         let mut waiting = peer.log.clone();
         let mut history = History::new();
         while !waiting.is_empty() {

@@ -1,10 +1,10 @@
-//! What the tree does about conflicts, as sentences. Content 2 of device 1 makes the copy `sync-conflict-02020202-0101010`.
+//! Tests of the conflict rules. The conflict copy of content 2 from device 1 has the suffix `sync-conflict-02020202-0101010`.
 
 use super::super::*;
 use super::peer::{Peer, meet};
 use super::{DIRECTORY, author, file, path};
 
-/// Peers that have the same file with content 1.
+/// Returns `count` peers that all have the file `name` with content 1.
 fn peers(count: u8, name: &str) -> Vec<Peer> {
     let mut peers: Vec<_> = (1..=count).map(|device| Peer::new(author(device))).collect();
     peers[0].tell(1, vec![(path(name), Some(file(1, 1)))]);
@@ -20,7 +20,7 @@ fn delete(peer: &mut Peer, name: &str, time: i64) {
     peer.tell(time, vec![(path(name), None)]);
 }
 
-/// Everybody has these files, with these contents.
+/// Synchronises the peers, and asserts that each peer has exactly these files. Content 0 means a directory.
 #[track_caller]
 fn all_have(peers: &mut [Peer], files: &[(&str, u8)]) {
     meet(peers);
@@ -32,7 +32,7 @@ fn all_have(peers: &mut [Peer], files: &[(&str, u8)]) {
 }
 
 #[test]
-fn the_newer_of_two_contents_stays_and_the_older_stands_beside_it() {
+fn newer_edit_wins_and_older_edit_becomes_conflict_copy() {
     let mut peers = peers(2, "a.txt");
     edit(&mut peers[0], "a.txt", 2, 10);
     edit(&mut peers[1], "a.txt", 3, 11);
@@ -46,16 +46,16 @@ fn the_newer_of_two_contents_stays_and_the_older_stands_beside_it() {
 }
 
 #[test]
-fn a_file_is_as_old_as_its_content_but_not_from_the_future() {
+fn conflict_uses_earlier_of_mtime_and_event_time() {
     let mut peers = peers(3, "a");
-    peers[0].tell(20, vec![(path("a"), Some(file(2, 5)))]); // an old file, put there late
+    peers[0].tell(20, vec![(path("a"), Some(file(2, 5)))]); // a late event for a file with an old mtime
     peers[1].tell(10, vec![(path("a"), Some(file(3, 1000)))]);
     peers[2].tell(11, vec![(path("a"), Some(file(4, 11)))]);
     all_have(&mut peers, &[("a", 4), ("a.sync-conflict-02020202-0101010", 2), ("a.sync-conflict-03030303-0202020", 3)]);
 }
 
 #[test]
-fn what_somebody_changed_outlives_a_delete() {
+fn edit_wins_over_concurrent_delete() {
     let mut peers = peers(2, "a");
     edit(&mut peers[0], "a", 2, 10);
     delete(&mut peers[1], "a", 11);
@@ -66,12 +66,12 @@ fn what_somebody_changed_outlives_a_delete() {
 }
 
 #[test]
-fn a_copy_outlives_edits_and_the_file_itself_until_somebody_deletes_it() {
+fn conflict_copy_survives_edit_and_deletion_of_original() {
     let mut peers = peers(2, "a");
     edit(&mut peers[0], "a", 2, 10);
     edit(&mut peers[1], "a", 3, 11);
     meet(&mut peers);
-    edit(&mut peers[0], "a", 4, 5); // by a clock that is behind
+    edit(&mut peers[0], "a", 4, 5); // the clock of peer 0 is behind
     let copy = "a.sync-conflict-02020202-0101010";
     all_have(&mut peers, &[("a", 4), (copy, 2)]);
     delete(&mut peers[1], "a", 13);
@@ -83,7 +83,7 @@ fn a_copy_outlives_edits_and_the_file_itself_until_somebody_deletes_it() {
 }
 
 #[test]
-fn a_content_that_loses_again_is_kept_again() {
+fn deleted_conflict_copy_returns_after_new_conflict() {
     let mut peers = peers(2, "a");
     let copy = "a.sync-conflict-02020202-0101010";
     for time in [10, 20] {
@@ -96,7 +96,7 @@ fn a_content_that_loses_again_is_kept_again() {
 }
 
 #[test]
-fn a_copy_of_a_copy_is_named_like_the_first() {
+fn copy_of_conflict_copy_is_named_after_original() {
     let mut peers = peers(2, "a.txt");
     edit(&mut peers[0], "a.txt", 2, 10);
     edit(&mut peers[1], "a.txt", 3, 11);
@@ -108,7 +108,7 @@ fn a_copy_of_a_copy_is_named_like_the_first() {
 }
 
 #[test]
-fn a_file_of_a_user_that_has_the_name_of_a_copy_is_not_touched() {
+fn conflict_copy_does_not_overwrite_user_file_of_same_name() {
     let mut peers = peers(3, "a");
     let (copy, longer) = ("a.sync-conflict-02020202-0101010", "a.sync-conflict-0202020202020202-0101010");
     edit(&mut peers[0], "a", 2, 10);
@@ -117,7 +117,7 @@ fn a_file_of_a_user_that_has_the_name_of_a_copy_is_not_touched() {
     all_have(&mut peers, &[("a", 3), (copy, 9), (longer, 2)]);
     delete(&mut peers[0], copy, 12);
     all_have(&mut peers, &[("a", 3), (copy, 2)]);
-    // The same content under the same name is the same thing.
+    // If the user file also has the content of the conflict copy, the two merge into one file.
     delete(&mut peers[0], copy, 13);
     edit(&mut peers[1], "a", 2, 14);
     meet(&mut peers);
@@ -130,7 +130,7 @@ fn a_file_of_a_user_that_has_the_name_of_a_copy_is_not_touched() {
 }
 
 #[test]
-fn the_same_content_makes_no_copy_and_a_losing_one_makes_one_copy() {
+fn each_distinct_losing_content_gets_one_conflict_copy() {
     let mut peers = peers(4, "a");
     for (peer, content) in [2, 2, 3, 3].into_iter().enumerate() {
         edit(&mut peers[peer], "a", content, 10 + peer as i64);
@@ -139,7 +139,7 @@ fn the_same_content_makes_no_copy_and_a_losing_one_makes_one_copy() {
     delete(&mut peers[3], "a.sync-conflict-02020202-0101010", 20);
     all_have(&mut peers, &[("a", 3)]);
 
-    // Nor does it come back with somebody who has made the same change, and was away.
+    // The deleted copy does not return when a peer that was offline sends the same change.
     let mut away = self::peers(1, "a").remove(0);
     away.author = author(5);
     away.tell(12, vec![(path("a"), Some(file(2, 12)))]);
@@ -153,13 +153,13 @@ fn the_same_content_makes_no_copy_and_a_losing_one_makes_one_copy() {
 }
 
 #[test]
-fn a_file_in_the_way_of_a_directory_stands_beside_it_until_that_is_settled() {
+fn file_is_conflict_copy_while_directory_needs_its_path() {
     let copy = "a.sync-conflict-02020202-0101010";
     for is_deleted in [false, true] {
         let mut peers = peers(2, "a/b");
         peers[0].tell(10, vec![(path("a/b"), None), (path("a"), Some(file(2, 10)))]);
         peers[1].tell(11, vec![(path("a/b"), Some(file(3, 11)))]);
-        // Nobody has announced the directory.
+        // No event describes `a` as a directory. It is a directory only because `a/b` exists.
         all_have(&mut peers, &[("a", 0), ("a/b", 3), (copy, 2)]);
         assert_eq!(peers[0].disk[&path("a")].entry, DIRECTORY);
         assert!(matches!(peers[0].history.tree().why(&path("a")), Why::HoldsSomething(events) if events.len() == 1));
@@ -179,7 +179,7 @@ fn a_file_in_the_way_of_a_directory_stands_beside_it_until_that_is_settled() {
 }
 
 #[test]
-fn an_announced_directory_wins_over_a_file_even_when_it_is_empty() {
+fn explicit_empty_directory_wins_over_file() {
     let mut peers = peers(2, "b");
     peers[0].tell(10, vec![(path("a"), Some(DIRECTORY))]);
     peers[1].tell(11, vec![(path("a"), Some(file(2, 11)))]);
@@ -191,7 +191,7 @@ fn an_announced_directory_wins_over_a_file_even_when_it_is_empty() {
 }
 
 #[test]
-fn the_name_of_a_copy_keeps_the_extension_and_whole_characters() {
+fn copy_name_keeps_extension_and_valid_utf8() {
     let long = "ä".repeat(125);
     let short = format!("{}.sync-conflict-02020202-0101010", "ä".repeat(110));
     for (name, copy) in [
@@ -202,7 +202,7 @@ fn the_name_of_a_copy_keeps_the_extension_and_whole_characters() {
             "a. And this is no extension, but a sentence.sync-conflict-02020202-0101010".into(),
         ),
         (&format!("{long}.txt"), format!("{short}.txt")),
-        // This is what another tool calls its copies.
+        // Another tool uses this format for its conflict copies.
         (
             "a.sync-conflict-20240101-123456-ABCDEFG.txt",
             "a.sync-conflict-20240101-123456-ABCDEFG.sync-conflict-02020202-0101010.txt".into(),
@@ -218,7 +218,7 @@ fn the_name_of_a_copy_keeps_the_extension_and_whole_characters() {
 }
 
 #[test]
-fn an_event_that_builds_on_what_is_unknown_changes_nothing() {
+fn event_with_missing_dependency_is_rejected() {
     let mut a = Peer::new(author(1));
     let mut b = Peer::new(author(2));
     let first = a.tell(1, vec![(path("a"), Some(file(1, 1)))]);
@@ -248,7 +248,7 @@ fn an_event_that_builds_on_what_is_unknown_changes_nothing() {
 }
 
 #[test]
-fn who_restored_his_directory_finds_out_and_a_fork_counts_on_both_sides() {
+fn restore_is_detected_and_fork_keeps_both_branches() {
     let mut a = Peer::new(author(1));
     for time in 0..20 {
         a.tell(time, vec![(path("a"), Some(file(time as u8 + 1, time)))]);
@@ -260,7 +260,7 @@ fn who_restored_his_directory_finds_out_and_a_fork_counts_on_both_sides() {
     assert!(restored.history.lacks(&b.history.known(), restored.author));
     assert!(!b.history.lacks(&restored.history.known(), restored.author));
 
-    // He does not ask, and goes on.
+    // The restored peer skips this check, and writes more events as the same author.
     let fork = restored.tell(31, vec![(path("a"), Some(file(31, 31)))]);
     let more = restored.tell(32, vec![(path("b"), Some(file(32, 32)))]);
     assert_eq!(b.hear(fork), Ok(Added { new: 1, forked: true }));

@@ -1,4 +1,4 @@
-//! Plans, carried out on a disk that refuses what a real one refuses.
+//! Tests of the planner. The plans run on an in-memory disk that rejects the same operations as a real disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::super::*;
 use super::peer::{Files, carry_out};
 use super::{DIRECTORY, author, file, is_long, path};
 
-/// A tree that says so.
+/// Returns a history whose tree has exactly these entries.
 fn tree(entries: &BTreeMap<RelPath, Entry>) -> History {
     let changes = entries.iter().map(|(path, entry)| Change {
         path: path.clone(),
@@ -33,7 +33,8 @@ fn entries(disk: &Files) -> BTreeMap<RelPath, Entry> {
     disk.iter().map(|(path, on_disk)| (path.clone(), on_disk.entry.clone())).collect()
 }
 
-/// Files, links and directories wherever there is room: so few names and contents that all kinds of renames are among the differences.
+/// Generates a random tree of files, links and directories. It uses few names and contents, so that two trees differ by many kinds of
+/// renames.
 fn directory() -> impl Strategy<Value = BTreeMap<RelPath, Entry>> {
     let name = || proptest::sample::select(vec!["a", "b", "c", "d"]);
     let entry = prop_oneof![
@@ -58,11 +59,11 @@ fn directory() -> impl Strategy<Value = BTreeMap<RelPath, Entry>> {
 }
 
 proptest! {
-    // The long form takes more than a million steps.
+    // With `NETBELT_LONG`, the tests run more than a million steps.
     #![proptest_config(ProptestConfig::with_cases(if is_long() { 200_000 } else { 2000 }))]
 
     #[test]
-    fn any_disk_becomes_any_tree_however_often_it_is_interrupted(
+    fn disk_converges_to_tree_despite_interrupted_plans(
         have in directory(),
         want in directory(),
         stops in vec(0usize..12, 0..4),
@@ -72,7 +73,7 @@ proptest! {
         let mut disk = on_disk(&have);
         let differs = |path: &&RelPath| have.get(path) != want.get(path);
         let different: BTreeSet<_> = have.keys().chain(want.keys()).filter(differs).cloned().collect();
-        // Who names only what is in a new directory, or only an old one, has the rest done as well.
+        // The caller may omit new parent directories and the children of removed directories. The planner must find these paths itself.
         let is_implied = |path: &RelPath| {
             let is_parent = want.get(path) == Some(&DIRECTORY) && want.keys().any(|other| other.is_below(path));
             let is_in_old = !want.contains_key(path) && path.ancestors().any(|parent| different.contains(&parent));
@@ -94,7 +95,7 @@ proptest! {
     }
 
     #[test]
-    fn what_a_user_writes_meanwhile_is_not_overwritten(have in directory(), want in directory(), nth: prop::sample::Index, is_new: bool) {
+    fn plan_never_overwrites_concurrent_write_by_user(have in directory(), want in directory(), nth: prop::sample::Index, is_new: bool) {
         let history = tree(&want);
         let (seen, mut disk) = (on_disk(&have), on_disk(&have));
         let places = if is_new { &want } else { &have };
@@ -118,7 +119,8 @@ proptest! {
     }
 }
 
-/// What is to be done when files are renamed, by their old and new names: renames, and files that are made anew.
+/// Plans the renaming of `count` files, whose old and new names come from `files`. Returns the number of renames and the number of file
+/// installs.
 fn renamed(files: impl Fn(usize) -> (String, Option<String>), count: usize) -> (usize, usize) {
     let (mut have, mut want) = (BTreeMap::new(), BTreeMap::new());
     let add = |entries: &mut BTreeMap<_, _>, name: &str, entry: &Entry| {
@@ -147,20 +149,20 @@ fn renamed(files: impl Fn(usize) -> (String, Option<String>), count: usize) -> (
 }
 
 #[test]
-fn renamed_directories_cost_a_rename_a_file_and_no_copy() {
+fn directory_rename_moves_files_without_copying() {
     let ten_thousand = |file| (format!("old/{}/{file}", file % 7), Some(format!("new/{}/{file}", file % 7)));
     assert_eq!(renamed(ten_thousand, 10_000), (10_000, 0));
-    // day.0 becomes day.1, and so on; the last one goes.
+    // Rotation: day.0 becomes day.1, and so on. The last directory is deleted.
     let rotated = |file| {
         (format!("day.{}/{}", file % 5, file / 5), (file % 5 < 4).then(|| format!("day.{}/{}", file % 5 + 1, file / 5)))
     };
     assert_eq!(renamed(rotated, 500), (400, 0));
-    // Each becomes the next, and the last the first.
+    // A cycle: each file gets the name of the next file, and the last file gets the name of the first.
     assert_eq!(renamed(|file| (format!("{file}"), Some(format!("{}", (file + 1) % 100))), 100), (99, 1));
 }
 
 #[test]
-fn a_file_stays_until_what_replaces_it_has_come() {
+fn old_file_stays_until_its_replacement_is_installed() {
     let have = BTreeMap::from([(path("a"), file(1, 1)), (path("b"), file(2, 1))]);
     let want = BTreeMap::from([(path("a"), file(3, 1)), (path("b"), file(2, 1)), (path("c"), file(1, 1))]);
     let (history, disk) = (tree(&want), on_disk(&have));
@@ -169,6 +171,6 @@ fn a_file_stays_until_what_replaces_it_has_come() {
         Step::Install { path, instead_of, .. } => Some((path.to_string(), instead_of.clone())),
         _ => None,
     });
-    // The copy is made while its content is still there.
+    // `c` is copied from `a` before `a` is overwritten.
     assert_eq!(installs.collect::<Vec<_>>(), [("c".into(), None), ("a".into(), Some(file(1, 1)))]);
 }
