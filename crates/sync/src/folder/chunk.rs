@@ -1,22 +1,24 @@
-//! Where a content is cut into chunks: at places that depend on the bytes around them, so that an insertion changes a chunk or two and not all
-//! that follow.
+//! Content-defined chunking. Each chunk boundary depends only on the nearby bytes, so an insertion changes only one or two chunks.
 //!
-//! All peers must cut alike, or the same bytes have two ids. So this is a format, and the tests have its golden vectors. The code is our own,
-//! because libraries have changed their cut points between versions:
+//! All peers must find the same boundaries, or else the same bytes would get different ids. The rules below are therefore part of the
+//! format, and the tests have golden vectors for them. netbelt implements them itself, because libraries have changed their boundaries
+//! between versions.
 //!
-//! - The average length depends on the size of the whole: 64 KiB; from 64 MiB on 128 KiB; from 1 GiB on 256 KiB; from 8 GiB on 1 MiB.
-//! - A content of up to 64 KiB is one chunk, an empty one none.
-//! - Otherwise a chunk ends with the first byte beyond a quarter of the average at which the gear hash is less than 2^64 / (3/4 of the average);
-//!   at four times the average at the latest.
-//! - The gear hash is twice that of the byte before, plus the number that [`GEAR`] has for this byte, modulo 2^64. So only the last 64 bytes count.
+//! - The average chunk length depends on the content size. It is 64 KiB by default, 128 KiB from 64 MiB, 256 KiB from 1 GiB, and 1 MiB from
+//!   8 GiB.
+//! - A content of up to 64 KiB is one chunk. An empty content has no chunks.
+//! - In a larger content, a chunk ends at the first byte at which the gear hash is less than 2^64 / (3/4 of the average). Bytes in the
+//!   first quarter of the average length cannot end a chunk. The maximum length is four times the average.
+//! - For each byte, the gear hash is doubled and the byte's entry in [`GEAR`] is added, modulo 2^64. The hash therefore depends only on the
+//!   last 64 bytes.
 
 use super::manifest::Manifest;
 use crate::merge::ChunkId;
 
-/// A content of so many bytes is not cut.
+/// A content of up to this size, in bytes, is not split into several chunks.
 pub const WHOLE: u64 = 64 << 10;
 
-/// From which size on chunks are longer than 64 KiB on average, and how long.
+/// Pairs of minimum content size and average chunk length. Smaller contents have an average of 64 KiB.
 const AVERAGES: [(u64, usize); 3] = [(8 << 30, 1 << 20), (1 << 30, 256 << 10), (64 << 20, 128 << 10)];
 
 /// The first 256 numbers of `SplitMix64` (Steele, Lea and Flood, 2014), seeded with 0.
@@ -33,31 +35,31 @@ const GEAR: [u64; 256] = {
     table
 };
 
-/// So many bytes decide where a chunk ends.
+/// Number of bytes on which the gear hash depends.
 const WINDOW: usize = 64;
 
 static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
 
-/// Cuts and hashes a content that comes piece by piece.
+/// Splits a stream of bytes into chunks, and hashes the chunks.
 #[derive(Debug)]
 pub struct Hasher {
     size: u64,
-    /// So many bytes have come.
+    /// Number of bytes processed so far.
     at: u64,
     shortest: usize,
     longest: usize,
-    /// A hash that is less ends a chunk.
+    /// A gear hash below this value ends a chunk.
     limit: u64,
     gear: u64,
     chunk: blake3::Hasher,
     chunk_len: usize,
     chunks: Vec<(ChunkId, u32)>,
-    /// The longest chunk, all zeros.
+    /// Cached id of a maximum-length chunk of zeros.
     hole: Option<ChunkId>,
 }
 
 impl Hasher {
-    /// For a content of so many bytes.
+    /// Creates a hasher for a content of `size` bytes.
     pub fn new(size: u64) -> Self {
         let average = average(size);
         let is_whole = size <= WHOLE;
@@ -75,7 +77,7 @@ impl Hasher {
         }
     }
 
-    /// Takes the next bytes.
+    /// Processes the next bytes of the content.
     pub fn update(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let len = self.update_chunk(bytes);
@@ -83,7 +85,7 @@ impl Hasher {
         }
     }
 
-    /// Takes no more of the next bytes than belong to the chunk that it is in. How many that were.
+    /// Processes `bytes` up to the end of the current chunk. Returns the number of bytes consumed.
     pub(super) fn update_chunk(&mut self, bytes: &[u8]) -> usize {
         let room = bytes.len().min(self.longest - self.chunk_len);
         let (len, is_end) = match self.end_within(&bytes[..room]) {
@@ -99,7 +101,7 @@ impl Hasher {
         len
     }
 
-    /// Where the chunk ends within these bytes, which follow what it has.
+    /// Searches `bytes` for the end of the current chunk. Returns the number of bytes up to that boundary.
     fn end_within(&mut self, bytes: &[u8]) -> Option<usize> {
         let until = |place: usize| place.saturating_sub(self.chunk_len).min(bytes.len());
         let (window, first) = (until(self.shortest - WINDOW), until(self.shortest));
@@ -121,13 +123,13 @@ impl Hasher {
         self.chunk_len = 0;
     }
 
-    /// Takes so many zeros. A long hole costs next to nothing.
+    /// Processes `count` zero bytes. A long hole is cheap, because its full chunks all have the same id.
     pub fn zeros(&mut self, mut count: u64) {
         while count > 0 {
             let room = self.longest - self.chunk_len;
             let some = room.min(usize::try_from(count).unwrap_or(usize::MAX));
             if some == self.longest {
-                let hole = *self.hole.get_or_insert_with(|| chunk_of_zeros(some)); // nothing ends it earlier
+                let hole = *self.hole.get_or_insert_with(|| chunk_of_zeros(some)); // zeros never end a chunk before the maximum length
                 self.put_chunk(hole, some as u32);
             } else {
                 (0..some).step_by(ZEROS.len()).for_each(|done| self.update(&ZEROS[..ZEROS.len().min(some - done)]));
@@ -136,29 +138,29 @@ impl Hasher {
         }
     }
 
-    /// Takes a chunk that begins here, and of which somebody knows that it ends where it does.
+    /// Appends a chunk without reading its bytes. The caller guarantees that a boundary follows after `len` bytes.
     pub(super) fn put_chunk(&mut self, chunk: ChunkId, len: u32) {
         assert!(self.is_between_chunks());
         self.chunks.push((chunk, len));
         self.at += u64::from(len);
     }
 
-    /// How many bytes have come.
+    /// Returns the number of bytes processed so far.
     pub(super) const fn at(&self) -> u64 {
         self.at
     }
 
-    /// Whether the next byte begins a chunk.
+    /// Returns true if the next byte starts a new chunk.
     pub(super) const fn is_between_chunks(&self) -> bool {
         self.chunk_len == 0
     }
 
-    /// Whether contents of both sizes are cut alike.
+    /// Returns true if contents of these two sizes have the same average chunk length.
     pub(super) fn cuts_alike(size: u64, other: u64) -> bool {
         average(size) == average(other)
     }
 
-    /// The chunks. None when there were more or fewer bytes than the content was to have: the file has changed meanwhile.
+    /// Returns the manifest, or `None` if the number of bytes differs from the expected size because the file changed during the read.
     pub fn finish(mut self) -> Option<Manifest> {
         if self.chunk_len > 0 {
             self.end_chunk();
@@ -167,7 +169,7 @@ impl Hasher {
     }
 }
 
-/// How long chunks are in a content of this size.
+/// Returns the average chunk length for a content of `size` bytes.
 fn average(size: u64) -> usize {
     AVERAGES.iter().find(|(from, _)| size >= *from).map_or(64 << 10, |(_, average)| *average)
 }
@@ -186,7 +188,7 @@ mod tests {
 
     use super::*;
 
-    /// The beginning of the endless hash of these words.
+    /// Returns `len` pseudo-random bytes, with `words` as the seed.
     fn bytes(words: &str, len: usize) -> Vec<u8> {
         let mut bytes = vec![0; len];
         blake3::Hasher::new().update(words.as_bytes()).finalize_xof().fill(&mut bytes);
@@ -199,7 +201,7 @@ mod tests {
         hasher.finish().unwrap()
     }
 
-    /// The rules as they are written above, for contents of less than 64 MiB.
+    /// A simple reference implementation of the chunking rules, for contents of less than 64 MiB.
     fn by_the_rules(bytes: &[u8]) -> Manifest {
         let (mut gear, mut start, mut chunks) = (0u64, 0, Vec::new());
         for (at, byte) in bytes.iter().enumerate() {
@@ -214,9 +216,9 @@ mod tests {
         Manifest { chunks }
     }
 
-    /// Whoever changes one of these gives other ids to everybody's files.
+    /// These values must never change, because the ids of all existing files would change too.
     #[test]
-    fn contents_are_cut_and_named_as_ever() {
+    fn chunk_boundaries_and_ids_match_golden_vectors() {
         assert_eq!((GEAR[0], GEAR[255]), (0xe220_a839_7b1d_cdaf, 0x5a58_32bb_47bc_f19e));
         for (content, id) in [
             (vec![], "af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262"),
@@ -244,7 +246,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(32))]
 
         #[test]
-        fn chunks_do_not_depend_on_the_pieces_in_which_a_content_comes(
+        fn chunks_do_not_depend_on_input_buffer_sizes(
             parts in proptest::collection::vec((any::<bool>(), 0..200_000usize), 0..6), piece in 1..100_000usize,
         ) {
             let mut all = Vec::new();
@@ -260,7 +262,7 @@ mod tests {
         }
 
         #[test]
-        fn an_edit_changes_the_chunks_around_it(at in 0..2_000_000usize, removed in 0..10usize, added in 0..10usize) {
+        fn small_edit_changes_only_nearby_chunks(at in 0..2_000_000usize, removed in 0..10usize, added in 0..10usize) {
             let old = bytes("a", 2 << 20);
             let mut new = old.clone();
             new.splice(at..at + removed, bytes("b", added));
@@ -270,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_grows_or_shrinks_meanwhile_has_no_chunks() {
+    fn finish_returns_none_if_size_is_unexpected() {
         for (size, len) in [(10, 9), (10, 11), (100_000, 99_999), (0, 1)] {
             let mut hasher = Hasher::new(size);
             hasher.update(&bytes("a", len));

@@ -1,4 +1,4 @@
-//! The bytes of a content, wherever a directory has them: in a file that is there, in the copy of a file, or in the store.
+//! Reads a content from any local source: a current file, a copy in `.sync/copies`, or the store.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -11,32 +11,32 @@ use super::manifest::content_of;
 use super::store::Store;
 use crate::merge::{ChunkId, ContentId, Entry, RelPath};
 
-/// Where all contents are that a directory has.
+/// An index of all contents that are available in a synchronised directory.
 pub struct Contents<'a, F: FileSystem> {
     disk: &'a F,
     store: Store,
     files: BTreeMap<ContentId, RelPath>,
-    /// Which file has a chunk, and from which byte on: of an old version most is in the newer one.
+    /// The file and offset of each chunk in the current files. An old version usually shares most chunks with the current version.
     chunks: OnceCell<BTreeMap<ChunkId, (RelPath, u64)>>,
 }
 
 impl<'a, F: FileSystem> Contents<'a, F> {
-    /// With these files, as the tree has them.
+    /// Indexes the files in `tree` and their copies, and opens the store.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails if the store cannot be read.
     pub fn new<'e>(disk: &'a F, tree: impl Iterator<Item = (&'e RelPath, &'e Entry)>) -> io::Result<Self> {
         let file = |(path, entry): (&RelPath, &Entry)| match entry {
             Entry::File { content, .. } => Some((*content, path.clone())),
             Entry::Directory { .. } | Entry::Symlink { .. } => None,
         };
         let mut files: BTreeMap<_, _> = tree.filter_map(file).collect();
-        // The user may have changed a file since, but not its copy.
+        // Prefer the copy of a file, because the user may have changed the file itself.
         files.extend(copied(disk)?.into_iter().map(|content| (content, copy_of(content))));
         Ok(Self { disk, store: Store::open(disk)?, files, chunks: OnceCell::new() })
     }
 
-    /// Whether all of a content seems to be here.
+    /// Returns true if all parts of a content exist locally. Does not verify their hashes.
     ///
     /// # Errors
     /// When the disk fails.
@@ -45,7 +45,7 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         if size == 0 || self.files.get(&content).is_some_and(is_there) || self.store.has_content(self.disk, content)? {
             return Ok(true);
         }
-        // Of a long one the newer version may have what the store lacks.
+        // For a large content, a current file may have the chunks that the store lacks.
         let Some(manifest) = self.store.manifest(self.disk, content)? else { return Ok(false) };
         for (chunk, _) in &manifest.chunks {
             if !self.places()?.contains_key(chunk) && !self.store.has_chunk(self.disk, *chunk)? {
@@ -55,10 +55,10 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         Ok(true)
     }
 
-    /// Gives a content piece by piece, each of them checked. False when some of it is not here: what was given until then is worth nothing.
+    /// Passes a content to `take` in verified pieces. Returns false if a piece is missing. The caller must then discard the earlier pieces.
     ///
     /// # Errors
-    /// When the disk fails, or whoever takes it.
+    /// Fails if the disk or `take` fails.
     pub fn copy(
         &self,
         content: ContentId,
@@ -85,7 +85,7 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         Ok(true)
     }
 
-    /// A content that has no more than so many bytes, whole. None when it is longer, or not here.
+    /// Returns the whole content of a file, or `None` if the content is missing or has more than `most` bytes.
     ///
     /// # Errors
     /// When the disk fails.
@@ -120,7 +120,7 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         Ok(self.chunks.get_or_init(|| places))
     }
 
-    /// Some bytes of a file, if they are there.
+    /// Reads `len` bytes at offset `at`. Returns `None` if the file is missing or too short.
     fn read(&self, path: &RelPath, at: u64, len: usize) -> io::Result<Option<Vec<u8>>> {
         let file = match self.disk.open(path) {
             Err(error) if is_absent(&error) || error.kind() == io::ErrorKind::InvalidInput => return Ok(None),

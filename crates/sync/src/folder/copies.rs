@@ -1,4 +1,4 @@
-//! Where the copies of the current files are.
+//! Paths of the copies of current files in `.sync/copies`.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -6,18 +6,17 @@ use std::io;
 use super::file_system::{FileSystem, is_absent};
 use crate::merge::{ContentId, RelPath};
 
-/// The directory of the copies, below `.sync`.
 pub const COPIES: &str = "copies";
 
-/// Returns the path of the copy with this content.
+/// Returns the path in `.sync/copies` for this content.
 pub fn copy_of(content: ContentId) -> RelPath {
     RelPath::private(&format!("{COPIES}/{content}"))
 }
 
-/// Returns the contents that have a copy.
+/// Returns the ids of all contents in `.sync/copies`.
 ///
 /// # Errors
-/// When the directory cannot be listed.
+/// Fails if the directory cannot be listed.
 pub fn copied<F: FileSystem>(disk: &F) -> io::Result<BTreeSet<ContentId>> {
     let names = match disk.list(&RelPath::private(COPIES)) {
         Err(error) if is_absent(&error) => Vec::new(),

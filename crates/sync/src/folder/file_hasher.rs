@@ -1,4 +1,4 @@
-//! Hashes a file piece by piece, so that other work goes on between the pieces.
+//! Hashes a file in small steps, so that other work can run in between.
 
 use std::io;
 use std::ops::Range;
@@ -8,35 +8,35 @@ use super::file_system::FileSystem;
 use super::manifest::Manifest;
 use crate::merge::ChunkId;
 
-/// Hashes a file on a disk.
+/// Splits a file on a disk into chunks, and hashes the chunks.
 ///
-/// To find where chunks end takes longer than to hash them. So it tries the chunks of the content that the file had before: where one begins,
-/// and the same bytes follow, it ends as well.
+/// Finding chunk boundaries is slower than hashing. The hasher therefore first tries the chunks of the previous version of the file. If the
+/// hash of an old chunk still matches at its position, the old boundary is reused.
 #[derive(Debug)]
 pub struct FileHasher {
     hasher: Hasher,
     size: u64,
-    /// Where the file has no hole, as far as that is known.
+    /// The current byte range that is known to contain no hole.
     data: Range<u64>,
-    /// The chunks before, each with where it began.
+    /// The chunks of the previous version: offset, id and length.
     old: Vec<(u64, ChunkId, u32)>,
     old_size: u64,
 }
 
 impl FileHasher {
-    /// For a file of so many bytes, and what was in it before, if that is known.
+    /// Creates a hasher for a file of `size` bytes. `old` is the manifest of the previous version, or empty if that version is unknown.
     pub fn new(size: u64, old: &Manifest) -> Self {
         let old_size = old.size();
         let is_of_use = size > WHOLE && old_size > WHOLE && Hasher::cuts_alike(size, old_size);
         let old = old.ranges().filter(|_| is_of_use).map(|(chunk, at)| (at.start, chunk, (at.end - at.start) as u32));
-        let data = 0..if size <= WHOLE { size } else { 0 }; // it does not pay to look for holes in small ones
+        let data = 0..if size <= WHOLE { size } else { 0 }; // small files are not worth a search for holes
         Self { hasher: Hasher::new(size), size, data, old: old.collect(), old_size }
     }
 
-    /// Takes a piece, one buffer or one chunk long, and the hole before it. False once there is no more.
+    /// Hashes the next buffer or chunk, and any hole before it. Returns false at the end of the file.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn work<F: FileSystem>(&mut self, disk: &F, file: &F::File, buffer: &mut [u8]) -> io::Result<bool> {
         if self.hasher.at() >= self.data.end && self.hasher.at() < self.size {
             self.data = match disk.next_data(file, self.hasher.at())? {
@@ -68,7 +68,7 @@ impl FileHasher {
         Ok(read > 0)
     }
 
-    /// The old chunk that began here: so far from the beginning, or so far from the end.
+    /// Returns the old chunk that started at the current offset, measured from either the start or the end of the file.
     fn expected(&self) -> Option<(ChunkId, u32)> {
         let at = self.hasher.at();
         if !self.hasher.is_between_chunks() || self.old.is_empty() {
@@ -78,18 +78,18 @@ impl FileHasher {
         let found = starts.into_iter().flatten().find_map(|at| self.old.binary_search_by_key(&at, |old| old.0).ok());
         let (start, chunk, len) = self.old[found?];
         let end = at + u64::from(len);
-        // The last chunk ended with the file, and does so only there.
+        // The last old chunk ended only because the file ended, so it can be reused only at the end of the new file.
         let ends_alike = start + u64::from(len) < self.old_size || end == self.size;
         (ends_alike && end <= self.data.end.min(self.size)).then_some((chunk, len))
     }
 
-    /// The chunks. None when the file was longer or shorter than it was to be.
+    /// Returns the manifest, or `None` if the file did not have the expected size.
     pub fn finish(self) -> Option<Manifest> {
         self.hasher.finish()
     }
 }
 
-/// The hash of these bytes of a file, if it has them.
+/// Returns the hash of a byte range of a file, or `None` if the file is too short.
 fn hash<F: FileSystem>(disk: &F, file: &F::File, range: Range<u64>, buffer: &mut [u8]) -> io::Result<Option<ChunkId>> {
     let (mut chunk, mut at) = (blake3::Hasher::new(), range.start);
     while at < range.end {
@@ -113,7 +113,7 @@ mod tests {
     use crate::folder::Disk;
     use crate::merge::RelPath;
 
-    /// How many pieces it took, and what came out.
+    /// Hashes a file, and returns the number of steps and the manifest.
     fn hash_file(disk: &Disk, file: &std::fs::File, size: u64, old: &Manifest) -> (u32, Option<Manifest>) {
         let (mut hasher, mut buffer, mut pieces) = (FileHasher::new(size, old), vec![0; 100_000], 0);
         while hasher.work(disk, file, &mut buffer).unwrap() {
@@ -126,7 +126,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn what_was_in_a_file_before_changes_nothing_but_the_time_it_takes(
+        fn reusing_old_chunks_does_not_change_manifest(
             edits in proptest::collection::vec((0..1_200_000usize, 0..3000usize, 0..3000usize), 0..4),
             cut in prop_oneof![Just(0), 0..300_000usize],
         ) {
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn holes_of_a_file_are_not_read() {
+    fn holes_in_sparse_file_are_not_read() {
         let place = TempDir::new().unwrap();
         let disk = Disk::open(place.path()).unwrap();
         let file = disk.create(&RelPath::new("holes").unwrap()).unwrap();

@@ -1,4 +1,4 @@
-//! What is asked of a directory on a disk, and of a simulated one.
+//! The interface to a synchronised directory, on a real or a simulated disk.
 
 use std::io;
 use std::ops::Range;
@@ -6,28 +6,30 @@ use std::ops::Range;
 use crate::merge::{RelPath, WallTime};
 use netbelt_machines::mutant;
 
-/// How much is copied at a time where the file system does not copy by itself.
+/// The buffer size for copies that the file system cannot perform itself.
 const COPY: usize = 256 * 1024;
 
-/// A directory, with all that is below it. Paths are relative to it; what is private to sync-peer ([`RelPath::private`]) is in it as well.
+/// Operations on a directory tree. All paths are relative to its root, including sync-peer's own files ([`RelPath::private`]).
 ///
-/// No symbolic link is ever followed, neither on the way nor at the end: one on the way is no directory.
+/// No operation follows a symbolic link, in any component of a path. A link in place of a parent directory causes `NotADirectory`.
 ///
 /// # Errors
-/// Those of the system, with its numbers, in the simulation as well. [`is_absent`] tells which of them say that nothing is there. All others
-/// say nothing about what is there: who takes one for an absence deletes the files of everybody.
+/// All operations return the error codes of the operating system, also in the simulation. Only an error for which [`is_absent`] returns
+/// true means that the path does not exist. Treating any other error as a missing file would delete the file on all peers.
 pub trait FileSystem {
-    /// An open file. It stays open until it is dropped, under whatever name it is then, or under none.
+    /// An open file. The handle stays valid until it is dropped, even if the file is renamed or removed.
     type File;
 
-    /// All that is in a directory, by name, `.sync` included: all of it, or an error. What is renamed meanwhile may be missing under both
-    /// names, so look again before you say that something is gone. `NotFound` if a name on the way has another spelling on the disk.
+    /// Returns all entries of a directory, including `.sync`, sorted by name. Never returns a partial list after an error.
+    ///
+    /// An entry that is renamed during the call may be missing under both names, so check again before treating an entry as deleted.
+    /// Returns `NotFound` if a component of `directory` has another spelling on the disk.
     fn list(&self, directory: &RelPath) -> io::Result<Vec<(Box<[u8]>, Stat)>>;
 
-    /// Returns what is at a path. If the file system ignores case, the name can have another spelling there.
+    /// Returns the metadata of a path. If the file system ignores case, the name on the disk may have another spelling.
     fn stat(&self, path: &RelPath) -> io::Result<Stat>;
 
-    /// Returns what is at a path, if there is anything with exactly this name.
+    /// Returns the metadata of a path, or `None` if no entry has exactly this name.
     fn find(&self, path: &RelPath) -> io::Result<Option<Stat>> {
         match self.stat(path) {
             Err(error) if is_absent(&error) => Ok(None),
@@ -36,113 +38,108 @@ pub trait FileSystem {
         }
     }
 
-    /// Returns true if the directories contain exactly the names in this path. If the file system ignores case, they may contain other
-    /// spellings of these names.
+    /// Returns true if each component of `path` has exactly this spelling on the disk, even if the file system ignores case.
     fn has_spelling(&self, path: &RelPath) -> io::Result<bool>;
 
-    /// Forgets the names in directories. Users may have changed them since the last piece of work.
+    /// Clears the cache of directory listings, because users may have changed the directories since the last work step.
     fn forget_names(&self) {}
 
-    /// What a symbolic link says.
     fn read_link(&self, path: &RelPath) -> io::Result<Box<[u8]>>;
 
-    /// Opens a file to read it. What is no regular file is `InvalidInput`; a FIFO keeps nobody waiting.
+    /// Opens a file for reading. Returns `InvalidInput` if it is not a regular file. Does not block on a FIFO.
     fn open(&self, path: &RelPath) -> io::Result<Self::File>;
 
-    /// Makes a file, to be written and read; only its owner can open it. `AlreadyExists` if there is anything.
+    /// Creates a file with mode 0600, and opens it for reading and writing. Returns `AlreadyExists` if the path exists.
     fn create(&self, path: &RelPath) -> io::Result<Self::File>;
 
-    /// Opens a file below `.sync` to read and write it.
+    /// Opens a file below `.sync` for reading and writing.
     fn open_to_write(&self, path: &RelPath) -> io::Result<Self::File>;
 
-    /// What an open file is now.
     fn stat_file(&self, file: &Self::File) -> io::Result<Stat>;
 
-    /// Reads from there on; less than the buffer holds only at the end of the file.
+    /// Reads at `offset`. Fills the whole buffer, except at the end of the file.
     fn read_at(&self, file: &Self::File, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
 
-    /// Writes all of it there. The file grows where it has to.
+    /// Writes all of `bytes` at `offset`, and extends the file if necessary.
     fn write_at(&self, file: &Self::File, bytes: &[u8], offset: u64) -> io::Result<()>;
 
-    /// Cuts a file, or makes it longer by a hole.
+    /// Truncates a file, or extends it with a hole.
     fn set_len(&self, file: &Self::File, len: u64) -> io::Result<()>;
 
-    /// Whether somebody has the file open to write it, or may have.
+    /// Returns true if a process has the file open for writing, or if the check fails.
     fn has_writer(&self, _file: &Self::File) -> bool {
         false
     }
 
-    /// The same for several files, in their order.
+    /// Returns the result of `has_writer` for each file.
     fn have_writers(&self, files: &[Self::File]) -> Vec<bool> {
         files.iter().map(|file| self.has_writer(file)).collect()
     }
 
-    /// The next bytes from there on that are not in a hole. All others are zeros, which need not be read.
+    /// Returns the next byte range at or after `offset` that is not a hole. Holes contain only zeros, so the caller need not read them.
     fn next_data(&self, file: &Self::File, offset: u64) -> io::Result<Option<Range<u64>>>;
 
-    /// Copies a part of a file to another one. Many file systems let both share the disk's blocks.
+    /// Copies a byte range to another file. On many file systems, both files then share the same disk blocks.
     fn copy(&self, from: &Self::File, range: Range<u64>, to: &Self::File, offset: u64) -> io::Result<()> {
         copy_by_hand(self, from, range, to, offset)
     }
 
-    /// Makes an empty file a copy of another one with the same blocks, which takes no space. Many file systems cannot do this.
+    /// Makes the empty file `to` a reflink copy of `from`, which uses no additional space. Many file systems do not support this.
     fn share(&self, _from: &Self::File, _to: &Self::File) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Gives a file its permissions (0 to 0o777, the rest is ignored) and its time.
+    /// Sets the permissions and the modification time of a file. Ignores mode bits above 0o777.
     fn set_attributes(&self, file: &Self::File, mode: u32, mtime: WallTime) -> io::Result<()>;
 
-    /// Gives what is at a path its permissions (0 to 0o777, the rest is ignored). A file that gave a program its owner's rights does so no
-    /// longer; a directory keeps the bits that say who owns and removes what is in it.
+    /// Sets the permissions of a path, and ignores mode bits above 0o777. A file loses its setuid, setgid and sticky bits. A directory
+    /// keeps them.
     fn set_mode(&self, path: &RelPath, mode: u32) -> io::Result<()>;
 
-    /// Gives what is at a path its time, a symbolic link included. The file system may round it.
+    /// Sets the modification time of a path, which may be a symbolic link. The file system may round the time.
     fn set_mtime(&self, path: &RelPath, mtime: WallTime) -> io::Result<()>;
 
-    /// Gives a new version of a file what is not synchronised: the owner, the access control list and the extended attributes of the old
-    /// version. If the system does not permit it, the new version stays as it is.
+    /// Copies the metadata that is not synchronised from the old version of a file to the new version: the owner, the access control list
+    /// and the extended attributes. Ignores errors such as missing permissions.
     fn copy_unsynchronised(&self, _old: &RelPath, _new: &RelPath) {}
 
-    /// Begins to write a file's content, so that [`Self::sync`] has less to do later. It promises nothing.
+    /// Starts to flush a file in the background, so that a later [`Self::sync`] is faster. Does not guarantee durability.
     fn begin_sync(&self, _file: &Self::File) {}
 
-    /// Makes a file's content durable, with its permissions and its time: without these, a power cut would leave an edit that nobody made.
-    /// Its name is another matter: [`Self::sync_directory`].
+    /// Makes the content, permissions and modification time of a file durable. Lost metadata would look like a user's edit after a power
+    /// failure. The name of the file becomes durable only with [`Self::sync_directory`].
     fn sync(&self, file: &Self::File) -> io::Result<()>;
 
-    /// Makes the names in a directory durable, not those below them.
+    /// Makes the names in a directory durable. Does not include subdirectories.
     fn sync_directory(&self, directory: &RelPath) -> io::Result<()>;
 
-    /// Makes all durable that is on the root's file system.
+    /// Makes all data on the file system of the root durable.
     fn sync_all(&self) -> io::Result<()>;
 
-    /// Makes a directory with these permissions, whatever the process's umask.
+    /// Creates a directory with exactly these permissions, regardless of the umask.
     fn make_directory(&self, path: &RelPath, mode: u32) -> io::Result<()>;
 
-    /// Makes a symbolic link.
     fn make_symlink(&self, path: &RelPath, target: &[u8]) -> io::Result<()>;
 
-    /// Swaps what is at two paths, at one blow. `Unsupported` where the file system cannot: move the one away with [`Self::rename_new`],
-    /// and the other to its place.
+    /// Swaps two paths atomically. If the file system returns `Unsupported`, the caller must use [`Self::rename_new`] twice instead.
     fn exchange(&self, a: &RelPath, b: &RelPath) -> io::Result<()>;
 
-    /// Moves something to where nothing is, or else `AlreadyExists`. Another spelling of the name counts if the file system ignores case.
+    /// Renames an entry, or returns `AlreadyExists` if `to` exists. If the file system ignores case, another spelling of `to` also causes
+    /// this error.
     fn rename_new(&self, from: &RelPath, to: &RelPath) -> io::Result<()>;
 
-    /// Moves something, and removes the file that was there.
+    /// Renames an entry, and overwrites any file at `to`.
     fn rename_over(&self, from: &RelPath, to: &RelPath) -> io::Result<()>;
 
-    /// Removes what is no directory.
+    /// Removes a file, a link or any other entry that is not a directory.
     fn remove_file(&self, path: &RelPath) -> io::Result<()>;
 
-    /// Removes an empty directory.
     fn remove_directory(&self, path: &RelPath) -> io::Result<()>;
 
-    /// How many bytes this user can still write.
+    /// Returns the free space that is available to this user, in bytes.
     fn space(&self) -> io::Result<u64>;
 
-    /// Does something in a directory, even if its owner may not write into it (0555): then the directory gets its mode back.
+    /// Runs `act`, which writes into `directory`. If the directory is read-only (such as 0555), makes it writable temporarily.
     fn write_into<T>(&self, directory: &RelPath, act: impl Fn() -> io::Result<T>) -> io::Result<T> {
         const ALL: u32 = 0o700;
         match act() {
@@ -161,18 +158,18 @@ pub trait FileSystem {
     }
 }
 
-/// Whether an error says that nothing is at the path. What follows from that is certain only below a directory that could be listed.
+/// Returns true if the error means that the path does not exist. The result is reliable only if the parent directory can be listed.
 pub fn is_absent(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
         || mutant!("sync_error_taken_for_absence") && matches!(error.raw_os_error(), Some(5 | 13))
 }
 
-/// Something else was asked for as a file.
+/// Returns the error for an attempt to open an entry that is not a regular file.
 pub(crate) fn not_a_file() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidInput, "it is not a regular file")
 }
 
-/// Reads and writes, piece by piece.
+/// Copies a byte range with ordinary reads and writes.
 pub(super) fn copy_by_hand<F: FileSystem + ?Sized>(
     disk: &F,
     from: &F::File,
@@ -194,37 +191,32 @@ pub(super) fn copy_by_hand<F: FileSystem + ?Sized>(
     Ok(())
 }
 
-/// What something on a disk is, without its content.
+/// The metadata of an entry on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stat {
-    /// What kind of thing.
     pub kind: Kind,
-    /// Length in bytes. Of directories it means nothing.
+    /// Length in bytes. Has no meaning for a directory.
     pub size: u64,
-    /// Permissions, with the bits beyond 0o777.
+    /// Permission bits, including the setuid, setgid and sticky bits.
     pub mode: u32,
-    /// When the content was last modified, as far as anybody says.
+    /// Modification time of the content. Programs can set it to any value.
     pub mtime: WallTime,
-    /// When anything about it last changed. Nobody can set it.
+    /// Time of the last change of the content or metadata. Programs cannot set it.
     pub ctime: WallTime,
-    /// Which one it is on its device, whatever its name. No later one has the same number, if the file system says when it was born.
+    /// Identifies the file on its device, even after a rename. If the file system reports birth times, the value is never reused.
     pub inode: u64,
-    /// The file system that it is on. The top of a mounted one has a number of its own: what is below it may be on the same device as what is
-    /// beside it (a bind mount).
+    /// Identifies the file system. A mount point gets a special value, because a bind mount can have the same device number as its parent.
     pub device: u64,
-    /// How many names it has.
+    /// Number of hard links.
     pub links: u64,
 }
 
-/// What there is on disks.
+/// The type of an entry on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A regular file.
     File,
-    /// A directory.
     Directory,
-    /// A symbolic link.
     Symlink,
-    /// What is not synchronised, as it is told: "a FIFO", "a socket", "a device".
+    /// A type that is not synchronised, with its description for messages: "a FIFO", "a socket" or "a device".
     Other(&'static str),
 }

@@ -1,6 +1,7 @@
-//! What stays on this peer: rules in the syntax of `.gitignore`.
+//! Ignore rules in the syntax of `.gitignore`. Ignored paths are not synchronised.
 //!
-//! `.syncignore` at the root is for all peers, and synchronised itself. `.sync/ignore` is for this one alone, and has the last word.
+//! The file `.syncignore` in the root applies to all peers, and is itself synchronised. The file `.sync/ignore` applies only to this peer,
+//! and takes precedence.
 
 use std::ffi::OsStr;
 use std::io;
@@ -12,24 +13,24 @@ use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use super::file_system::{FileSystem, Kind};
 use crate::merge::RelPath;
 
-/// The rules for all.
+/// The file with the rules for all peers.
 const SHARED: &str = ".syncignore";
 
-/// No file of rules has more bytes.
+/// The maximum size of an ignore file, in bytes.
 const LONGEST: u64 = 256 * 1024;
 
-/// Rules that say what is not synchronised.
+/// Rules that exclude paths from the synchronisation.
 #[derive(Clone, Debug)]
 pub struct IgnoreRules(Gitignore);
 
 impl IgnoreRules {
-    /// Below `.sync`: the rules for this peer alone.
+    /// The file in `.sync` with the rules for this peer only.
     pub(super) const OWN: &str = "ignore";
 
-    /// Reads both files, either of which may be missing. With the rules come the lines that are none, each with what is wrong.
+    /// Reads both ignore files, either of which may be missing. Returns the rules, and an error message for each invalid line.
     ///
     /// # Errors
-    /// When a file cannot be read, or is too long. Keep to the rules that were: without them, all that was ignored would be published.
+    /// Fails if a file is unreadable or too large. The caller must then keep the old rules, or else it would publish all ignored files.
     pub fn read<F: FileSystem>(disk: &F) -> io::Result<(Self, Vec<String>)> {
         let (mut rules, mut wrong) = (GitignoreBuilder::new(""), Vec::new());
         for path in [RelPath::new(SHARED).expect("it is a name"), RelPath::private(Self::OWN)] {
@@ -58,22 +59,22 @@ impl IgnoreRules {
         Ok((Self(rules.build().map_err(io::Error::other)?), wrong))
     }
 
-    /// Whether this is the file with everybody's rules, which is synchronised like any other.
+    /// Returns true if `path` is `.syncignore`, which is synchronised like any other file.
     pub fn are_at(path: &RelPath) -> bool {
         path.as_bytes() == SHARED.as_bytes()
     }
 
-    /// Whether a path stays here, by itself or with a directory that it is in.
+    /// Returns true if the path or one of its parent directories is ignored.
     pub fn is_ignored(&self, path: &RelPath, is_directory: bool) -> bool {
         self.why(path, is_directory).is_some()
     }
 
-    /// The rule by which a path stays here, and the file that it is in. None if it is synchronised.
+    /// Returns the rule that ignores `path`, and the file that contains the rule. Returns `None` if the path is synchronised.
     pub fn why(&self, path: &RelPath, is_directory: bool) -> Option<(&str, &Path)> {
         if self.0.is_empty() || path.as_bytes() == SHARED.as_bytes() {
             return None;
         }
-        // As for git, nothing comes back from an ignored directory: so the outermost decides.
+        // As in git, no rule can re-include a path inside an ignored directory, so the outermost match decides.
         let directories = path.ancestors().filter(|path| !path.is_root()).map(|path| (path, true));
         let rules = [(path.clone(), is_directory)].into_iter().chain(directories).filter_map(|(path, is_directory)| {
             let decided = self.0.matched(OsStr::from_bytes(path.as_bytes()), is_directory);
@@ -103,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_mean_what_they_mean_to_git() {
+    fn rules_have_gitignore_semantics() {
         let shared =
             b"# none\r\n*.o\r\n!keep.o\n/target/\ndocs/*.html\nbuild/**/tmp\n\\#odd\ncache\n!cache/wanted\n.*\n";
         let (rules, wrong) = IgnoreRules::read(&disk_with(shared, b"*.iso\n!important.o")).unwrap();
@@ -134,14 +135,14 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_no_rule_is_told_and_the_others_hold() {
+    fn invalid_line_is_reported_and_other_rules_apply() {
         let (rules, wrong) = IgnoreRules::read(&disk_with(b"a\n[z-a]\n\xff\nc", b"")).unwrap();
         assert!(wrong[0].starts_with(".syncignore, line 2: ") && wrong[1].contains("line 3"), "{wrong:?}");
         assert!(["a", "c"].iter().all(|name| rules.is_ignored(&path(name), false)));
     }
 
     #[test]
-    fn without_its_rules_nothing_is_said_to_be_synchronised() {
+    fn oversized_or_unreadable_ignore_file_is_an_error() {
         let disk = disk_with(&vec![b'a'; LONGEST as usize + 1], b"");
         assert!(IgnoreRules::read(&disk).unwrap_err().to_string().contains(SHARED));
         disk.set_error(path(SHARED), Some(rustix::io::Errno::IO));

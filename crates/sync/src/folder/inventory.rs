@@ -1,4 +1,4 @@
-//! What the store holds, since when, and what of it can go.
+//! Garbage collection for the store: lists its files, and selects the files to remove.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -8,21 +8,20 @@ use super::manifest::content_of;
 use super::store::{CHUNKS, FILES, MANIFESTS, Store, contents_in, directories, place, remove};
 use crate::merge::{ContentId, RelPath, WallTime};
 
-/// A list of all that is in the store. It is made directory by directory, so that other work goes on between them.
+/// A list of all files in the store. The list is built one directory at a time, so that other work can run in between.
 #[derive(Debug)]
 pub struct Inventory {
     left: Vec<(&'static str, RelPath)>,
     items: Vec<Item>,
 }
 
-/// Something in the store.
+/// A chunk, whole file or manifest in the store.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Item {
-    /// When it got there, or was last needed.
+    /// Time at which the item entered the store or was last renewed.
     pub since: WallTime,
     kind: &'static str,
     content: ContentId,
-    /// How many bytes it has.
     pub bytes: u64,
 }
 
@@ -34,10 +33,10 @@ impl Default for Inventory {
 }
 
 impl Inventory {
-    /// Looks at one more directory. False once all have been looked at.
+    /// Lists the next directory. Returns false if no directory is left.
     ///
     /// # Errors
-    /// When it cannot be listed.
+    /// Fails if the directory cannot be listed.
     pub fn work<F: FileSystem>(&mut self, disk: &F) -> io::Result<bool> {
         let Some((kind, directory)) = self.left.last() else { return Ok(false) };
         let contents = contents_in(disk, directory)?.into_iter();
@@ -46,7 +45,7 @@ impl Inventory {
         Ok(true)
     }
 
-    /// How many bytes there are.
+    /// Returns the total size of the listed items.
     pub fn bytes(&self) -> u64 {
         self.items.iter().map(|item| item.bytes).sum()
     }
@@ -55,7 +54,7 @@ impl Inventory {
     ///
     /// A content that is larger than `max_bytes` by itself is removed first. Otherwise, all others would have to make room for it.
     ///
-    /// What the `needed` contents consist of stays, and of which chunks those consist that are in the tree.
+    /// The result excludes all parts of the `needed` contents, and the manifests of contents that are in the tree.
     ///
     /// # Errors
     /// When the disk fails.
@@ -110,7 +109,7 @@ impl Store {
         Ok(are_open)
     }
 
-    /// Removes what is to go.
+    /// Removes an item from the store.
     ///
     /// # Errors
     /// When the disk fails.

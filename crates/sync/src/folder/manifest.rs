@@ -1,4 +1,4 @@
-//! Of which chunks a content consists.
+//! A manifest lists the chunks of a content.
 //!
 //! The id of a content is the hash of the ids of its chunks, so that each file is hashed only once.
 
@@ -10,10 +10,10 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::merge::{ChunkId, ContentId};
 use netbelt_machines::wire::{Wire, WireError};
 
-/// No chunk has more bytes than this.
+/// The maximum size of a chunk, in bytes.
 pub const MAX_CHUNK: u32 = 4 << 20;
 
-/// The content that has this chunk and no other.
+/// Returns the id of the content that consists of only this chunk.
 pub fn content_of(chunk: ChunkId) -> ContentId {
     ContentId(blake3::hash(&chunk.0).into())
 }
@@ -21,23 +21,21 @@ pub fn content_of(chunk: ChunkId) -> ContentId {
 /// The chunks of a content, in order, each with its length in bytes.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Manifest {
-    /// Id and length.
     pub chunks: Vec<(ChunkId, u32)>,
 }
 
-/// What makes a new manifest of an old one. After one edit that is a chunk or two, however large the file.
+/// A delta between two manifests. After a single edit, the delta has only one or two chunks, regardless of the file size.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// So many chunks stay at the beginning.
+    /// Number of unchanged chunks at the start.
     pub beginning: u32,
-    /// So many chunks stay at the end.
+    /// Number of unchanged chunks at the end.
     pub end: u32,
-    /// What is between them now.
+    /// The new chunks between the unchanged start and end.
     pub between: Manifest,
 }
 
 impl Manifest {
-    /// The id of the content.
     pub fn content(&self) -> ContentId {
         let mut all = blake3::Hasher::new();
         for (chunk, _) in &self.chunks {
@@ -46,12 +44,12 @@ impl Manifest {
         ContentId(all.finalize().into())
     }
 
-    /// How many bytes the content has.
+    /// Returns the size of the content in bytes.
     pub fn size(&self) -> u64 {
         self.chunks.iter().map(|(_, len)| u64::from(*len)).sum()
     }
 
-    /// Each chunk with where its bytes are.
+    /// Returns each chunk with its byte range in the content.
     pub fn ranges(&self) -> impl Iterator<Item = (ChunkId, Range<u64>)> {
         self.chunks.iter().scan(0, |end, (chunk, len)| {
             let start = *end;
@@ -60,7 +58,7 @@ impl Manifest {
         })
     }
 
-    /// What makes `new` of this one.
+    /// Returns the delta from this manifest to `new`.
     pub fn difference(&self, new: &Self) -> Difference {
         let same = |pair: &(&(ChunkId, u32), &(ChunkId, u32))| pair.0 == pair.1;
         let beginning = self.chunks.iter().zip(&new.chunks).take_while(same).count();
@@ -70,7 +68,7 @@ impl Manifest {
         Difference { beginning: beginning as u32, end: end as u32, between }
     }
 
-    /// The new manifest. None when the difference is to a longer one than this.
+    /// Applies a delta. Returns `None` if the delta keeps more chunks than this manifest has.
     pub fn patched(&self, difference: &Difference) -> Option<Self> {
         let (beginning, end) = (difference.beginning as usize, difference.end as usize);
         let rest = self.chunks.get(beginning..)?;
@@ -79,14 +77,14 @@ impl Manifest {
     }
 }
 
-/// There may be a million chunks.
+/// Prints only a summary, because a manifest can have a million chunks.
 impl fmt::Debug for Manifest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?} with {} chunks, {} bytes", self.content(), self.chunks.len(), self.size())
     }
 }
 
-/// 35 bytes a chunk: its id, and its length in three.
+/// Encodes each chunk in 35 bytes: 32 for its id, and 3 for its length.
 impl Wire for Manifest {
     fn encode(&self, out: &mut BytesMut) {
         out.reserve(35 * self.chunks.len());
@@ -143,7 +141,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_difference_makes_the_new_one_of_the_old_one(old in manifest(), new in manifest()) {
+        fn patching_old_manifest_with_difference_gives_new_one(old in manifest(), new in manifest()) {
             let difference = old.difference(&new);
             prop_assert_eq!(old.patched(&difference), Some(new.clone()));
             prop_assert_eq!(Difference::decode(encoded(&difference)), Ok(difference));
@@ -151,7 +149,7 @@ mod tests {
         }
 
         #[test]
-        fn no_bytes_and_no_difference_of_a_stranger_do_harm(
+        fn arbitrary_bytes_and_differences_cause_no_panic(
             bytes in proptest::collection::vec(any::<u8>(), 0..100), old in manifest(), beginning: u32, end: u32,
         ) {
             let _ = Manifest::decode(bytes.clone().into());
@@ -163,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_has_a_length_within_the_limit() {
+    fn decode_rejects_empty_and_oversized_chunks() {
         for (len, good) in [(0, false), (1, true), (MAX_CHUNK, true), (MAX_CHUNK + 1, false)] {
             let manifest = Manifest { chunks: vec![(ChunkId([7; 32]), len)] };
             assert_eq!(Manifest::decode(encoded(&manifest)).is_ok(), good, "{len}");

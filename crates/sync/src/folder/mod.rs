@@ -1,9 +1,10 @@
-//! A directory on a disk, as the synchronisation sees it.
+//! Access to a synchronised directory on a disk.
 //!
-//! - [`FileSystem`]: what is asked of a disk, with [`Disk`], the real one. The simulation has another one.
-//! - [`Hasher`], [`FileHasher`], [`Manifest`]: how a content is cut into chunks and named by them.
-//! - [`Store`], [`Inventory`], [`Contents`]: old contents, which of them can go, and the bytes of any content.
-//! - [`Watcher`]: where something has changed; [`IgnoreRules`]: what is not synchronised.
+//! - [`FileSystem`]: the disk operations that the engine needs. [`Disk`] implements them for a real disk, and the simulator has its own
+//!   disk.
+//! - [`Hasher`], [`FileHasher`], [`Manifest`]: split a content into chunks, and compute its id from the chunks.
+//! - [`Store`], [`Inventory`], [`Contents`]: keep old versions, select the versions to remove, and read any content.
+//! - [`Watcher`] reports changed paths, and [`IgnoreRules`] excludes paths from the synchronisation.
 
 mod chunk;
 mod contents;

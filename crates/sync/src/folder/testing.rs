@@ -1,8 +1,8 @@
-//! What tests of disks share.
+//! Helpers for the tests of disks.
 
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
-/// Runs this without the rights by which root passes over permissions.
+/// Runs `test` without the capabilities that let root bypass file permissions.
 pub(crate) fn as_nobody_special(test: impl FnOnce() + Send) {
     std::thread::scope(|scope| {
         let run = scope.spawn(|| {

@@ -1,9 +1,9 @@
-//! What changes in a directory, as the system tells it (`inotify`).
+//! Watches a directory tree for changes with `inotify`.
 //!
-//! What somebody had open when it was replaced or deleted is watched, too: he may go on writing it.
+//! The old files in the store are watched too, because a program may continue to write to a file that was replaced or deleted.
 //!
-//! Every directory has a watch of its own. Whenever one comes, goes or moves, all watches from there on are made anew and the whole of it is told
-//! as changed: whatever happened before the watch was there is found by who lists it afterwards.
+//! Each directory has its own watch. When a directory is created, removed or moved, the watcher recreates all watches in that subtree, and
+//! reports the whole subtree as changed. The caller then scans the subtree, and so finds the changes from before the watches existed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,8 +20,9 @@ use super::ignore::IgnoreRules;
 use super::store;
 use crate::merge::{ContentId, PRIVATE, RelPath};
 
-/// What is told of a directory. No reads, for hashing would fill the queue by itself, and no single writes: a file is told when it is closed. What is
-/// never closed, and a time that is set alone (`touch -m`), which counts as a write, are found by listing.
+/// The `inotify` events that are watched in user directories. Reads are excluded, because hashing alone would fill the queue. Single writes
+/// are excluded too, so a file is reported when it is closed. Only a scan finds a file that is never closed, or a change of only the mtime
+/// (`touch -m`), which `inotify` treats as a write.
 const EVENTS: WatchFlags = WatchFlags::CLOSE_WRITE
     .union(WatchFlags::CREATE)
     .union(WatchFlags::DELETE)
@@ -29,28 +30,28 @@ const EVENTS: WatchFlags = WatchFlags::CLOSE_WRITE
     .union(WatchFlags::ATTRIB)
     .union(WatchFlags::EXCL_UNLINK);
 
-/// So many bytes of events are read at a time: some thousand events. In tests a few, so that what belongs together is torn apart.
+/// The size of the read buffer, enough for a few thousand events. Tests use a small buffer to split related events across reads.
 const BUFFER: usize = if cfg!(test) { 300 } else { 64 * 1024 };
 
-/// The watch, what happened, and to which name in its directory.
+/// An `inotify` event: the watch descriptor, the event flags, and the file name.
 type Event = (i32, ReadFlags, Option<Vec<u8>>);
 
-/// Where to look again.
+/// A change that the watcher reports.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Change {
-    /// Something is different at this path, or nothing is there any more.
+    /// The entry at this path was created, changed or removed.
     Path(RelPath),
-    /// A file was written and closed there, or moved there.
+    /// A file at this path was closed after a write, or was moved to this path.
     Closed(RelPath),
-    /// Anything may be different at this path and below it.
+    /// The whole subtree at this path may have changed, and must be scanned.
     Tree(RelPath),
-    /// A file was written and closed after it had been replaced or deleted: what is kept under the name of this content.
+    /// A program wrote to a replaced or deleted file, and closed it. The store keeps the file under this content id.
     Old(ContentId),
-    /// What this peer alone ignores is different.
+    /// The local ignore rules in `.sync/ignore` have changed.
     Rules,
 }
 
-/// Watches a directory and all that is below it.
+/// Watches a directory recursively.
 #[derive(Debug)]
 pub struct Watcher {
     inotify: OwnedFd,
@@ -61,10 +62,10 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    /// Watches all directories but those that `is_ignored`. List them afterwards, not before.
+    /// Watches all directories that are not ignored. The caller must scan the directories after this call, or else it may miss changes.
     ///
     /// # Errors
-    /// When the system watches nothing more, or a directory cannot be read.
+    /// Fails if the limit of `inotify` instances is reached, or if a directory cannot be opened or watched.
     pub fn new(disk: &Disk, is_ignored: impl Fn(&RelPath) -> bool) -> io::Result<Self> {
         let inotify = inotify::init(CreateFlags::NONBLOCK | CreateFlags::CLOEXEC).map_err(|error| match error {
             Errno::MFILE => io::Error::new(
@@ -79,12 +80,12 @@ impl Watcher {
         Ok(watcher)
     }
 
-    /// Whether all directories are watched. If not, changes in some are only found by listing.
+    /// Returns true if all directories are watched. Otherwise, only a scan finds the changes in the unwatched directories.
     pub const fn is_complete(&self) -> bool {
         self.is_complete
     }
 
-    /// What to tell the user once not all can be watched, and what he can do. It is said a single time.
+    /// Returns a warning for the user if some directories cannot be watched. Returns the warning only once.
     pub fn warning(&mut self) -> Option<&'static str> {
         let is_new = !self.is_complete && !std::mem::replace(&mut self.is_told, true);
         is_new.then_some(
@@ -92,10 +93,10 @@ impl Watcher {
         )
     }
 
-    /// Waits until something has changed.
+    /// Blocks until an event is available.
     ///
     /// # Errors
-    /// When the system fails.
+    /// Fails if `poll` fails.
     pub fn wait(&self) -> io::Result<()> {
         loop {
             match poll(&mut [PollFd::new(&self.inotify, PollFlags::IN)], None) {
@@ -106,10 +107,10 @@ impl Watcher {
         }
     }
 
-    /// What has changed since the last call; nothing if nothing has. There may be more: the descriptor says so.
+    /// Returns changes since the last call, without blocking. The descriptor stays readable if more events are pending.
     ///
     /// # Errors
-    /// When the system fails to say, or a directory cannot be read.
+    /// Fails if the events cannot be read, or if a directory cannot be opened or watched.
     pub fn changes(&mut self, disk: &Disk, is_ignored: impl Fn(&RelPath) -> bool) -> io::Result<BTreeSet<Change>> {
         let (mut changes, mut moved) = (BTreeSet::new(), BTreeSet::new());
         for (watch, events, name) in self.read()? {
@@ -129,11 +130,11 @@ impl Watcher {
                 }
                 Some(name) => match directory.join(&name) {
                     Ok(path) => path,
-                    Err(_) => continue, // not the user's
+                    Err(_) => continue, // not a valid user path, such as .sync
                 },
             };
             let comes_or_goes = ReadFlags::CREATE | ReadFlags::DELETE | ReadFlags::MOVED_FROM | ReadFlags::MOVED_TO;
-            // One that was closed to this process has no watch yet.
+            // A directory that was unreadable has no watch. A change of its permissions may have made it readable.
             let is_open_now = || events.contains(ReadFlags::ATTRIB) && !self.watches.contains_key(&path);
             if events.intersects(ReadFlags::UNMOUNT | ReadFlags::IGNORED)
                 || events.contains(ReadFlags::ISDIR) && (events.intersects(comes_or_goes) || is_open_now())
@@ -148,7 +149,7 @@ impl Watcher {
         let closed =
             |change: &Change| matches!(change, Change::Path(path) if changes.contains(&Change::Closed(path.clone())));
         changes = changes.iter().filter(|change| !closed(change)).cloned().collect();
-        // First all old watches end, then new ones begin: where two directories have changed places, each still has the watch of the other.
+        // Remove all old watches before adding new ones. If two directories were swapped, each path still has the watch of the other.
         moved.iter().for_each(|path| self.unwatch(path));
         let mut last = None;
         for path in moved {
@@ -164,7 +165,7 @@ impl Watcher {
         Ok(changes)
     }
 
-    /// The events that are there.
+    /// Reads one buffer of pending events.
     fn read(&self) -> io::Result<Vec<Event>> {
         let (mut buffer, mut events) = (Vec::with_capacity(BUFFER), Vec::new());
         let mut reader = Reader::new(&self.inotify, buffer.spare_capacity_mut());
@@ -184,7 +185,7 @@ impl Watcher {
         }
     }
 
-    /// Watches a directory, then looks for those in it.
+    /// Watches a directory recursively. Adds each watch before it lists the directory, so that no new subdirectory is missed.
     fn watch(&mut self, disk: &Disk, path: RelPath, is_ignored: &impl Fn(&RelPath) -> bool) -> io::Result<()> {
         let mut next = vec![path];
         if next[0].is_root() {
@@ -204,13 +205,13 @@ impl Watcher {
                 {
                     return Err(error);
                 }
-                Err(_) => continue, // it has gone, or who lists it will say what is wrong with it
+                Err(_) => continue, // the directory was removed, or the scan will report the error
             };
-            // By its descriptor: a path could lead elsewhere by now.
+            // Watch through the descriptor, because the path may already refer to another directory.
             let itself = format!("/proc/self/fd/{}", directory.as_raw_fd());
             match inotify::add_watch(&self.inotify, itself, events) {
                 Ok(watch) => {
-                    // It may have been moved here from another place, which is still to be told.
+                    // The directory may still be registered under its old path, if the event for its move is still pending.
                     if let Some(before) = self.directories.insert(watch, path.clone()) {
                         self.watches.remove(&before);
                     }
@@ -240,23 +241,23 @@ impl Watcher {
         Ok(())
     }
 
-    /// Ends the watches from a path on.
+    /// Removes the watches at and below `path`.
     fn unwatch(&mut self, path: &RelPath) {
         let below = self.watches.range(path..).take_while(|(at, _)| *at == path || at.is_below(path));
         for (path, watch) in below.map(|(path, watch)| (path.clone(), *watch)).collect::<Vec<_>>() {
             self.watches.remove(&path);
             self.directories.remove(&watch);
-            let _ = inotify::remove_watch(&self.inotify, watch); // gone by itself, if its directory is
+            let _ = inotify::remove_watch(&self.inotify, watch); // the kernel has already removed the watch of a deleted directory
         }
     }
 }
 
-/// Whether it is `.sync` itself.
+/// Returns true if `directory` is `.sync` itself.
 fn is_home(directory: &RelPath) -> bool {
     directory.as_bytes() == PRIVATE
 }
 
-/// It can be read when something has changed.
+/// The descriptor becomes readable when an event is pending.
 impl AsFd for Watcher {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.inotify.as_fd()
@@ -277,7 +278,7 @@ mod tests {
         RelPath::new(text.as_bytes().to_vec()).unwrap()
     }
 
-    /// What somebody knows of a directory who lists it once and then looks where he is told to.
+    /// A model of the directory, which is built by one full scan and then updated only at the reported paths.
     type Known = BTreeMap<RelPath, (Kind, u32, u64, Option<(u64, i64)>)>;
 
     fn note(known: &mut Known, path: &RelPath, stat: &Stat) {
@@ -308,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn who_looks_where_he_is_told_knows_all() {
+    fn rescanning_reported_paths_finds_all_changes() {
         let place = TempDir::new().unwrap();
         let calls = proptest::collection::vec((call(), prop::bool::weighted(0.1)), 1..60);
         proptest!(ProptestConfig::with_cases(200), |(calls in calls)| {
@@ -338,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_watched_where_it_is_now_even_if_its_move_is_told_late() {
+    fn moved_directory_stays_watched_if_move_event_is_late() {
         let place = TempDir::new().unwrap();
         std::fs::create_dir_all(place.path().join("a/moved")).unwrap();
         let disk = Disk::open(place.path()).unwrap();
@@ -362,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn neither_what_is_ignored_nor_what_is_private_is_watched() {
+    fn ignored_and_private_paths_are_not_reported() {
         let place = TempDir::new().unwrap();
         for name in [".sync/tmp", "a/.sync", "a/ignored/b", "a/b"] {
             std::fs::create_dir_all(place.path().join(name)).unwrap();
@@ -380,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_queue_means_that_all_may_have_changed() {
+    fn queue_overflow_reports_whole_tree_as_changed() {
         let place = TempDir::new().unwrap();
         let disk = Disk::open(place.path()).unwrap();
         let mut watcher = Watcher::new(&disk, |_| false).unwrap();

@@ -7,16 +7,15 @@ use rustix::fs::{Gid, Uid, XattrFlags, fchown, fgetxattr, flistxattr, fsetxattr}
 
 /// Linux limits the names of all attributes of a file, and the value of each, to this size.
 const MOST: usize = 64 * 1024;
-/// Attributes that belong to the file and not to one content of it. A capability, for example, must not pass to a new content.
+/// Prefixes of the attributes that a new version of a file inherits. Others, such as capabilities, must not pass to a new content.
 const KEPT: [&[u8]; 3] = [b"user.", b"system.posix_acl_access\0", b"security.selinux\0"];
 
-/// Gives a new version of a file the owner, the access control list and the attributes of the old version. What the system does not permit stays
-/// as it is.
+/// Copies the owner, the access control list and the extended attributes from `old` to `new`. Ignores errors such as missing permissions.
 pub(super) fn copy(old: &File, new: &File) {
     if let (Ok(before), Ok(now)) = (old.metadata(), new.metadata()) {
         let group = (before.gid() != now.gid()).then(|| Gid::from_raw(before.gid()));
         if before.uid() != now.uid() && fchown(new, Some(Uid::from_raw(before.uid())), group).is_ok() {
-            // The owner includes the group.
+            // This call has also set the group.
         } else if group.is_some() {
             let _ = fchown(new, None, group);
         }

@@ -1,7 +1,7 @@
-//! A real directory.
+//! The implementation of `FileSystem` for a real directory.
 //!
-//! A path goes to the system as it is, relative to the root, and the system sees to it that no symbolic link is on the way (`openat2`).
-//! Calls that know no such rule, to rename or remove for instance, get the directory and a name in it.
+//! Paths are passed to `openat2` relative to the root, and the kernel rejects symbolic links in them. System calls without this option,
+//! such as rename and unlink, get an open parent directory and a single name.
 
 mod attributes;
 mod flusher;
@@ -30,36 +30,36 @@ use spelling::Spelling;
 use super::file_system::{FileSystem, Kind, Stat, copy_by_hand, is_absent, not_a_file};
 use crate::merge::{PRIVATE, RelPath, WallTime};
 
-/// A system call takes paths of so many bytes.
+/// The maximum path length that a system call accepts, in bytes.
 const LONGEST: usize = 4095;
 
-/// File systems that let files share blocks share whole ones.
+/// The block size for reflinks. File systems can share only whole blocks between files.
 const BLOCK: u64 = 4096;
 
-/// So many directories of sync-peer's own are kept open.
+/// The maximum number of directories in `.sync` that are kept open.
 const KEPT: usize = 64;
 
 const DIRECTORY: OFlags = OFlags::PATH.union(OFlags::DIRECTORY);
 const BELOW: ResolveFlags = ResolveFlags::BENEATH.union(ResolveFlags::NO_SYMLINKS).union(ResolveFlags::NO_MAGICLINKS);
 
-/// A directory of the system's.
+/// A directory on a real file system.
 #[derive(Debug)]
 pub struct Disk {
     root: Arc<OwnedFd>,
-    /// Whether the system has `openat2`: Linux before 5.6, and some containers, do not.
+    /// True if the kernel supports `openat2`. Linux before 5.6 and some containers do not.
     resolves: bool,
-    /// Directories below `.sync`, by path. Those of the user's are opened anew each time: they may be moved out of the root at any moment,
-    /// and who holds one goes with it.
+    /// Open directories in `.sync`, by path. User directories are never cached, because a user can move them out of the root at any time,
+    /// and a cached descriptor would then point outside the root.
     kept: Mutex<BTreeMap<RelPath, Arc<OwnedFd>>>,
     spelling: Spelling,
     flusher: Flusher,
 }
 
 impl Disk {
-    /// Opens a directory. The path to it may lead over symbolic links.
+    /// Opens the root directory. The path `root` itself may contain symbolic links.
     ///
     /// # Errors
-    /// When it is not there, no directory, or not to be read.
+    /// Fails if `root` is missing, unreadable or not a directory.
     pub fn open(root: &Path) -> io::Result<Self> {
         let root = fs::open(root, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
         let resolves = fs::openat2(&root, ".", DIRECTORY | OFlags::CLOEXEC, Mode::empty(), BELOW).is_ok();
@@ -67,14 +67,14 @@ impl Disk {
         Ok(Self { root: Arc::new(root), resolves, kept, spelling, flusher })
     }
 
-    /// As if the system were an old one.
+    /// Disables `openat2`, to test the fallback for old kernels.
     #[cfg(test)]
     pub(crate) fn without_openat2(mut self) -> Self {
         self.resolves = false;
         self
     }
 
-    /// Opens what is at a path, in as many steps as it takes.
+    /// Opens a path without following symbolic links. Uses several system calls if the path is long or `openat2` is unavailable.
     pub(super) fn open_at(&self, path: &RelPath, flags: OFlags) -> io::Result<OwnedFd> {
         let mut rest = if path.is_root() { b"." } else { path.as_bytes() };
         let mut directory = Arc::clone(&self.root);
@@ -87,7 +87,7 @@ impl Disk {
                 fs::openat(&directory, step, flags, Mode::empty())
             };
             match opened {
-                Err(Errno::LOOP) => return Err(Errno::NOTDIR.into()), // a symbolic link is no directory
+                Err(Errno::LOOP) => return Err(Errno::NOTDIR.into()), // treat a symbolic link as "not a directory"
                 Err(error) => return Err(error.into()),
                 Ok(opened) if after.is_empty() => return Ok(opened),
                 Ok(opened) => (directory, rest) = (Arc::new(opened), after),
@@ -95,7 +95,7 @@ impl Disk {
         }
     }
 
-    /// As many names as one call takes, which is one without `openat2`; and what is left.
+    /// Splits `path` into the part that one system call can open, and the rest. Without `openat2`, the first part is a single name.
     fn first_step<'a>(&self, path: &'a [u8]) -> (&'a [u8], &'a [u8]) {
         let is_slash = |byte: &u8| *byte == b'/';
         let end = match self.resolves {
@@ -106,7 +106,7 @@ impl Disk {
         end.map_or((path, b""), |end| (&path[..end], &path[end + 1..]))
     }
 
-    /// The directory that a path is in, and its name there.
+    /// Returns the open parent directory of `path`, and the last component of `path`.
     fn place<'a>(&self, path: &'a RelPath) -> io::Result<(Arc<OwnedFd>, &'a [u8])> {
         let Some(parent) = path.parent() else { return Ok((Arc::clone(&self.root), b".")) };
         if parent.is_root() {
@@ -140,14 +140,14 @@ impl Disk {
         Ok(())
     }
 
-    /// For file systems that always replace, as NFS does. A file gets a second name first, which is refused if there is one. A directory has
-    /// no second name, but replaces nothing except an empty one.
+    /// Renames without overwriting, on file systems such as NFS that lack `RENAME_NOREPLACE`. A file is first hard-linked to its new name,
+    /// which fails if that name exists. A directory cannot be hard-linked, but its rename can only overwrite an empty directory.
     fn rename_new_by_hand(&self, from: &RelPath, to: &RelPath) -> io::Result<()> {
         let ((there, old), (here, new)) = (self.place(from)?, self.place(to)?);
         if fs::linkat(&there, old, &here, new, AtFlags::empty()).is_ok() {
             return self.remove_file(from);
         }
-        // Also if the file system has it only under another spelling of the name: it would be replaced.
+        // Use `stat` instead of `find`, because the rename would also overwrite a file whose name has another spelling.
         match self.stat(to) {
             Err(error) if is_absent(&error) => self.rename_over(from, to),
             there => there.and(Err(Errno::EXIST.into())),
@@ -165,7 +165,7 @@ impl Disk {
         Ok(names)
     }
 
-    /// What was at that path is elsewhere now.
+    /// Removes `path` and its descendants from the directory cache.
     fn forget(&self, path: &RelPath) {
         let mut kept = self.kept();
         while let Some((gone, _)) = kept.range(path..).next().filter(|(kept, _)| *kept == path || kept.is_below(path)) {
@@ -194,7 +194,7 @@ impl FileSystem for Disk {
             }
             match stat_at(&directory, name) {
                 Ok(stat) => all.push((name.to_bytes().into(), stat)),
-                Err(Errno::NOENT) => {} // removed meanwhile
+                Err(Errno::NOENT) => {} // the entry was removed during the listing
                 Err(error) => return Err(error.into()),
             }
         }
@@ -224,7 +224,7 @@ impl FileSystem for Disk {
         match self.open_at(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY) {
             Ok(file) if stat_open(&file)?.kind == Kind::File => Ok(file.into()),
             Ok(_) => Err(not_a_file()),
-            // A symbolic link or a socket, or none of the directories on the way: that error `stat` has, too.
+            // The path is a link or a socket, or a parent is not a directory. In the last case, `stat` returns the right error.
             Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOTDIR | Errno::NXIO)) => {
                 self.stat(path).and_then(|_| Err(not_a_file()))
             }
@@ -273,14 +273,14 @@ impl FileSystem for Disk {
     }
 
     fn have_writers(&self, files: &[File]) -> Vec<bool> {
-        writers::have_writers(files).unwrap_or_else(|_| vec![true; files.len()]) // if this is unknown, all files are kept
+        writers::have_writers(files).unwrap_or_else(|_| vec![true; files.len()]) // if unknown, keep the files as if they were open
     }
 
     fn next_data(&self, file: &File, offset: u64) -> io::Result<Option<Range<u64>>> {
         let start = match fs::seek(file, SeekFrom::Data(offset)) {
             Ok(start) => start,
             Err(Errno::NXIO) => return Ok(None),
-            // A file system that knows no holes.
+            // The file system does not support holes.
             Err(Errno::INVAL | Errno::OPNOTSUPP) => {
                 let len = file.metadata()?.len();
                 return Ok((offset < len).then_some(offset..len));
@@ -293,7 +293,7 @@ impl FileSystem for Disk {
     fn copy(&self, from: &File, range: Range<u64>, to: &File, offset: u64) -> io::Result<()> {
         let (mut read, mut write) = (range.start, offset);
         while read < range.end {
-            // Only whole blocks can be shared, and so the first step is up to where one begins.
+            // Only whole blocks can be shared, so first copy up to the next block boundary.
             let left = range.end - read;
             let step = if read % BLOCK == write % BLOCK && left > BLOCK && read % BLOCK > 0 {
                 BLOCK - read % BLOCK
@@ -331,7 +331,8 @@ impl FileSystem for Disk {
             Kind::File | Kind::Other(_) => 0,
             Kind::Symlink => return Err(Errno::OPNOTSUPP.into()),
         };
-        // `fchmod` refuses what was opened without the right to read, and `chmod` follows links. This one ends where it should.
+        // `fchmod` rejects an `O_PATH` descriptor, and `chmod` on the path would follow links. The link in /proc leads to exactly the
+        // opened file.
         match fs::chmod(format!("/proc/self/fd/{}", there.as_raw_fd()), Mode::from_raw_mode(others | mode & 0o777)) {
             Err(Errno::NOENT) => Err(io::Error::other("cannot set permissions: /proc is not mounted")),
             done => Ok(done?),
@@ -359,7 +360,7 @@ impl FileSystem for Disk {
 
     fn sync_directory(&self, directory: &RelPath) -> io::Result<()> {
         match fs::fsync(self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?) {
-            Ok(()) | Err(Errno::INVAL) => Ok(()), // some file systems have nothing to sync there
+            Ok(()) | Err(Errno::INVAL) => Ok(()), // some file systems do not support fsync on directories
             Err(error) => Err(error.into()),
         }
     }
@@ -432,7 +433,7 @@ fn stat_open(file: impl AsFd) -> Result<Stat, Errno> {
 }
 
 fn stat_of(stat: &Statx) -> Stat {
-    /// No device has this bit in its number.
+    /// Marks a mount point. No real device number has this bit.
     const TOP: u64 = 1 << 63;
     let kind = match FileType::from_raw_mode(stat.stx_mode.into()) {
         FileType::RegularFile => Kind::File,
@@ -445,7 +446,7 @@ fn stat_of(stat: &Statx) -> Stat {
     };
     let time =
         |time: StatxTimestamp| WallTime(time.tv_sec.saturating_mul(1_000_000_000).saturating_add(time.tv_nsec.into()));
-    // A new file gets the number of one that was removed a moment ago. They were not born at the same time.
+    // File systems reuse the inode numbers of removed files. Mixing in the birth time distinguishes the old file from the new one.
     let has_born = stat.stx_mask & StatxFlags::BTIME.bits() != 0;
     let born = if has_born { time(stat.stx_btime).0.cast_unsigned() } else { 0 };
     let is_top = stat.stx_attributes.contains(StatxAttributes::MOUNT_ROOT);
@@ -461,7 +462,7 @@ fn stat_of(stat: &Statx) -> Stat {
     }
 }
 
-/// Sets the one and leaves the time of the last access.
+/// Returns timestamps that set the modification time and leave the access time unchanged.
 fn times_of(mtime: WallTime) -> Timestamps {
     let (tv_sec, tv_nsec) = (mtime.0.div_euclid(1_000_000_000), mtime.0.rem_euclid(1_000_000_000));
     Timestamps {

@@ -1,8 +1,8 @@
-//! File systems that find a file under several spellings of its name, such as exFAT and FAT.
+//! Support for file systems that find a file under several spellings of its name, such as exFAT and FAT.
 //!
-//! There, `readme` finds the file `README`. If sync-peer took it for another file, it would send one file under two names, and delete both if
-//! the user renamed `README` to `readme`. Therefore [`FileSystem::find`] and [`FileSystem::list`] compare the names
-//! with those in the directory.
+//! On these file systems, `readme` finds the file `README`. If sync-peer treated the two names as different files, it would send one file
+//! under two names, and delete both if the user renamed `README` to `readme`. Therefore [`FileSystem::find`] and [`FileSystem::list`]
+//! compare each name with the directory listing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,15 +11,15 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 
-/// The names in directories.
+/// The names of the entries in each directory.
 type Names = BTreeMap<RelPath, BTreeSet<Box<[u8]>>>;
 
-/// Remembers the names on a disk, and whether the disk finds a file under several names.
+/// Caches directory listings, and whether the file system ignores the case of names.
 #[derive(Debug, Default)]
 pub(super) struct Spelling {
     /// True if the file system ignores case or the Unicode form of names. Unknown until `.sync/tmp` exists.
     ignores_case: OnceLock<bool>,
-    /// The names that were read for the present piece of work. Without them, each look at a file would read its whole directory.
+    /// The listings that were read during the current work step. Without this cache, each lookup of a file would read its whole directory.
     names: Mutex<Names>,
 }
 
@@ -28,12 +28,12 @@ impl Spelling {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Forgets all names, because users may have changed them.
+    /// Clears the cached listings, because users may have changed the directories.
     pub(super) fn forget_names(&self) {
         self.names().clear();
     }
 
-    /// Records that sync-peer itself has renamed, created or removed something.
+    /// Updates the cached listings after sync-peer itself has renamed, created or removed an entry.
     pub(super) fn record(&self, gone: Option<&RelPath>, new: Option<&RelPath>) {
         let mut all = self.names();
         for path in gone.into_iter().chain(new) {
@@ -44,13 +44,13 @@ impl Spelling {
         {
             names.remove(path.name());
         }
-        // The disk may have changed the name, for example if it ends with a dot. So the directory must be read again.
+        // The file system may store the name differently, for example without a trailing dot, so the directory must be read again.
         if let Some(parent) = new.and_then(RelPath::parent) {
             all.remove(&parent);
         }
     }
 
-    /// Returns true if the directories contain exactly these names, and not another spelling of them. `read` gives the names in a directory.
+    /// Returns true if each component of `path` has exactly this spelling on the disk. `read` lists a directory.
     pub(super) fn is_exact<F: FileSystem>(
         &self,
         disk: &F,
@@ -74,7 +74,7 @@ impl Spelling {
         Ok(is_there)
     }
 
-    /// Returns true if the file system finds a file under several names: it finds `.sync/tmp` under another spelling.
+    /// Returns true if the file system ignores the case or the Unicode form of names. Probes this with `.sync/tmp`, and caches the result.
     fn ignores_case<F: FileSystem>(&self, disk: &F) -> bool {
         let find = || {
             disk.stat(&RelPath::private("tmp")).ok()?;

@@ -11,7 +11,7 @@ fn path(text: &str) -> RelPath {
     RelPath::new(text.as_bytes().to_vec()).unwrap()
 }
 
-/// A directory `root`, and one beside it, which is nobody's business.
+/// A temporary `root` directory, and a sibling directory `outside` that the disk must never access.
 struct Place {
     _all: TempDir,
     root: PathBuf,
@@ -30,7 +30,7 @@ impl Place {
         Self { _all: all, root, outside }
     }
 
-    /// As the system is, and as one without `openat2`.
+    /// Returns two disks for the root: one with `openat2`, and one without it.
     fn disks(&self) -> [Disk; 2] {
         let disk = Disk::open(&self.root).unwrap();
         assert!(disk.resolves, "this system has no openat2");
@@ -39,7 +39,7 @@ impl Place {
 }
 
 #[test]
-fn no_symbolic_link_is_followed_on_the_way_or_at_the_end() {
+fn symlinks_are_not_followed_in_any_path_component() {
     let place = Place::new();
     symlink(&place.outside, place.root.join("way")).unwrap();
     symlink("a", place.root.join("inner")).unwrap();
@@ -82,7 +82,7 @@ fn no_symbolic_link_is_followed_on_the_way_or_at_the_end() {
 }
 
 #[test]
-fn a_directory_that_was_moved_away_is_not_written_into() {
+fn directory_moved_out_of_root_is_not_modified() {
     let place = Place::new();
     for (number, disk) in place.disks().into_iter().enumerate() {
         drop(disk.create(&path("a/b/one")).unwrap());
@@ -96,7 +96,7 @@ fn a_directory_that_was_moved_away_is_not_written_into() {
 }
 
 #[test]
-fn a_directory_of_its_own_that_gets_another_name_is_found_under_it() {
+fn renamed_private_directory_is_found_under_new_name() {
     let place = Place::new();
     for disk in place.disks() {
         let (old, new) = (RelPath::private("tmp/1"), RelPath::private("tmp/2"));
@@ -114,7 +114,7 @@ fn a_directory_of_its_own_that_gets_another_name_is_found_under_it() {
 }
 
 #[test]
-fn a_path_may_be_longer_than_a_system_call_takes() {
+fn paths_longer_than_path_max_are_supported() {
     let place = Place::new();
     for disk in place.disks() {
         let mut deep = path("deep");
@@ -135,7 +135,7 @@ fn a_path_may_be_longer_than_a_system_call_takes() {
 }
 
 #[test]
-fn what_is_no_file_is_not_opened_and_keeps_nobody_waiting() {
+fn open_rejects_special_files_without_blocking() {
     let place = Place::new();
     fs::mkfifoat(fs::CWD, place.root.join("fifo"), Mode::RWXU).unwrap();
     let _socket = std::os::unix::net::UnixListener::bind(place.root.join("socket")).unwrap();
@@ -150,7 +150,7 @@ fn what_is_no_file_is_not_opened_and_keeps_nobody_waiting() {
 }
 
 #[test]
-fn what_may_not_be_looked_at_is_not_absent() {
+fn permission_error_is_not_treated_as_missing_file() {
     let place = Place::new();
     let disk = Disk::open(&place.root).unwrap();
     drop(disk.create(&path("a/b/file")).unwrap());
@@ -166,7 +166,7 @@ fn what_may_not_be_looked_at_is_not_absent() {
 }
 
 #[test]
-fn a_write_protected_directory_is_written_into_and_gets_its_mode_back() {
+fn write_into_read_only_directory_restores_its_mode() {
     let place = Place::new();
     let disk = Disk::open(&place.root).unwrap();
     std::fs::set_permissions(place.root.join("a/b"), PermissionsExt::from_mode(0o2555)).unwrap();
@@ -184,7 +184,7 @@ fn a_write_protected_directory_is_written_into_and_gets_its_mode_back() {
 }
 
 #[test]
-fn no_file_gives_a_program_its_owners_rights() {
+fn setuid_and_setgid_bits_are_cleared_on_files() {
     let place = Place::new();
     let disk = Disk::open(&place.root).unwrap();
     let file = disk.create(&path("program")).unwrap();
@@ -196,13 +196,12 @@ fn no_file_gives_a_program_its_owners_rights() {
     assert_eq!(disk.stat(&path("program")).unwrap().mode, 0o711);
 }
 
-/// An edit by a peer removed them.
 #[test]
 fn new_version_keeps_owner_and_attributes() {
     let place = Place::new();
     let disk = Disk::open(&place.root).unwrap();
     let (old, new) = (File::open(place.root.join("file")).unwrap(), disk.create(&path("new")).unwrap());
-    // Version 2; the owner, user 1, the group, the mask and others.
+    // A POSIX ACL in format version 2, with entries for the owner, user 1, the group, the mask and others.
     let access = [(1_u16, 6_u16, u32::MAX), (2, 4, 1), (4, 4, u32::MAX), (0x10, 4, u32::MAX), (0x20, 0, u32::MAX)];
     let entry = |(tag, rights, id): &(u16, u16, u32)| {
         [&tag.to_le_bytes()[..], &rights.to_le_bytes(), &id.to_le_bytes()].concat()
@@ -230,7 +229,7 @@ fn new_version_keeps_owner_and_attributes() {
 }
 
 #[test]
-fn nothing_is_replaced_where_the_file_system_knows_no_such_rename() {
+fn rename_fallback_never_overwrites_target() {
     let place = Place::new();
     let disk = Disk::open(&place.root).unwrap();
     for (from, to, done) in [("file", "a", false), ("a/b", "file", false), ("file", "new", true), ("a/b", "c", true)] {
@@ -245,7 +244,7 @@ fn nothing_is_replaced_where_the_file_system_knows_no_such_rename() {
 }
 
 #[test]
-fn holes_are_passed_over_and_copies_are_whole() {
+fn sparse_file_is_read_without_holes_and_copied_exactly() {
     let place = Place::new();
     let disk = Disk::open(&place.root).unwrap();
     let file = disk.create(&path("holes")).unwrap();

@@ -1,4 +1,4 @@
-//! Which files are open for writing.
+//! Finds out through `/proc` which files are open for writing.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -9,7 +9,7 @@ use std::path::Path;
 
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
-/// Returns for each file whether a process has it open for writing. Files that other users' processes have open may be missing.
+/// Returns for each file whether a process has it open for writing. May miss the processes of other users.
 pub(super) fn have_writers(files: &[File]) -> io::Result<Vec<bool>> {
     if files.is_empty() {
         return Ok(Vec::new());
@@ -19,8 +19,8 @@ pub(super) fn have_writers(files: &[File]) -> io::Result<Vec<bool>> {
     let wanted: BTreeSet<_> = files.iter().copied().collect();
     let mut open = BTreeSet::new();
     for process in fs::read_dir("/proc")? {
-        let Ok(links) = fs::read_dir(process?.path().join("fd")) else { continue }; // no process, or another user's
-        // The permissions of the link say how the file is open.
+        let Ok(links) = fs::read_dir(process?.path().join("fd")) else { continue }; // not a process, or a process of another user
+        // The permissions of a link in /proc/PID/fd show the mode in which the file was opened.
         let may_write = |link: &fs::DirEntry| link.metadata().is_ok_and(|link| link.permissions().mode() & 0o200 != 0);
         let identities = links.flatten().filter(may_write).filter_map(|link| identity(&link.path()).ok());
         open.extend(identities.filter(|identity| wanted.contains(identity)));
@@ -28,7 +28,7 @@ pub(super) fn have_writers(files: &[File]) -> io::Result<Vec<bool>> {
     Ok(files.iter().map(|file| open.contains(file)).collect())
 }
 
-/// Device and inode. Does not ask a file server, which may not answer.
+/// Returns the device and inode of a file. Uses cached attributes, because a network file server may not respond.
 fn identity(path: &Path) -> io::Result<(u32, u32, u64)> {
     let stat = statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::INO)?;
     Ok((stat.stx_dev_major, stat.stx_dev_minor, stat.stx_ino))

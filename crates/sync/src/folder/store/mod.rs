@@ -1,19 +1,21 @@
-//! Contents that are in the tree no longer, and of which chunks all larger contents consist.
+//! The store, which keeps the old versions of files and the manifests of large contents.
 //!
-//! Below `.sync` there are
+//! The store has three directories in `.sync`:
 //!
-//! - `chunks`: what has one chunk, under the id of the content that it is by itself;
-//! - `files`: what has several, whole;
-//! - `manifests`: of which chunks a content of more than 64 KiB consists, whether it is old or in the tree.
+//! - `chunks`: small files and single chunks, each under the id of the content that consists of only this chunk;
+//! - `files`: whole files of more than 64 KiB;
+//! - `manifests`: the chunk lists of all contents of more than 64 KiB, both old and current.
 //!
-//! An old file gets here by a rename. Only where most of it lives on in a newer version, the chunks that have gone are copied, and the others are
-//! found in that version, or here once that is old as well. A file that somebody has open stays whole: he may go on writing it. So nothing here
-//! is older than a content that needs it: who removes the oldest first breaks no newer one.
+//! An old file usually enters the store by a rename. If the newer version shares most of its chunks, only the other chunks are copied. The
+//! shared chunks are then read from the newer version, which later enters the store too. A file that a program has open for writing is
+//! always kept whole, because the program may continue to write.
 //!
-//! If two files with the same content are replaced or deleted, a program may still have both open. So the first one is not removed for the second:
-//! it gets a number after its name, and stays as a twin until no program has it open.
+//! No item in the store is older than a content that needs it, so removing the oldest items first never breaks a newer version.
 //!
-//! All that is read is compared with its id. What is damaged counts as missing.
+//! If two files with the same content are replaced or deleted, programs may still have both open. The second file therefore does not
+//! overwrite the first. The first file becomes a duplicate, which has a number after its name and stays until no program has it open.
+//!
+//! All data that is read from the store is verified against its id. Damaged data counts as missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -32,30 +34,30 @@ pub(super) const CHUNKS: &str = "chunks";
 pub(super) const FILES: &str = "files";
 pub(super) const MANIFESTS: &str = "manifests";
 
-/// Some file systems round the time of a file by up to two seconds.
+/// The tolerance for modification times, in nanoseconds. Some file systems round them by up to two seconds.
 const ROUNDED: i64 = 2_000_000_000;
-/// The number of twins that are checked before other work gets its turn.
+/// The maximum number of duplicates that one call checks, so that other work is not delayed.
 const TWINS: usize = 100;
 
-/// The old contents of a directory.
+/// The old versions of the files in a synchronised directory.
 #[derive(Debug, Default)]
 pub struct Store {
-    /// Files whose content another file of the store has, too.
+    /// Files in the store that have the same content as another file in the store.
     twins: BTreeSet<RelPath>,
-    /// The number of the latest twin.
+    /// The highest number in the name of a duplicate.
     last_twin: u64,
-    /// The twin that was looked at last, if more of them follow.
+    /// The last duplicate that the current pass has checked, or `None` if the next call starts a new pass.
     seen_twin: Option<RelPath>,
-    /// The chunks of whole files: in which ones, and where.
+    /// The byte range of each chunk in each whole file of the store.
     chunks: BTreeMap<(ChunkId, ContentId), Range<u64>>,
 }
 
-/// The directories that old files are in.
+/// Returns the directories that contain old files.
 pub(super) fn directories_of_files() -> impl Iterator<Item = RelPath> {
     [CHUNKS, FILES].into_iter().flat_map(directories)
 }
 
-/// The directories that things of a kind are in, by the first digit of their id.
+/// Returns the 16 subdirectories for one kind of item, one for each first digit of the id.
 pub(super) fn directories(kind: &str) -> impl Iterator<Item = RelPath> {
     "0123456789abcdef".chars().map(move |digit| RelPath::private(&format!("{kind}/{digit}")))
 }
@@ -69,7 +71,7 @@ fn named(kind: &str, name: &str) -> RelPath {
 }
 
 impl Store {
-    /// Opens the store, and makes it if there is none.
+    /// Opens the store, and creates its directories if they are missing.
     ///
     /// # Errors
     /// When the disk fails.
@@ -94,7 +96,7 @@ impl Store {
                     store.index(content, &manifest);
                     continue;
                 }
-                // The manifest was lost in a power cut, or somebody went on writing to the file.
+                // The manifest was lost in a power failure, or a program has written to the old file.
                 let path = place(FILES, content);
                 let manifest = hash(disk, &path, stat.size)?;
                 store.put_manifest(disk, &manifest)?;
@@ -105,7 +107,7 @@ impl Store {
         Ok(store)
     }
 
-    /// Makes the directories that are missing.
+    /// Creates the missing directories of the store.
     ///
     /// # Errors
     /// When the disk fails.
@@ -125,12 +127,12 @@ impl Store {
         self.chunks.extend(manifest.ranges().map(|(chunk, range)| ((chunk, content), range)));
     }
 
-    /// Of which chunks a content of more than 64 KiB consists. None when that is not known, or damaged: hash it again.
+    /// Returns the manifest of a content of more than 64 KiB, or `None` if the manifest is missing or damaged.
     ///
     /// # Errors
     /// When the disk fails.
     pub fn manifest<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<Option<Manifest>> {
-        // The id does not prove the lengths, and a power cut may have taken a part of them.
+        // The content id does not cover the chunk lengths, so a checksum detects lengths that a power failure has damaged.
         let whole = |mut bytes: Vec<u8>| {
             let sum = bytes.split_off(bytes.len().checked_sub(4)?);
             (crc32c::crc32c(&bytes).to_be_bytes() == *sum).then_some(bytes)
@@ -140,7 +142,7 @@ impl Store {
         Ok(manifest.filter(|manifest| manifest.content() == content))
     }
 
-    /// Notes of which chunks a content consists, if it has more than 64 KiB.
+    /// Stores a manifest, if its content has more than 64 KiB.
     ///
     /// # Errors
     /// When the disk fails.
@@ -155,7 +157,7 @@ impl Store {
         disk.write_at(&create(disk, &place(MANIFESTS, content))?, &bytes, 0)
     }
 
-    /// The bytes of a chunk.
+    /// Returns the verified bytes of a chunk, or `None` if the chunk is missing or damaged.
     ///
     /// # Errors
     /// When the disk fails.
@@ -174,7 +176,7 @@ impl Store {
         Ok(None)
     }
 
-    /// The bytes of a content that has one chunk, as all of up to 64 KiB.
+    /// Returns the verified bytes of a content that has a single chunk. This includes all contents of up to 64 KiB.
     ///
     /// # Errors
     /// When the disk fails.
@@ -186,7 +188,7 @@ impl Store {
         }))
     }
 
-    /// Whether a chunk seems to be here. Who reads it may find it damaged.
+    /// Returns true if the store has the chunk. Does not verify its hash.
     ///
     /// # Errors
     /// When the disk fails.
@@ -194,7 +196,7 @@ impl Store {
         Ok(self.files_with(chunk).next().is_some() || disk.find(&place(CHUNKS, content_of(chunk)))?.is_some())
     }
 
-    /// Whether all of a content seems to be here.
+    /// Returns true if the store has all chunks of the content. Does not verify their hashes.
     ///
     /// # Errors
     /// When the disk fails.
@@ -211,10 +213,11 @@ impl Store {
         Ok(true)
     }
 
-    /// Takes an old file out of the way, of which this is the content, if its size and time still are what they were. `newer` is what stands in
-    /// its place. True: it has been written since, and so is to be renamed ([`Self::rename_written`]).
+    /// Moves the replaced or deleted file at `path` into the store. `content`, `size` and `mtime` describe the file as it was last seen,
+    /// and `newer` is the content that replaced it. Returns true if a program has written to the file since then. The caller must then call
+    /// [`Self::rename_written`].
     ///
-    /// It takes as long as copying what has changed. Until it is done the file is where it was.
+    /// The call takes as long as copying the changed chunks. The file stays at `path` until the store has its data.
     ///
     /// # Errors
     /// When the disk fails.
@@ -248,7 +251,7 @@ impl Store {
         let gone: BTreeMap<_, _> = manifest.ranges().filter(|(chunk, _)| !living.contains(chunk)).collect();
         let file = disk.open(path)?;
         let is_much = 2 * gone.values().map(|range| range.end - range.start).sum::<u64>() > size;
-        // Whoever had it open may have written and closed it until now. From then on nobody can.
+        // Check for writers before checking for changes, because a program may write and close the file just before the first check.
         if is_much || disk.has_writer(&file) || is_written(path)? {
             let kept = self.free_place(disk, FILES, content)?;
             move_in(disk, path, &kept, &stat)?;
@@ -261,7 +264,7 @@ impl Store {
         Ok(false)
     }
 
-    /// Treats an old file as if it had just come into the store, so that it is kept for the full time. Returns false if the store does not have the
+    /// Resets the age of an old file, so that the store keeps it for the full retention time. Returns false if the store does not have the
     /// whole file.
     ///
     /// # Errors
@@ -281,7 +284,8 @@ impl Store {
         Ok(has_it)
     }
 
-    /// Returns the free place of a content. If a file is there, it becomes a twin, because a program may have it open, or it may be damaged.
+    /// Returns the path for a content, and frees this path first. An existing file becomes a duplicate instead of being overwritten,
+    /// because a program may have it open, or it may be damaged.
     fn free_place<F: FileSystem>(&mut self, disk: &F, kind: &str, content: ContentId) -> io::Result<RelPath> {
         let first = place(kind, content);
         if disk.find(&first)?.is_some() {
@@ -293,8 +297,8 @@ impl Store {
         Ok(first)
     }
 
-    /// Returns the contents of old files with a time that these contents never had. Programs that had these files open may have written to
-    /// them (see [`Self::rename_written`]).
+    /// Returns the contents of old files whose modification time matches none of the known `times`. A program may have written to these
+    /// files after they were replaced (see [`Self::rename_written`]).
     ///
     /// # Errors
     /// When the disk fails.
@@ -310,7 +314,7 @@ impl Store {
                 let has_time_in =
                     |from, to| times.range((content, WallTime(from))..=(content, WallTime(to))).next().is_some();
                 let time = stat.mtime.0;
-                // A chunk of a large file has no time of its own, and no program has it open.
+                // A chunk of a large file has no entry in `times`, and no program has it open.
                 let is_whole = has_time_in(i64::MIN, i64::MAX);
                 if is_whole && !has_time_in(time.saturating_sub(ROUNDED), time.saturating_add(ROUNDED)) {
                     written.insert(content);
@@ -320,13 +324,13 @@ impl Store {
         Ok(written)
     }
 
-    /// Returns true if [`Self::remove_twins`] has something to do.
+    /// Returns true if the store has duplicates for [`Self::remove_twins`] to check.
     pub fn has_twins(&self) -> bool {
         !self.twins.is_empty()
     }
 
-    /// Looks at some twins that no program has open, and removes those that are not needed. Returns the contents of those that were written (see
-    /// [`Self::rename_written`]), and whether there are more twins.
+    /// Checks the next duplicates (twins), and removes those that are closed and redundant. Returns the contents of the duplicates that a
+    /// program has modified (see [`Self::rename_written`]), and whether more duplicates remain to be checked.
     ///
     /// # Errors
     /// When the disk fails.
@@ -363,7 +367,7 @@ impl Store {
                     let is_intact =
                         !disk.has_writer(&file) && hash(disk, &first, disk.stat(&first)?.size)?.content() == content;
                     if !is_intact {
-                        continue; // the twin may be the only good copy
+                        continue; // the duplicate may be the only intact copy
                     }
                     disk.remove_file(twin)?;
                 }
@@ -374,9 +378,11 @@ impl Store {
         Ok((written, self.seen_twin.is_some()))
     }
 
-    /// A program had a file open when it was replaced or deleted, and has written it since: the file gets the name of its new content, and is
-    /// durable. The same for its twins. Adds to `written` what these files have become, also if there is an error later. Files that are still
-    /// open are skipped, because the system reports when they are closed.
+    /// Handles writes by a program to an old file after the file was replaced or deleted. Renames each modified file of `content`,
+    /// including duplicates, to its new content id, and makes it durable.
+    ///
+    /// Adds each renamed file to `written`, even if a later step fails. Skips files that are still open, because the watcher reports them
+    /// when they are closed.
     ///
     /// # Errors
     /// When the disk fails.
@@ -415,7 +421,7 @@ impl Store {
         Ok(())
     }
 
-    /// Copies chunks of a file, each to a file of its own, and makes them durable.
+    /// Copies the given chunks of `file` into separate files in the store, and makes these files durable.
     fn copy_chunks<F: FileSystem>(
         &self,
         disk: &F,
@@ -435,7 +441,7 @@ impl Store {
         sync(disk, &copied)
     }
 
-    /// Removes contents for good, except for chunks that other contents have as well.
+    /// Removes contents permanently, except for the chunks that other contents share.
     ///
     /// # Errors
     /// When the disk fails.
@@ -462,13 +468,13 @@ impl Store {
         lost.difference(&others).try_for_each(|content| remove(disk, &place(CHUNKS, *content)))
     }
 
-    /// The whole files that a chunk is in, and where.
+    /// Returns the whole files in the store that contain `chunk`, each with the byte range of the chunk.
     pub(super) fn files_with(&self, chunk: ChunkId) -> impl Iterator<Item = (ContentId, &Range<u64>)> {
         let all = (chunk, ContentId([0; 32]))..=(chunk, ContentId([255; 32]));
         self.chunks.range(all).map(|((_, content), range)| (*content, range))
     }
 
-    /// Removes a whole file.
+    /// Removes a whole file from the store and from the chunk index.
     pub(super) fn remove_file<F: FileSystem>(&mut self, disk: &F, content: ContentId) -> io::Result<()> {
         match self.manifest(disk, content)? {
             Some(manifest) => {
@@ -482,31 +488,31 @@ impl Store {
     }
 }
 
-/// The content in the name of a file in the store, which may be a twin.
+/// Parses the content id from the name of a file in the store. Ignores the number after the name of a duplicate.
 pub(super) fn content_in(name: &[u8]) -> Option<ContentId> {
     str::from_utf8(name).ok()?.split('.').next()?.parse().ok()
 }
 
-/// The contents that have a file in a directory, and what that is. Without twins.
+/// Returns the content id and metadata of each file in a directory of the store. Skips duplicates.
 pub(super) fn contents_in<F: FileSystem>(disk: &F, directory: &RelPath) -> io::Result<Vec<(ContentId, Stat)>> {
     let all = disk.list(directory)?.into_iter();
     Ok(all.filter_map(|(name, stat)| Some((std::str::from_utf8(&name).ok()?.parse().ok()?, stat))).collect())
 }
 
-/// Moves a file to its place. One that has other names elsewhere is copied: who writes to it there would write to it here.
+/// Moves a file into the store. Copies a file that has other hard links, because a write through those links would change the old version.
 fn move_in<F: FileSystem>(disk: &F, from: &RelPath, to: &RelPath, stat: &Stat) -> io::Result<()> {
     if stat.links == 1 {
         return disk.rename_over(from, to);
     }
     let copied = disk.copy(&disk.open(from)?, 0..stat.size, &create(disk, to)?, 0);
     if let Err(error) = copied.and_then(|()| sync(disk, std::slice::from_ref(to))) {
-        disk.remove_file(to)?; // otherwise, the part of the file would look like a late write
+        disk.remove_file(to)?; // otherwise, the partial copy would look like a write by a program
         return Err(error);
     }
     disk.remove_file(from)
 }
 
-/// Makes a file, in place of a damaged one if there is one.
+/// Creates a file. Replaces an existing file, which is assumed to be damaged.
 fn create<F: FileSystem>(disk: &F, path: &RelPath) -> io::Result<F::File> {
     match disk.create(path) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -517,14 +523,14 @@ fn create<F: FileSystem>(disk: &F, path: &RelPath) -> io::Result<F::File> {
     }
 }
 
-/// Makes files durable, with their names. The first sync does most of the work for all.
+/// Makes files and their names durable. The first `fsync` usually does most of the work for all files.
 fn sync<F: FileSystem>(disk: &F, paths: &[RelPath]) -> io::Result<()> {
     paths.iter().try_for_each(|path| disk.sync(&disk.open(path)?))?;
     let directories: BTreeSet<_> = paths.iter().filter_map(RelPath::parent).collect();
     directories.iter().try_for_each(|directory| disk.sync_directory(directory))
 }
 
-/// Makes a file as new as if it had just got here: that is when its inode last changed.
+/// Resets the age of an item by updating its ctime. The modification time stays the same.
 fn refresh<F: FileSystem>(disk: &F, path: &RelPath) -> io::Result<()> {
     disk.set_mtime(path, disk.stat(path)?.mtime)
 }
@@ -551,7 +557,7 @@ fn read<F: FileSystem>(disk: &F, path: &RelPath) -> io::Result<Option<Vec<u8>>> 
     Ok(Some(bytes))
 }
 
-/// Of which chunks a file consists.
+/// Hashes a file, and returns its manifest.
 fn hash<F: FileSystem>(disk: &F, path: &RelPath, size: u64) -> io::Result<Manifest> {
     let (file, mut buffer) = (disk.open(path)?, vec![0; MAX_CHUNK as usize]);
     let mut hasher = FileHasher::new(size, &Manifest::default());

@@ -7,11 +7,11 @@ use crate::folder::{Disk, Hasher, Inventory};
 use crate::merge::WallTime;
 use crate::sim::disk::{Quirks, SimDisk};
 
-/// A disk with one file, each version of which replaces the one before as a peer does it.
+/// A simulated disk with a store and one file. New versions replace the file in the same way as the engine does.
 struct Place {
     disk: SimDisk,
     store: Store,
-    /// The file's content now.
+    /// The current content of the file.
     live: Option<(ContentId, Vec<u8>)>,
     time: i64,
 }
@@ -20,12 +20,12 @@ fn path() -> RelPath {
     RelPath::new("file").unwrap()
 }
 
-/// What comes out when the new version takes the old one's place.
+/// Returns the temporary path of the old version after a new version has replaced it.
 fn old() -> RelPath {
     RelPath::private("tmp/old")
 }
 
-/// Its size and time.
+/// Returns the size and modification time of the old version.
 fn was(disk: &impl FileSystem) -> (u64, WallTime) {
     let stat = disk.stat(&old()).unwrap();
     (stat.size, stat.mtime)
@@ -52,7 +52,7 @@ impl Place {
         Self { disk, store, live: None, time: 0 }
     }
 
-    /// Puts a version in place; the old one waits in `tmp`, and its id is returned.
+    /// Installs a new version, and moves the old version to `tmp`. Returns the content id of the old version.
     fn install(&mut self, bytes: &[u8]) -> Option<ContentId> {
         self.time += 1;
         self.disk.set_now(WallTime(self.time));
@@ -82,7 +82,7 @@ impl Place {
         self.store.keep(&self.disk, &old(), content, None, was(&self.disk)).unwrap();
     }
 
-    /// An old version, from the store and what is live, if all of it is there.
+    /// Reassembles a version from the store and the current file. Returns `None` if a chunk is missing.
     fn restore(&self, content: ContentId) -> Option<Vec<u8>> {
         if let Some((_, bytes)) = self.live.as_ref().filter(|live| live.0 == content) {
             return Some(bytes.clone());
@@ -108,7 +108,7 @@ impl Place {
     }
 }
 
-/// A version of a file, told by its chunks.
+/// A version of a file. Its debug output lists the chunks instead of the bytes.
 #[derive(Clone, PartialEq)]
 struct Version(Vec<u8>);
 
@@ -118,7 +118,7 @@ impl std::fmt::Debug for Version {
     }
 }
 
-/// Versions of a file: large and small ones, some like those before and some quite different.
+/// Generates a series of large and small versions of a file, with both small edits and complete rewrites.
 fn versions() -> impl Strategy<Value = Vec<Version>> {
     let edit = (0..6u8, any::<prop::sample::Index>(), 0..300_000usize);
     proptest::collection::vec(edit, 2..12).prop_map(|edits| {
@@ -142,7 +142,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn every_version_can_be_restored_and_the_oldest_go_first(versions in versions(), share in 0..100u64, is_deleted: bool) {
+    fn all_versions_are_restorable_and_oldest_expire_first(versions in versions(), share in 0..100u64, is_deleted: bool) {
         let mut place = Place::new();
         versions.iter().for_each(|version| place.replace(&version.0));
         if is_deleted {
@@ -163,7 +163,7 @@ proptest! {
             place.store.remove(&place.disk, item).unwrap();
         }
         prop_assert!(place.bytes() <= most + versions.len() as u64 * 3500);
-        // Version 0 became old at time 2.
+        // Version 0 entered the store at time 2.
         let oldest_left = garbage.iter().map(|item| item.since.0).max().unwrap_or_default();
         for (became_old, version) in (2..).zip(&versions).filter(|(became_old, _)| *became_old > oldest_left) {
             prop_assert!(place.restore(manifest(&version.0).content()).as_ref() == Some(&version.0), "{became_old}");
@@ -171,7 +171,7 @@ proptest! {
     }
 
     #[test]
-    fn wherever_the_power_goes_the_old_version_is_where_it_was_or_in_the_store(
+    fn old_version_survives_power_failure_at_any_point(
         versions in versions(), calls in 0..200u64, seed: u64, is_manifest_lost: bool,
     ) {
         let mut place = Place::new();
@@ -199,7 +199,7 @@ proptest! {
 }
 
 #[test]
-fn a_large_file_edited_often_costs_little_more_than_one() {
+fn small_edits_of_large_file_store_only_changed_chunks() {
     let mut place = Place::new();
     let mut bytes = random("large", 8 << 20);
     for number in 0..50 {
@@ -210,7 +210,7 @@ fn a_large_file_edited_often_costs_little_more_than_one() {
 }
 
 #[test]
-fn what_is_damaged_is_missing_until_it_is_kept_again() {
+fn damaged_content_counts_as_missing_until_stored_again() {
     let mut place = Place::new();
     let (small, large) = (b"small".to_vec(), random("large", 100_000));
     for version in [&small, &large, &small] {
@@ -234,7 +234,7 @@ fn what_is_damaged_is_missing_until_it_is_kept_again() {
 }
 
 #[test]
-fn what_is_forgotten_is_gone_and_what_others_share_with_it_is_not() {
+fn forget_removes_content_but_keeps_shared_chunks() {
     let mut place = Place::new();
     let secret = random("secret", 400_000);
     let other = [&secret[..200_000], &random("other", 200_000)].concat();
@@ -251,13 +251,14 @@ fn what_is_forgotten_is_gone_and_what_others_share_with_it_is_not() {
     }
 }
 
-/// Somebody had it open. What he wrote before it was kept was lost with all but the chunks that the next version lacks.
+/// A program writes to the old file just before it enters the store. Storing only the chunks that the new version lacks would lose this
+/// write.
 #[test]
-fn what_was_written_to_a_file_on_its_way_to_the_store_is_not_lost() {
+fn late_write_to_replaced_file_is_not_lost() {
     for (before, after) in [(random("a", 300_000), random("a", 300_010)), (b"a".to_vec(), b"ab".to_vec())] {
         let mut place = Place::new();
         place.install(&before);
-        let content = place.install(&after).unwrap(); // most of it lives on
+        let content = place.install(&after).unwrap(); // the new version shares most of its bytes with the old one
         let was = was(&place.disk);
         let editor = place.disk.editor();
         editor.write_at(&editor.open(&old()).unwrap(), b"late", 0).unwrap();
@@ -273,7 +274,7 @@ fn what_was_written_to_a_file_on_its_way_to_the_store_is_not_lost() {
 }
 
 #[test]
-fn a_file_with_another_name_is_copied() {
+fn hard_linked_file_is_copied_into_store() {
     let all = tempfile::TempDir::new().unwrap();
     std::fs::create_dir_all(all.path().join(".sync/tmp")).unwrap();
     std::fs::write(all.path().join(".sync/tmp/old"), "content").unwrap();
@@ -288,7 +289,7 @@ fn a_file_with_another_name_is_copied() {
 }
 
 #[test]
-fn what_is_needed_stays_however_old_and_large_it_is() {
+fn needed_content_is_kept_regardless_of_age_and_size() {
     let mut place = Place::new();
     let (needed, live) = (random("needed", 300_000), random("live", 300_000));
     for version in [&needed, &b"old".to_vec(), &random("old", 300_000), &live] {
