@@ -1,4 +1,4 @@
-//! The same calls on a real disk and on the simulated one: both must answer alike, errors included.
+//! Runs the same random calls on a real disk and on the simulated disk, and checks that the results and errors are equal.
 
 use std::io;
 
@@ -31,7 +31,7 @@ pub(crate) enum Call {
     WriteInto(RelPath),
 }
 
-/// A few names at three depths, so that calls meet.
+/// Generates paths from two names and three levels, so that calls often access the same path.
 fn path() -> impl Strategy<Value = RelPath> {
     proptest::collection::vec(prop_oneof![Just("a"), Just("b")], 1..4)
         .prop_map(|names| RelPath::new(names.join("/").into_bytes()).unwrap())
@@ -64,7 +64,7 @@ pub(crate) fn call() -> impl Strategy<Value = Call> {
     ]
 }
 
-/// What both must agree on: no time but one that was set, no size but a file's.
+/// Formats the metadata on which both disks must agree. Omits the size of directories, and times that the test did not set.
 fn seen(stat: &Stat) -> String {
     let Stat { kind, size, mode, mtime, links, .. } = *stat;
     match kind {
@@ -133,7 +133,7 @@ fn change<F: FileSystem>(disk: &F, call: &Call) -> io::Result<()> {
     }
 }
 
-/// Makes all directories writable, so that they can be removed.
+/// Makes all directories writable, so that the test can remove them.
 fn open_up(disk: &Disk, directory: &RelPath) {
     for (name, stat) in disk.list(directory).unwrap() {
         if stat.kind == Kind::Directory {
@@ -156,7 +156,7 @@ fn compare(real: &Disk, calls: &[Call]) -> Result<(), TestCaseError> {
 }
 
 #[test]
-fn the_simulated_disk_does_what_a_real_one_does() {
+fn simulated_disk_behaves_like_real_disk() {
     let place = TempDir::new().unwrap();
     as_nobody_special(|| {
         let calls = proptest::collection::vec(call(), 1..60);

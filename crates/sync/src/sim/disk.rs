@@ -1,4 +1,4 @@
-//! A disk in memory: deterministic, with faults on request.
+//! A deterministic in-memory disk with fault injection.
 
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,13 +15,14 @@ use super::state::{Rename, State, Visit};
 use crate::folder::{FileSystem, Kind, Stat, not_a_file};
 use crate::merge::{RelPath, WallTime};
 
-/// Holes begin and end at multiples of it.
+/// The block size. Holes start and end at multiples of this size.
 const BLOCK: usize = 4096;
 
-/// The device of what is mounted. The disk itself is 1.
+/// The device number of a mounted file system. The disk itself is device 1.
 const MOUNTED: u64 = 2;
 
-/// A simulated disk, as one of its users sees it. All see the same files; faults only happen to the peer.
+/// A handle for a simulated disk, held by either the peer or a user. All handles share the same files, but injected errors affect only the
+/// peer.
 #[derive(Debug)]
 pub struct SimDisk {
     state: Rc<RefCell<State>>,
@@ -33,43 +34,43 @@ pub struct SimDisk {
 pub struct SimFile {
     inode: u64,
     path: RelPath,
-    /// The peer writes only into what it has made. Editors write into anything.
+    /// The peer can write only to files that it created or opened for writing. Users can write to every open file.
     is_writable: bool,
 }
 
-/// What was on a disk at some time.
+/// A copy of all files on a disk at one time.
 #[derive(Debug)]
 pub struct Backup(Inodes);
 
 impl SimDisk {
-    /// An empty disk with much space. Its clock stands at 0.
+    /// Creates an empty disk with practically unlimited space. Its clock starts at 0.
     pub fn new(quirks: Quirks) -> Self {
         let (inodes, now, space, errors) = (Inodes::new(), WallTime(0), 1 << 50, BTreeMap::new());
         let state = State { inodes, quirks, now, space, errors, calls: None, visit: None, written: BTreeSet::new() };
         Self { state: Rc::new(RefCell::new(state)), is_peer: true }
     }
 
-    /// The same disk for somebody else: an editor, or who checks it.
+    /// Returns a handle for a user or a checker. Injected errors do not affect this handle.
     pub fn editor(&self) -> Self {
         Self { state: Rc::clone(&self.state), is_peer: false }
     }
 
-    /// The same disk for the peer, after a restart for instance.
+    /// Returns another handle for the peer, for example for a restart.
     pub fn peer(&self) -> Self {
         Self { state: Rc::clone(&self.state), is_peer: true }
     }
 
-    /// Sets the clock. It stands still until the next time, so that many changes have the same time, as on real disks.
+    /// Sets the clock. The clock does not advance by itself, so many changes get the same timestamp, as on real disks.
     pub fn set_now(&self, now: WallTime) {
         self.state.borrow_mut().now = now;
     }
 
-    /// So many bytes can still be written.
+    /// Sets the free space in bytes.
     pub fn set_space(&self, bytes: u64) {
         self.state.borrow_mut().space = bytes;
     }
 
-    /// From now on the peer gets this error at that path and below it: `EIO`, `EACCES`, `ESTALE`. None ends that.
+    /// Makes all calls of the peer at or below `path` fail with `error`, such as `EIO`, `EACCES` or `ESTALE`. `None` removes the error.
     pub fn set_error(&self, path: RelPath, error: Option<Errno>) {
         let errors = &mut self.state.borrow_mut().errors;
         match error {
@@ -78,20 +79,20 @@ impl SimDisk {
         };
     }
 
-    /// Whether the peer gets an error somewhere.
+    /// Returns true if an error is injected at any path.
     pub fn has_errors(&self) -> bool {
         !self.state.borrow().errors.is_empty()
     }
 
-    /// Whether less can be written than a start may need.
+    /// Returns true if the free space may be too small for a start of the engine.
     pub fn is_full(&self) -> bool {
         self.state.borrow().space < 1 << 20
     }
 
-    /// Mounts another file system at an empty directory, or takes it away: then the directory is empty again, until it is back.
+    /// Mounts or unmounts another file system at an empty directory. While it is unmounted, the directory appears empty.
     ///
     /// # Errors
-    /// When there is no such directory.
+    /// Fails if the directory does not exist.
     pub fn set_mounted(&self, path: &RelPath, is_mounted: bool) -> io::Result<()> {
         let mut state = self.state.borrow_mut();
         let inode = state.find(path)?;
@@ -100,38 +101,38 @@ impl SimDisk {
         Ok(())
     }
 
-    /// The peer stops after so many more calls: all later ones fail, and do nothing.
+    /// Simulates a kill of the peer after `calls` more disk calls. All later calls fail and have no effect.
     pub fn stop_after(&self, calls: u64) {
         self.state.borrow_mut().calls = Some(calls);
     }
 
-    /// Whether the peer has stopped.
+    /// Returns true if the peer has used up the calls that `stop_after` allowed.
     pub fn has_stopped(&self) -> bool {
         self.state.borrow().calls == Some(0)
     }
 
-    /// The peer was killed and starts again. Its disk has all that it wrote.
+    /// Lets the peer use the disk again after a kill. The disk keeps all data that the peer wrote.
     pub fn restart(&self) {
         self.state.borrow_mut().calls = None;
     }
 
-    /// Somebody saves a file in the middle of the peer's work: before its next call after so many more, or the first after that for which
-    /// there is a file.
+    /// Schedules a user to save a file between two disk calls of the peer, after `calls` more calls. If the file does not exist at that
+    /// point, the save is retried before each later call.
     pub fn save_after(&self, calls: u64, path: RelPath, bytes: Vec<u8>, is_in_place: bool) {
         self.state.borrow_mut().visit = Some(Visit { after: calls, path, bytes, is_in_place, was: None });
     }
 
-    /// What was in the file that somebody has saved like that, once. From then on nobody will.
+    /// If the scheduled save has happened, clears it and returns the content that it overwrote.
     pub fn saved_over(&self) -> Option<Vec<u8>> {
         self.state.borrow_mut().visit.take_if(|visit| visit.was.is_some())?.was
     }
 
-    /// The path with the spelling that the disk has for it, as far as it is there.
+    /// Returns `path` with each existing component spelled as on the disk.
     pub fn spelled(&self, path: &RelPath) -> RelPath {
         self.state.borrow().spelled(path)
     }
 
-    /// Returns true if something keeps this path away because its name differs only in its spelling.
+    /// Returns true if an entry with another spelling of the same name blocks `path`.
     pub fn is_taken(&self, path: &RelPath) -> bool {
         self.spelled(path) != *path
     }
@@ -141,56 +142,56 @@ impl SimDisk {
         *self.state.borrow().names_of(path.name()).1 != *path.name()
     }
 
-    /// What is in a file, whoever may read it. Nothing, if there is none.
+    /// Returns the content of a file, regardless of its permissions. Returns an empty vector if the file does not exist.
     pub fn contents(&self, path: &RelPath) -> Vec<u8> {
         let state = self.state.borrow();
         state.find(path).map(|inode| state.node(inode).bytes.clone()).unwrap_or_default()
     }
 
-    /// The disk damages the first byte of a file, and nothing tells of it.
+    /// Flips a bit in the first byte of a file, without changing its metadata.
     pub fn damage(&self, path: &RelPath) {
         let mut state = self.state.borrow_mut();
         let inode = state.find(path).expect("it is there");
         state.inodes.get_mut(inode).expect("it was found").bytes[0] ^= 1;
     }
 
-    /// A program opens a file for writing.
+    /// Simulates a program that opens a file for writing.
     pub fn open_to_edit(&self, path: &RelPath) -> io::Result<SimFile> {
         let file = self.editor().open(path)?;
         self.state.borrow_mut().written.insert(file.inode);
         Ok(file)
     }
 
-    /// The program closes it.
+    /// Closes a file from `open_to_edit`.
     pub fn close_edited(&self, file: &SimFile) {
         self.state.borrow_mut().written.remove(&file.inode);
     }
 
-    /// A copy of all that is there, as a backup has it.
+    /// Returns a copy of all files.
     pub fn backup(&self) -> Backup {
         let state = self.state.borrow();
         Backup(state.inodes.copied(state.now))
     }
 
-    /// All that is there stays, whatever happens to the power.
+    /// Makes all data on the disk durable.
     pub fn settle(&self) {
         self.state.borrow_mut().inodes.sync_all();
     }
 
-    /// All that is there gives way to what a backup has.
+    /// Replaces all files with those of a backup.
     pub fn restore(&self, backup: &Backup) {
         let mut state = self.state.borrow_mut();
         state.inodes = backup.0.copied(state.now);
     }
 
-    /// All faults end, and nobody comes any more to save a file in the middle of the peer's work.
+    /// Ends all faults, and cancels any scheduled save.
     pub fn heal(&self) {
         let mut state = self.state.borrow_mut();
         (state.space, state.calls, state.visit) = (1 << 50, None, None);
         state.errors.clear();
     }
 
-    /// The power goes, and comes back: of what was not synced some is lost. Files that were open are not any more.
+    /// Simulates a power failure, which loses a random part of the unsynced data and closes all files.
     pub fn cut_power(&self, rng: &mut ChaCha8Rng) {
         let mut state = self.state.borrow_mut();
         state.calls = None;
@@ -199,7 +200,7 @@ impl SimDisk {
         state.space = (state.space + before).saturating_sub(state.inodes.taken());
     }
 
-    /// Begins a call at these paths.
+    /// Starts a disk call that accesses `paths`. For the peer, first runs any scheduled save and returns any injected error.
     fn call(&self, paths: &[&RelPath]) -> io::Result<RefMut<'_, State>> {
         let mut state = self.state.borrow_mut();
         if self.is_peer {
@@ -302,7 +303,7 @@ impl FileSystem for SimDisk {
         }
         let (now, space) = (state.now, state.space);
         let node = file.node(&mut state)?;
-        // What already has its place on the disk takes no more. A disk that is nearly full takes a part.
+        // Overwriting existing bytes needs no additional space. On a nearly full disk, the write is partial.
         let (start, len) = (offset as usize, node.bytes.len());
         let room = space + (len as u64).saturating_sub(offset).min(node.taken);
         let fits = &bytes[..bytes.len().min(usize::try_from(room).unwrap_or(usize::MAX))];
@@ -462,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_takes_a_part_and_more_once_there_is_room() {
+    fn full_disk_writes_partially_and_removal_frees_space() {
         let disk = SimDisk::new(Quirks::default());
         disk.set_space(10);
         let file = disk.create(&path("file")).unwrap();
@@ -475,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn the_peer_stops_when_it_is_told_to_and_an_editor_goes_on() {
+    fn stop_after_fails_calls_of_peer_but_not_of_editor() {
         let disk = SimDisk::new(Quirks::default());
         disk.stop_after(1);
         disk.make_directory(&path("a"), 0o755).unwrap();
@@ -487,7 +488,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_stays_at_its_path_until_it_is_taken_away() {
+    fn injected_error_affects_its_path_until_cleared() {
         let disk = SimDisk::new(Quirks::default());
         disk.make_directory(&path("a"), 0o755).unwrap();
         disk.set_error(path("a"), Some(Errno::STALE));
@@ -498,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_mounted_goes_and_comes_back() {
+    fn unmounted_files_disappear_until_remounted() {
         let disk = SimDisk::new(Quirks::default());
         disk.make_directory(&path("photos"), 0o755).unwrap();
         disk.set_mounted(&path("photos"), true).unwrap();
@@ -516,7 +517,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_as_the_file_system_has_them() {
+    fn quirks_fold_case_and_normalise_names() {
         let folding = SimDisk::new(Quirks { folds_case: true, lacks_exchange: true, ..Quirks::default() });
         drop(folding.create(&path("Makefile")).unwrap());
         assert_eq!(folding.create(&path("makefile")).unwrap_err().kind(), io::ErrorKind::AlreadyExists);

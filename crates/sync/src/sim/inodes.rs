@@ -1,7 +1,8 @@
-//! Files and directories in memory, with what a power cut leaves of them.
+//! In-memory files and directories, and the effect of a power failure on them.
 //!
-//! What was synced stays. Of all else a real file system keeps what happened to reach the disk: a new name without the content, the content
-//! without the name, half of a batch of renames. A single rename is whole or lost, as on every file system with a journal.
+//! Synced data always survives. Of the unsynced data, a real file system keeps the parts that happened to reach the disk. The result can be
+//! a new name without its content, a content without its name, or only some of several renames. A single rename is atomic, as on every
+//! journalling file system.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,46 +12,45 @@ use rand_chacha::rand_core::Rng;
 use crate::folder::Kind;
 use crate::merge::WallTime;
 
-/// The directory itself.
 pub(super) const ROOT: u64 = 1;
 
-/// The names in a directory: as they are compared, as they are listed, and the inode.
+/// The entries of a directory. Maps the lookup key of each name to its spelling and its inode number.
 pub(super) type Names = BTreeMap<Box<[u8]>, (Box<[u8]>, u64)>;
 
 #[derive(Clone, Debug)]
 pub(super) struct Node {
     pub(super) kind: Kind,
-    /// A file's content, or what a symbolic link says.
+    /// The content of a file, or the target of a symbolic link.
     pub(super) bytes: Vec<u8>,
     pub(super) mode: u32,
     pub(super) mtime: WallTime,
     pub(super) ctime: WallTime,
     pub(super) links: u64,
-    /// Bytes of the disk that it takes: holes take none.
+    /// Disk space in use, in bytes. Holes use no space.
     pub(super) taken: u64,
     pub(super) device: u64,
-    /// What is mounted here is not there for now.
+    /// True if this directory is a mount point whose file system is currently unmounted.
     pub(super) is_away: bool,
     pub(super) names: Names,
-    /// As it was when it was last synced.
+    /// The content, mode and modification time at the last sync.
     saved: (Vec<u8>, u32, WallTime),
     saved_names: Names,
 }
 
-/// A name in a directory, as it is compared, and what it stands for now.
+/// A change of a directory entry: the directory, the lookup key, and the new spelling and inode (`None` for a removal).
 type Change = (u64, Box<[u8]>, Option<(Box<[u8]>, u64)>);
 
-/// Names that changed at one blow and are not synced.
+/// An atomic group of changes to directory entries that is not yet synced.
 #[derive(Clone, Debug)]
 struct Step {
     changes: Vec<Change>,
-    /// The directories that came, went or moved.
+    /// The directories that this transaction created, removed or moved.
     directories: Vec<u64>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Inodes {
-    /// Those without a name stay until the next power cut: they may be open.
+    /// All inodes by number. Unlinked inodes stay until the next power failure, because they may still be open.
     all: BTreeMap<u64, Node>,
     steps: Vec<Step>,
     last: u64,
@@ -63,7 +63,7 @@ impl Inodes {
         inodes
     }
 
-    /// Something new, without a name as yet.
+    /// Creates an inode without a name, and returns its number.
     pub(super) fn add(&mut self, kind: Kind, mode: u32, bytes: Vec<u8>, now: WallTime) -> u64 {
         let saved = (if kind == Kind::File { Vec::new() } else { bytes.clone() }, mode, now);
         let (names, saved_names) = (Names::new(), Names::new());
@@ -82,7 +82,7 @@ impl Inodes {
         self.all.get_mut(&inode)
     }
 
-    /// Gives names to inodes, or takes them away, at one blow.
+    /// Adds and removes directory entries in one atomic transaction.
     pub(super) fn link(&mut self, changes: Vec<Change>, now: WallTime) {
         let mut directories = Vec::new();
         for (directory, key, entry) in &changes {
@@ -104,7 +104,7 @@ impl Inodes {
         self.steps.push(Step { changes, directories });
     }
 
-    /// The same files as others: what a copy of the whole directory has, made at this time.
+    /// Returns a durable copy of all files, as a backup would create it. The copies have new inode numbers, and `now` as their ctime.
     pub(super) fn copied(&self, now: WallTime) -> Self {
         let first = self.last;
         let new = |inode: u64| if inode == ROOT { ROOT } else { first + inode };
@@ -120,19 +120,18 @@ impl Inodes {
         copied
     }
 
-    /// How many bytes of the disk all take.
     pub(super) fn taken(&self) -> u64 {
         self.all.values().map(|node| node.taken).sum()
     }
 
-    /// What is in it stays.
+    /// Makes the content and metadata of an inode durable.
     pub(super) fn sync(&mut self, inode: u64) {
         if let Some(node) = self.all.get_mut(&inode) {
             node.saved = (node.bytes.clone(), node.mode, node.mtime);
         }
     }
 
-    /// The names in a directory stay, and so does what they rest on.
+    /// Makes the entries of a directory durable, together with the earlier transactions on which they depend.
     pub(super) fn sync_names(&mut self, directory: u64) {
         let (mut names, mut directories, mut all) = (BTreeSet::new(), BTreeSet::from([directory]), false);
         let mut kept = Vec::new();
@@ -153,7 +152,6 @@ impl Inodes {
         kept.into_iter().rev().for_each(|step| self.save(step));
     }
 
-    /// All stays.
     pub(super) fn sync_all(&mut self) {
         let inodes: Vec<_> = self.all.keys().copied().collect();
         inodes.into_iter().for_each(|inode| self.sync(inode));
@@ -170,7 +168,7 @@ impl Inodes {
         }
     }
 
-    /// Loses what the disk has not got.
+    /// Discards a random part of the unsynced data.
     pub(super) fn cut_power(&mut self, rng: &mut ChaCha8Rng) {
         self.lose_names(rng);
         for node in self.all.values_mut() {
@@ -192,7 +190,8 @@ impl Inodes {
         self.all.retain(|inode, _| reached.contains(inode));
     }
 
-    /// Most file systems keep the steps up to some moment. Others keep some of them, each with those that it rests on.
+    /// Discards some unsynced transactions. Like most file systems, one mode keeps all transactions up to a random point. The other mode
+    /// keeps a random subset, in which no transaction depends on a lost one.
     fn lose_names(&mut self, rng: &mut ChaCha8Rng) {
         let steps = std::mem::take(&mut self.steps);
         let until = rng.next_u64().is_multiple_of(2).then(|| rng.next_u64() as usize % (steps.len() + 1));
@@ -219,12 +218,13 @@ impl Inodes {
 }
 
 impl Node {
-    /// Up to some place it has the new bytes; then it ends, or has zeros, or the old bytes.
+    /// Discards a random part of the unsynced content. The file keeps a prefix of the new bytes, followed by nothing, by zeros or by the
+    /// old bytes.
     fn lose_content(&mut self, rng: &mut ChaCha8Rng) {
         let (old, old_mode, old_mtime) = std::mem::take(&mut self.saved);
         if self.kind == Kind::File && self.bytes != old {
             let len = self.bytes.len();
-            // What was synced and is as it was then stays: an append loses nothing of what is before it.
+            // The unchanged prefix of the synced content survives, so an append never damages earlier data.
             let same = self.bytes.iter().zip(&old).take_while(|(new, old)| new == old).count();
             let within = same + rng.next_u64() as usize % (len - same + 1);
             self.bytes.truncate([same, len, within][rng.next_u64() as usize % 3]);
@@ -265,7 +265,7 @@ mod tests {
         Some(bytes)
     }
 
-    /// What is left after each of many power cuts that follow `work`.
+    /// Runs `work` and then a power failure, with 300 seeds. Returns the distinct results of `inspect`.
     fn left_of<T: Ord>(work: impl Fn(&SimDisk), look: impl Fn(&SimDisk) -> T) -> BTreeSet<T> {
         let after_cut = |seed| {
             let disk = SimDisk::new(Quirks::default());
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_stays() {
+    fn synced_data_survives_power_failure() {
         let work = |disk: &SimDisk| {
             disk.make_directory(&path("new"), 0o755).unwrap();
             let file = disk.create(&path("new/file")).unwrap();
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rename_is_whole_or_lost() {
+    fn rename_is_atomic_in_power_failure() {
         let work = |disk: &SimDisk| {
             disk.make_directory(&path("d"), 0o755).unwrap();
             for name in ["a", "b", "d/c"] {
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_synced_is_lost_in_all_the_ways_that_users_have_seen() {
+    fn unsynced_file_can_end_up_old_empty_zeroed_or_partial() {
         let work = |disk: &SimDisk| {
             let file = disk.create(&path("file")).unwrap();
             disk.write_at(&file, b"old!", 0).unwrap();
@@ -329,7 +329,7 @@ mod tests {
         }
     }
 
-    /// All that can be reached, by inode; nothing by two names.
+    /// Returns the path of each reachable inode. Asserts that no inode has two paths.
     fn tree(disk: &SimDisk) -> BTreeMap<u64, RelPath> {
         let (mut next, mut seen) = (vec![RelPath::root()], BTreeMap::new());
         while let Some(directory) = next.pop() {
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn directories_do_not_end_up_in_each_other() {
+    fn power_failure_never_creates_directory_cycle() {
         for is_synced in [false, true] {
             let work = |disk: &SimDisk| {
                 for name in ["a", "a/b", "a/b/c"] {
@@ -365,7 +365,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn renames_lose_nothing_that_was_synced_whenever_the_power_goes(
+        fn power_failure_during_renames_loses_no_synced_file(
             before in proptest::collection::vec(call(), 1..40),
             renames in proptest::collection::vec(call(), 1..100),
             seed: u64,

@@ -1,9 +1,9 @@
-//! The synchronisation over simulated disks.
+//! A deterministic simulator for the sync engine.
 //!
-//! - [`storm`]: what users and faults do, as a seed decides it, and what must hold in the end;
-//! - [`net`]: engines that hear each other in virtual time; `users`: what users do to files;
-//! - [`disk`]: a disk in memory that has faults and loses what was not synced; `state`: what is at which path;
-//!   `inodes`: files and directories, and what a power cut leaves of them.
+//! - [`storm`]: random user actions and faults from a seed, and the properties that must hold afterwards;
+//! - [`net`]: engines that exchange messages in virtual time; `users`: the file operations of simulated users;
+//! - [`disk`]: an in-memory disk with fault injection; `state`: its path lookup and directory operations; `inodes`: its files, and the loss
+//!   of unsynced data in a power failure.
 
 #[cfg(test)]
 pub(crate) mod conformance;

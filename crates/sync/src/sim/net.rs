@@ -1,4 +1,4 @@
-//! A few engines that hear each other in virtual time, each over a disk of its own.
+//! A simulated network of engines that exchange messages in virtual time. Each engine has its own simulated disk.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -16,87 +16,84 @@ use netbelt_machines::protocol::Time;
 use netbelt_machines::sim::observe::{Facts, Label, Look, facts};
 use netbelt_machines::sim::trace::{Flight, Keep, Loss, Trace, What};
 
-/// What the clocks show at the beginning, but for what they are off.
+/// The wall-clock time at virtual time 0, before each peer's clock offset is added.
 const WALL: i64 = 1_800_000_000_000_000_000;
-/// More pieces of work than this without any time passing are a circle.
+/// More steps than this without any virtual time passing count as a livelock.
 const MOST_STEPS: u64 = 20_000;
-/// Logs are packed from so many bytes on, which is ten events.
+/// The log size at which an engine compresses its log, in bytes. This is about ten events.
 const PACKED: u64 = 4 << 10;
-/// A peer takes so many messages of another one at a time.
+/// The maximum number of messages that a peer sends to another peer in one step.
 const MOST_MESSAGES: usize = 20;
 
 /// Peers, and the connections between them.
 pub struct Net {
-    /// By number, from 0. In a trace they are called from 1.
+    /// The peers, indexed from 0. Traces number them from 1.
     pub peers: Vec<Peer>,
-    /// How long it has been going on.
+    /// The current virtual time.
     pub now: Duration,
-    /// Bytes of contents that went from one to another.
+    /// Total bytes of file contents that peers have sent.
     pub bytes: usize,
-    /// Pieces of work that have been done.
+    /// Number of simulation steps so far.
     pub steps: u64,
     pub(super) trace: Trace,
-    /// Who hears whom, and what is on its way to him.
+    /// The messages in flight on each connection, by sender and receiver.
     links: BTreeMap<(usize, usize), VecDeque<(u64, Message)>>,
     flights: u64,
     lives: u64,
 }
 
-/// One of them.
 pub struct Peer {
-    /// Its disk.
     pub disk: SimDisk,
-    /// What works on it, unless it is down.
+    /// The running engine, or `None` while the peer is down.
     pub engine: Option<Engine<SimDisk>>,
-    /// What its user was told.
+    /// The notices that the engine has reported to the user.
     pub told: Vec<Notice>,
-    /// It was off since its last life.
+    /// True if the peer has lost power, and its engine has not yet recovered.
     pub lost_power: bool,
-    /// Bytes of contents that it has sent.
+    /// Bytes of file contents that this peer has sent.
     pub sent: usize,
-    /// How many nanoseconds its clock is ahead.
+    /// Offset of this peer's clock from the virtual time, in nanoseconds.
     pub is_ahead: i64,
-    /// It stands still until then.
+    /// The peer is paused until this time.
     pub sleeps_until: Duration,
-    /// Which life of its directory this is.
+    /// The current incarnation of the peer's directory.
     pub incarnation: u64,
-    /// When it has something to do.
+    /// Time at which the engine next has work.
     next_at: Option<Duration>,
 }
 
-/// A path of the user's.
+/// Parses the path of a user file.
 ///
 /// # Panics
-/// When it is none.
+/// Panics if the path is invalid.
 pub fn path(text: &str) -> RelPath {
     RelPath::new(text.as_bytes().to_vec()).expect("it is a path")
 }
 
-/// Each peer's key has its own first byte.
+/// The maximum number of peers, because each key is derived from a different byte.
 const MOST_PEERS: usize = 255;
 
 fn key(peer: usize) -> SigningKey {
     SigningKey::from_bytes(&[peer as u8 + 1; 32])
 }
 
-/// The device of a peer.
 pub fn id(peer: usize) -> DeviceId {
-    // The simulator needs an id for each message, and a key takes longer than most messages.
+    // Cache the ids. The simulator needs an id for each message, and deriving a key takes longer than handling most messages.
     static IDS: LazyLock<Vec<DeviceId>> =
         LazyLock::new(|| (0..MOST_PEERS).map(|peer| DeviceId(key(peer).verifying_key().to_bytes())).collect());
     IDS[peer]
 }
 
 impl Net {
-    /// So many peers, all connected.
+    /// Creates `count` connected peers.
     pub fn new(count: usize) -> Self {
         Self::with_disks(vec![Quirks::default(); count], Keep::Nothing)
     }
 
-    /// A peer for each of these disks, all connected, and a trace of what they do.
+    /// Creates one peer for each of the `disks`, and connects all peers. `keep` selects the data that the trace records.
     ///
     /// # Panics
-    /// When one cannot begin on an empty disk.
+    /// Panics if an engine cannot start on its empty disk.
     pub fn with_disks(disks: Vec<Quirks>, keep: Keep) -> Self {
         let mut net = Self {
             peers: Vec::new(),
@@ -120,7 +117,7 @@ impl Net {
                 told,
                 lost_power: false,
                 sent: 0,
-                is_ahead: 1001 * number as i64, // no two clocks show the same
+                is_ahead: 1001 * number as i64, // no two clocks show the same time
                 sleeps_until: Duration::ZERO,
                 incarnation: 100 + number,
                 next_at: None,
@@ -131,21 +128,21 @@ impl Net {
         net
     }
 
-    /// Who hears whom.
+    /// Returns the connections as pairs of sender and receiver.
     pub fn links(&self) -> impl Iterator<Item = (usize, usize)> {
         self.links.keys().copied()
     }
 
-    /// What time it is for a peer.
+    /// Returns the current time on the peer's clock.
     fn clock(&self, peer: usize) -> Clock {
         let wall = WALL + self.now.as_nanos() as i64 + self.peers[peer].is_ahead;
         Clock { now: Time::after_epoch(self.now), wall: WallTime(wall) }
     }
 
-    /// Starts a peer that is down. One whose disk has faults may fail to.
+    /// Starts a peer that is down. The peer may stay down if its disk has a fault.
     ///
     /// # Panics
-    /// When it fails without need.
+    /// Panics if the start fails although the disk has no fault.
     pub fn start(&mut self, peer: usize) {
         if self.peers[peer].engine.is_none() {
             self.peers[peer].disk.restart();
@@ -153,7 +150,7 @@ impl Net {
         }
     }
 
-    /// Starts a peer that is down, and kills it after so many calls to its disk: in the middle of the start, if they are few.
+    /// Starts a peer that is down, and kills it after `calls` disk calls. A small number kills the peer during its start.
     #[cfg(test)]
     pub(crate) fn start_and_kill_after(&mut self, peer: usize, calls: u64) {
         self.peers[peer].disk.stop_after(calls);
@@ -180,7 +177,7 @@ impl Net {
         }
     }
 
-    /// Connects two that are up, anew if they were.
+    /// Connects two running peers. Replaces any existing connection between them.
     pub fn connect(&mut self, a: usize, b: usize) {
         if a == b || [a, b].iter().any(|peer| self.peers[*peer].engine.is_none()) {
             return;
@@ -195,14 +192,14 @@ impl Net {
         }
     }
 
-    /// Connects all that are up.
+    /// Connects all running peers.
     pub fn connect_all(&mut self) {
         for a in 0..self.peers.len() {
             (0..a).for_each(|b| self.connect(a, b));
         }
     }
 
-    /// Ends their connection, if there is one. What is on its way is lost.
+    /// Disconnects two peers. Messages in flight are lost.
     pub fn cut(&mut self, a: usize, b: usize) {
         for (a, b) in [(a, b), (b, a)] {
             let Some(lost) = self.links.remove(&(a, b)) else { continue };
@@ -216,19 +213,19 @@ impl Net {
         }
     }
 
-    /// Ends a peer's life, in order or not.
+    /// Stops a peer. Shuts it down cleanly if `in_order` is true, and kills it otherwise.
     pub fn stop(&mut self, peer: usize, in_order: bool) {
         (0..self.peers.len()).for_each(|other| self.cut(peer, other));
         let one = &mut self.peers[peer];
         let Some(engine) = one.engine.take() else { return };
         one.next_at = None;
         if in_order {
-            let _ = engine.close(); // where the disk does not let it, the next life looks at everything
+            let _ = engine.close(); // if this fails, the next start scans all files
         }
         self.note(|| What::Crashed { node: peer + 1 });
     }
 
-    /// Time passes, and nobody does anything.
+    /// Advances the virtual time without running any engine.
     pub(super) fn pass(&mut self, time: Duration) {
         self.now += time;
         for peer in 0..self.peers.len() {
@@ -236,10 +233,10 @@ impl Net {
         }
     }
 
-    /// Time passes, and everybody works. Who has nothing to do sleeps until he has.
+    /// Runs all engines for the virtual duration `time`. Skips periods in which all engines are idle.
     ///
     /// # Panics
-    /// When somebody always has something to do.
+    /// Panics on a livelock, in which an engine never runs out of work.
     pub fn run(&mut self, time: Duration) {
         let end = self.now + time;
         loop {
@@ -258,7 +255,7 @@ impl Net {
         }
     }
 
-    /// Everybody works until this holds, and not a piece of work longer. False when it does not within this time.
+    /// Runs the engines, and stops at the first step after which `holds` returns true. Returns false if the time `within` expires first.
     pub fn run_until(&mut self, within: Duration, holds: impl Fn(&Self) -> bool) -> bool {
         let end = self.now + within;
         while !holds(self) {
@@ -272,25 +269,25 @@ impl Net {
         true
     }
 
-    /// Paths for which somebody lacks something, in most cases a content that nobody has.
+    /// Returns the paths that an engine cannot install yet, usually because no peer has their content.
     #[cfg(test)]
     pub(crate) fn waiting(&self) -> Vec<String> {
         let engines = self.peers.iter().filter_map(|peer| peer.engine.as_ref());
         engines.flat_map(Engine::waiting).map(ToString::to_string).collect()
     }
 
-    /// Whether a peer has told others of a change since its user was asked last.
+    /// Returns true if the peer has sent a change since its notices were last cleared.
     pub fn has_told(&self, peer: usize) -> bool {
         self.peers[peer].told.iter().any(|notice| matches!(notice, Notice::Sent { .. }))
     }
 
-    /// Time passes until somebody has something to do.
+    /// Advances the time until an engine has work, but at most until `end`.
     fn sleep(&mut self, end: Duration) {
         let next = self.peers.iter().filter_map(|peer| peer.next_at).min().unwrap_or(end);
         self.pass(next.max(self.now + Duration::from_millis(1)).min(end) - self.now);
     }
 
-    /// A piece of work for everybody, and what they say. False when nobody has anything to do now.
+    /// Delivers the messages in flight, runs one work step of each engine, and sends new messages. Returns false if all are idle.
     pub fn step(&mut self) -> bool {
         self.steps += 1;
         self.trace.next_step();
@@ -332,7 +329,7 @@ impl Net {
         self.links.entry((from, to)).or_default().push_back((flight, message));
     }
 
-    /// What was sent in the last step arrives. Who stands still hears it later.
+    /// Delivers the messages in flight, except those for paused peers. Returns true if any message was delivered.
     fn deliver(&mut self) -> bool {
         let mut has_come = false;
         for (from, to) in self.links.keys().copied().collect::<Vec<_>>() {
@@ -351,7 +348,7 @@ impl Net {
         has_come
     }
 
-    /// Has a peer do something. None if it is not there, or if that is its end: it was killed, or its disk has a fault.
+    /// Calls `act` on the engine of a peer. Returns `None` if the peer is down, or if a kill or a disk fault stops it during the call.
     fn ask<T>(&mut self, peer: usize, act: impl FnOnce(&mut Engine<SimDisk>) -> io::Result<T>) -> Option<T> {
         let one = &mut self.peers[peer];
         let done = act(one.engine.as_mut()?);
@@ -390,20 +387,20 @@ impl Net {
         self.trace.moment(now, || what);
     }
 
-    /// Something is to be seen at a peer.
+    /// Adds an event of a peer to the trace.
     pub(super) fn see(&mut self, peer: usize, event: &'static str, facts: impl FnOnce() -> Facts) {
         self.note(|| What::Changed { node: peer + 1, look: Look::new(event, facts()) });
     }
 
-    /// Each path with its text, as a user sees them.
+    /// Returns each path on the peer's disk with a text that describes its content.
     pub fn tree(&self, peer: usize) -> BTreeMap<String, String> {
         self.peers[peer].tree(&RelPath::root()).into_iter().map(|(path, (text, _))| (path, text)).collect()
     }
 
-    /// What all have.
+    /// Returns the files that all peers have.
     ///
     /// # Panics
-    /// When they do not have the same.
+    /// Panics if the peers have different files.
     #[track_caller]
     pub fn agreed(&self) -> BTreeMap<String, String> {
         let first = self.tree(0);
@@ -413,12 +410,12 @@ impl Net {
         first
     }
 
-    /// What the engines are about to do, for people who look for a mistake.
+    /// Returns a description of the pending work of each engine, for debugging.
     pub fn state(&self) -> Vec<String> {
         self.peers.iter().filter_map(|peer| peer.engine.as_ref()).map(Engine::state).collect()
     }
 
-    /// Adds to the trace what the engines are about to do.
+    /// Adds the pending work of each engine to the trace.
     pub(super) fn tell_states(&mut self) {
         for peer in 0..self.peers.len() {
             let state = self.peers[peer].engine.as_ref().map(Engine::state);
@@ -426,7 +423,7 @@ impl Net {
         }
     }
 
-    /// What cannot be synchronised, at whichever peer, and its path.
+    /// Returns a message and the path for each entry that a peer cannot synchronise.
     pub fn troubles(&self) -> BTreeSet<(String, String)> {
         let engines = (1..).zip(&self.peers).filter_map(|(number, peer)| Some((number, peer.engine.as_ref()?)));
         let troubles = |(number, engine): (usize, &Engine<SimDisk>)| {
@@ -440,7 +437,7 @@ impl Net {
 }
 
 impl Peer {
-    /// Each path at and below this one, with its text and its permissions.
+    /// Returns each path at or below `top`, with a text that describes its content, and with its permissions.
     pub(super) fn tree(&self, top: &RelPath) -> BTreeMap<String, (String, u32)> {
         let (disk, mut tree, mut open) = (self.disk.editor(), BTreeMap::new(), Vec::new());
         let mut add = |path: RelPath, open: &mut Vec<_>| {
@@ -467,7 +464,7 @@ impl Peer {
     }
 }
 
-/// A content as it is told to people: a long one by its hash.
+/// Returns a content as text. A content of more than 100 bytes is represented by its size and hash.
 pub(super) fn text_of(bytes: &[u8]) -> String {
     if bytes.len() > 100 {
         format!("{} bytes, {}", bytes.len(), &blake3::hash(bytes).to_hex()[..16])

@@ -1,4 +1,4 @@
-//! What is at which path of a simulated disk, and how names come and go: with the errors of Linux, in its order.
+//! Path lookup, creation, removal and renaming on a simulated disk, with the same errors and order of checks as Linux.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,14 +8,14 @@ use super::inodes::{Inodes, Names, Node, ROOT};
 use crate::folder::Kind;
 use crate::merge::{RelPath, WallTime};
 
-/// In what a file system differs from those that Linux usually has.
+/// The ways in which a simulated file system differs from a typical Linux file system.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Quirks {
-    /// `a` and `A` are one name.
+    /// Names are case-insensitive: `a` and `A` are the same name.
     pub folds_case: bool,
-    /// It writes an ä as an a with a mark, whatever it was given. It knows no other letter, but that is enough to be surprised.
+    /// Names are stored in decomposed Unicode form. Only `ä` is decomposed, which is enough for the tests.
     pub normalises: bool,
-    /// It cannot swap two names.
+    /// The file system cannot swap two names atomically.
     pub lacks_exchange: bool,
 }
 
@@ -25,25 +25,25 @@ pub(super) struct State {
     pub(super) quirks: Quirks,
     pub(super) now: WallTime,
     pub(super) space: u64,
-    /// What any call at these paths and below them returns.
+    /// Injected errors. Each call of the peer at or below one of these paths fails with the error.
     pub(super) errors: BTreeMap<RelPath, Errno>,
-    /// So many calls are left to the peer.
+    /// Number of disk calls that the peer can make before it is killed.
     pub(super) calls: Option<u64>,
     pub(super) visit: Option<Visit>,
-    /// Files that a program has open for writing.
+    /// Inodes of the files that a program has open for writing.
     pub(super) written: BTreeSet<u64>,
 }
 
-/// Somebody saves a file in the middle of the peer's work.
+/// A save by a user, scheduled to happen between two disk calls of the peer.
 #[derive(Debug)]
 pub(super) struct Visit {
-    /// Before the peer's call after so many more.
+    /// Number of disk calls of the peer that remain before the save.
     pub(super) after: u64,
     pub(super) path: RelPath,
     pub(super) bytes: Vec<u8>,
-    /// He writes into the file that is there. Others rename a new one to its place.
+    /// True if the user overwrites the existing file. False if the user renames a new file over it.
     pub(super) is_in_place: bool,
-    /// What the file had until then, once that has happened.
+    /// The overwritten content, or `None` until the save has happened.
     pub(super) was: Option<Vec<u8>>,
 }
 
@@ -55,7 +55,7 @@ pub(super) enum Rename {
 }
 
 impl State {
-    /// Under which name a file is found, and how the name is listed.
+    /// Returns two forms of a name: the key for lookups, and the spelling in directory listings.
     pub(super) fn names_of(&self, name: &[u8]) -> (Box<[u8]>, Box<[u8]>) {
         let mut listed = name.to_vec();
         if self.quirks.normalises {
@@ -75,7 +75,7 @@ impl State {
         self.look_up(directory, path.name())?.ok_or(Errno::NOENT)
     }
 
-    /// Returns true if the directories contain exactly these names, and not another spelling of them.
+    /// Returns true if each component of `path` has exactly this spelling on the disk.
     pub(super) fn has_spelling(&self, path: &RelPath) -> bool {
         let Some(parent) = path.parent() else { return true };
         let names = self.find(&parent).map(|directory| &self.node(directory).names);
@@ -84,7 +84,7 @@ impl State {
         names.is_ok_and(is_listed) && self.has_spelling(&parent)
     }
 
-    /// Returns the path with the spelling that the disk has for it, as far as it is there.
+    /// Returns `path` with each existing component spelled as on the disk.
     pub(super) fn spelled(&self, path: &RelPath) -> RelPath {
         let Some(parent) = path.parent() else { return path.clone() };
         let names = self.find(&parent).map(|directory| &self.node(directory).names);
@@ -102,7 +102,7 @@ impl State {
         }
     }
 
-    /// The peer makes a call: whoever wanted to save a file right before it does so now.
+    /// Runs the scheduled save if it is due. Called before each disk call of the peer.
     pub(super) fn meet_visitor(&mut self) {
         let Some(mut visit) = self.visit.take() else { return };
         if visit.after == 0 && visit.was.is_none() {
@@ -112,7 +112,7 @@ impl State {
         self.visit = Some(visit);
     }
 
-    /// Gives what was there. None when that was no file, or cannot be written: then nothing has happened.
+    /// Performs the save, and returns the overwritten content. Returns `None` if the path is not a file or cannot be written.
     fn save_over(&mut self, visit: &Visit) -> Option<Vec<u8>> {
         let Visit { path, bytes, is_in_place, .. } = visit;
         let there = self.find(path).ok().filter(|there| self.node(*there).kind == Kind::File)?;
@@ -134,7 +134,7 @@ impl State {
         Some(was)
     }
 
-    /// The directory of a path, and what has that name in it.
+    /// Returns the inode of the parent directory, and the inode of `path` if it exists.
     fn place(&self, path: &RelPath) -> Result<(u64, Option<u64>), Errno> {
         let directory = self.directory_of(path)?;
         Ok((directory, self.look_up(directory, path.name())?))
@@ -185,14 +185,14 @@ impl State {
         Ok(())
     }
 
-    /// Gives the space back of what has no name any more.
+    /// Frees the space of an inode that has no links left.
     fn free(&mut self, inode: u64) {
         if let Some(node) = self.inodes.get_mut(inode).filter(|node| node.links == 0) {
             self.space += std::mem::take(&mut node.taken);
         }
     }
 
-    /// As `renameat2` does it, and in its order: the first thing that is wrong is the error.
+    /// Renames like `renameat2`. Checks for errors in the same order as Linux.
     pub(super) fn rename(&mut self, from: &RelPath, to: &RelPath, how: Rename) -> Result<(), Errno> {
         let (old_directory, new_directory) = (self.directory_of(from)?, self.directory_of(to)?);
         let (old, new) = (self.look_up(old_directory, from.name())?, self.look_up(new_directory, to.name())?);
@@ -220,7 +220,7 @@ impl State {
                 _ => {}
             }
         }
-        // A directory that gets another parent is written into.
+        // Moving a directory to another parent requires write permission on the moved directory.
         for moved in [Some(old), new.filter(|_| how == Rename::Exchange)].into_iter().flatten() {
             if old_directory != new_directory && is_directory(moved) {
                 self.check_writable(moved)?;
@@ -230,7 +230,7 @@ impl State {
             return Err(Errno::NOTEMPTY);
         }
         let ((old_key, old_listed), (new_key, mut new_listed)) = (self.names_of(from.name()), self.names_of(to.name()));
-        // What takes the place of something gets its name as it was spelled.
+        // If the target exists, its name keeps the existing spelling.
         if let Some((listed, _)) = self.node(new_directory).names.get(&new_key) {
             new_listed.clone_from(listed);
         }

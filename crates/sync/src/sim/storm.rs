@@ -1,7 +1,7 @@
-//! Users who do what they like, while connections break, peers are killed or lose their power, and disks have faults; then peace.
+//! A storm is a simulated run in which users make random changes while connections break, peers are killed or lose power, and disks fail.
 //!
-//! All must have the same then, and be at rest. Nothing that somebody saved may be gone unless somebody who had it on his disk replaced or
-//! deleted it, and nothing may be there that nobody has saved.
+//! After the faults end, all peers must have the same files and become idle. A saved content may be missing only if a user had it on the
+//! disk and replaced or deleted it. No file may have a content that no user saved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,51 +23,50 @@ use netbelt_machines::sim::faults::{Kind, Tally};
 use netbelt_machines::sim::observe::facts;
 use netbelt_machines::sim::scenario::{Experiment, Plan, Report, Violation, outlive};
 
-/// The power goes, and what was not synced is lost.
+/// A power failure, which loses unsynced data.
 const POWER: Kind = Kind::Own("power");
-/// A disk has no room.
+/// A disk runs out of space.
 const FULL: Kind = Kind::Own("full");
-/// What is at a path cannot be read.
+/// Accesses to a path fail with an error.
 const ERROR: Kind = Kind::Own("error");
-/// What was mounted is missing.
+/// A mounted file system disappears or returns.
 const MOUNT: Kind = Kind::Own("mount");
-/// A clock is wrong, or jumps.
+/// The clock of a peer jumps to another time.
 const CLOCK: Kind = Kind::Own("clock");
-/// A directory is as it was some time ago.
+/// A directory is restored from a backup.
 const RESTORE: Kind = Kind::Own("restore");
 
 const FAULTS: [Kind; 9] = [Kind::Partition, Kind::Crash, Kind::Pause, POWER, FULL, ERROR, MOUNT, CLOCK, RESTORE];
 
-/// Where users have their files. Some of these names are the same on a disk that ignores case.
+/// The paths that users change. Some of them collide on a disk that ignores case.
 const NAMES: [&str; 10] = ["a", "b", "d", "d/a", "d/b", "d/e/a", "d/e", "A", "D/b", "ä"];
-/// Where another disk is mounted, and files on it. Only that peer's users change them.
+/// The mount point of a second file system on the first peer. Only the user of that peer changes the files on it.
 const MOUNTED: &str = "m";
 const ON_MOUNTED: [&str; 2] = ["m/a", "m/b"];
-/// What a fault can be at, besides.
+/// The paths in `.sync` at which errors can be injected.
 const PRIVATE: [&str; 4] = ["events.jsonl", "index", "tmp", "chunks"];
 
-/// How long large files are: some chunks.
+/// The size of large files in bytes, enough for several chunks.
 const LARGE: usize = 200_000;
-/// So long after the last fault all have the same: what did not work is tried again after a minute at the latest.
+/// The time after the last fault within which the peers must converge. The engine retries failed operations after at most one minute.
 const RECOVERY: Duration = Duration::from_secs(100);
-/// So long after that nothing may happen.
+/// The time after the recovery during which no peer may report a change.
 const REST: Duration = Duration::from_secs(20);
-/// More pieces of work than this are too many for recovery.
+/// The maximum number of steps that the recovery may take.
 const MOST_STEPS: u64 = 50_000;
 const DAY: i64 = 86_400_000_000_000;
 
-/// What a storm came to.
+/// The statistics of a storm.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
-    /// Texts that users saved.
+    /// Number of contents that users saved.
     pub saved: u64,
-    /// Of those, saved in the middle of a peer's work.
+    /// Number of saves that happened between two disk calls of a peer.
     pub between: u64,
-    /// Changes that engines told.
+    /// Number of changes that engines published.
     pub told: u64,
-    /// Changes that engines brought to a disk.
+    /// Number of changes that engines installed.
     pub installed: u64,
-    /// Conflict copies.
     pub copies: u64,
 }
 
@@ -92,27 +91,27 @@ impl fmt::Display for Figures {
     }
 }
 
-/// Peers, their users, and what a seed has decided about both.
+/// The state of one storm: the peers, the random choices, and the data for the final checks.
 pub struct Storm {
     net: Net,
     rng: ChaCha8Rng,
-    /// How often each kind of fault happens, beside the deeds of users.
+    /// The frequency of each kind of fault, relative to the actions of users.
     weights: Vec<(Kind, usize)>,
     tally: Tally,
     figures: Figures,
-    /// Texts that were saved, and that nobody who had them has replaced: and who saved them where.
+    /// The saved contents that no user has replaced or deleted, each with the path and peer of its save.
     alive: BTreeMap<String, String>,
-    /// All that any file has ever had in it.
+    /// All contents that users have ever saved.
     ever: BTreeSet<String>,
     count: u64,
-    /// What the large files begin as.
+    /// The base content of large files.
     large: Vec<u8>,
-    /// Each with whether the machine had lost its power before, and nobody had looked.
+    /// The backup of each peer. The flag is true if the peer had not yet recovered from a power failure when the backup was made.
     backups: Vec<Option<(Backup, bool)>>,
-    /// Who saves what where in the middle of a peer's work.
+    /// The path and content of the scheduled save on each peer.
     visits: Vec<Option<(RelPath, String)>>,
     is_mounted: bool,
-    /// Who has said two things after the same event, although no directory was restored.
+    /// A device that forked its chain of events although no directory was restored.
     forked: Option<DeviceId>,
     lives: u64,
 }
@@ -140,7 +139,7 @@ impl Experiment for Storm {
         Self::draw(seed, plan).to_string()
     }
 
-    /// `steps` among the plan's choices ends the storm after so many deeds.
+    /// The option `steps` of the plan limits the number of actions.
     fn run(seed: u64, plan: &Plan) -> Result<Report<Figures>, Violation> {
         let mut storm = Self::draw(seed, plan);
         let most = plan.choice("steps").and_then(|steps| steps.parse().ok()).unwrap_or(u64::MAX);
@@ -191,7 +190,7 @@ impl Storm {
         }
     }
 
-    /// Of so many deeds users do twelve, and somebody helps a peer with three.
+    /// Returns the total weight of all actions: 12 for user changes, 3 for starting or connecting a peer, and the fault weights.
     fn all_weights(&self) -> usize {
         15 + self.weights.iter().map(|(_, weight)| weight).sum::<usize>()
     }
@@ -204,7 +203,7 @@ impl Storm {
         all[self.below(all.len())]
     }
 
-    /// Everything, from the first deed to the last check. Gives how long recovery took.
+    /// Runs actions until `end` or `max_actions` is reached, ends the faults, and checks the result. Returns the recovery time.
     fn whole(&mut self, end: Duration, most: u64) -> Result<Duration, String> {
         if self.weights.iter().any(|(kind, weight)| *kind == MOUNT && *weight > 0) {
             let disk = self.net.peers[0].disk.editor();
@@ -251,7 +250,7 @@ impl Storm {
         }
     }
 
-    /// False when it cannot happen now.
+    /// Injects a fault at a peer. Returns false if no fault was injected.
     fn fault(&mut self, kind: Kind, peer: usize) -> bool {
         let is_up = self.net.peers[peer].engine.is_some();
         let disk = self.net.peers[peer].disk.peer();
@@ -311,17 +310,18 @@ impl Storm {
         true
     }
 
-    /// A peer is killed again and again, and so soon that it may not have noted what it has told. Meanwhile its user goes on.
+    /// Kills a peer repeatedly, so soon after it publishes a change that its index may not yet have the change. The user edits files
+    /// between the kills.
     fn live_shortly(&mut self, peer: usize) {
         for _ in 0..2 + self.below(3) {
-            self.meet_visitors(); // what they have saved may be deleted next
+            self.meet_visitors(); // record the completed saves first, because the next edits may delete their files
             self.net.stop(peer, false);
             (0..self.below(4)).for_each(|_| self.edit(peer));
             self.net.start(peer);
             if self.below(2) == 0 {
                 self.net.connect_all();
             }
-            self.meet_visitors(); // and so nothing is told yet
+            self.meet_visitors(); // clears the notices, so that only new changes end the wait below
             self.net.run_until(Duration::from_secs(3), |net| net.has_told(peer));
             for _ in 0..self.below(4) {
                 self.net.step();
@@ -342,7 +342,7 @@ impl Storm {
         }
     }
 
-    /// Somebody puts a directory back to how it was. What only this disk had is gone, in the tree or in the store: he wanted that.
+    /// Restores the directory of a peer from a backup. Contents that only this disk had may be lost, because the user chose to restore.
     fn restore(&mut self, peer: usize, backup: &Backup, had_lost_power: bool) {
         self.net.stop(peer, false);
         let others: BTreeSet<_> = (0..self.net.peers.len())
@@ -350,9 +350,9 @@ impl Storm {
             .flat_map(|other| self.net.tree(other).into_values())
             .collect();
         let here: BTreeSet<_> = self.net.tree(peer).into_values().collect();
-        // Others may have replaced what has moved here since.
+        // A content on this disk need not survive either, because another peer may have replaced its own copy of the content.
         self.alive.retain(|text, _| others.contains(text) && !here.contains(text));
-        // What others have got, they have got for good by now: else the next power cut may take that as well.
+        // Make the other disks durable, or else a later power failure could destroy the only remaining copy of a content.
         self.net.peers.iter().for_each(|peer| peer.disk.settle());
         let is_elsewhere = self.below(2) == 0;
         let lost_power = self.below(2) == 0;
@@ -365,7 +365,7 @@ impl Storm {
         }
     }
 
-    /// A moment, in which not all need be done that there is to do, or a while.
+    /// Runs either a few steps, which may leave work unfinished, or up to two seconds of virtual time.
     fn let_time_pass(&mut self) {
         match self.below(6) {
             0 | 1 => {
@@ -399,7 +399,7 @@ impl Storm {
             self.has_saved(peer, &at, text);
             self.net.touch(peer, &at);
         }
-        self.forget(replaced); // by now, for one may have replaced what another one had saved a moment before
+        self.forget(replaced); // do this last, because one save may have overwritten the content of another save in this loop
     }
 
     fn has_saved(&mut self, peer: usize, at: &RelPath, text: String) {
@@ -408,7 +408,7 @@ impl Storm {
         self.alive.insert(text, format!("{at} at peer {}", peer + 1));
     }
 
-    /// Texts at and below a path: who changes it has seen them.
+    /// Returns the contents at and below a path. A user who changes the path knowingly discards these contents.
     fn texts(&self, peer: usize, at: &RelPath) -> Vec<String> {
         self.net.peers[peer].tree(at).into_values().map(|(text, _)| text).collect()
     }
@@ -421,10 +421,10 @@ impl Storm {
 
     fn new_text(&mut self) -> String {
         self.count += 1;
-        format!("text {}.", self.count) // of which no beginning is another one
+        format!("text {}.", self.count) // the final dot ensures that no text is a prefix of another text
     }
 
-    /// A user does something. What the disk refuses he lets be.
+    /// Performs a random file operation as the user of `peer`. Ignores errors of the disk.
     fn edit(&mut self, peer: usize) {
         let names = if self.has_mounted(peer) && self.below(3) == 0 { &ON_MOUNTED[..] } else { &NAMES };
         let (at, new) = (path(self.one_of(names)), path(self.one_of(names)));
@@ -493,7 +493,7 @@ impl Storm {
         }
     }
 
-    /// From now on all is well.
+    /// Ends all faults, and starts and connects all peers.
     fn end_faults(&mut self) {
         for peer in 0..self.net.peers.len() {
             self.net.peers[peer].disk.heal();
@@ -511,7 +511,7 @@ impl Storm {
         self.net.connect_all();
     }
 
-    /// Lets all recover, and gives how long after healing the last change was.
+    /// Runs the peers for the recovery period. Returns the time from the end of the faults to the last change.
     fn recover(&mut self, healed: Duration) -> Duration {
         let mut last = Duration::ZERO;
         while self.net.now < healed + RECOVERY {
@@ -525,7 +525,7 @@ impl Storm {
         last
     }
 
-    /// Users say that they meant it, where so much was deleted that they are asked.
+    /// Confirms each mass deletion for which an engine is waiting.
     fn confirm_deletes(&mut self) {
         for peer in 0..self.net.peers.len() {
             let engine = self.net.peers[peer].engine.as_ref();
@@ -553,14 +553,15 @@ impl Storm {
             }
         }
         let trees: Vec<_> = self.net.peers.iter().map(|peer| peer.tree(&RelPath::root())).collect();
-        // What its user deleted or replaced before anybody had got it nobody can have, if a power cut has taken the news of that.
+        // A peer may wait for a content forever if a user deleted the only copy, and a power failure lost the event for this deletion.
         let waits = |peer: &Peer| peer.engine.iter().flat_map(Engine::waiting).map(ToString::to_string).collect();
         let waiting: Vec<BTreeSet<String>> = self.net.peers.iter().map(waits).collect();
         let has_been = |kind| self.tally.of(kind) > 0;
-        // A file system that is mounted at one peer takes nothing from others, who have something for it only after a restore.
+        // A peer installs no remote changes on its mounted file system. Such changes exist only after a restore.
         let is_mounted = |path: &str| has_been(RESTORE) && path.starts_with("m/");
         let may_wait = has_been(POWER) || has_been(RESTORE);
-        // Where the disk ignores case, only one of two files has room. A disk also lacks a directory whose name it would change.
+        // A disk that ignores case can hold only one of two colliding names. A disk also lacks each directory whose name it would
+        // normalise.
         let is_taken = |number: usize, at: &str| {
             let (Peer { disk, engine, .. }, at) = (&self.net.peers[number - 1], path(at));
             let is_directory = |at: &RelPath| {
@@ -611,7 +612,7 @@ impl Storm {
     }
 }
 
-/// Whether something was changed by it, here or elsewhere.
+/// Returns true if the notice reports a published or installed change.
 fn is_change(notice: &Notice) -> bool {
     matches!(notice, Notice::Sent { .. } | Notice::Received { .. })
 }

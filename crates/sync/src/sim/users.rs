@@ -1,4 +1,4 @@
-//! What users do to files, with what happens to the texts that they save.
+//! File operations of simulated users. Each operation is added to the trace and reported to the engine.
 
 use std::io;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use crate::folder::{FileSystem, Kind};
 use crate::merge::RelPath;
 use netbelt_machines::sim::observe::facts;
 
-/// A file that is about to take the place of another one. No peer looks while it is there.
+/// The temporary name of a file during a save or rename. No engine runs while this file exists.
 const SAVING: &[u8] = b".saving";
 
 impl Net {
-    /// A user saves a file, as most editors do: beside the old one, synced, and renamed to its place. The watcher tells.
+    /// Saves a file as most editors do: writes a temporary file, syncs it, and renames it over the old file.
     ///
     /// # Errors
-    /// Those of the disk. Then nothing has changed.
+    /// Returns the error of the disk. The old file is then unchanged.
     pub fn save_bytes(&mut self, peer: usize, at: &RelPath, bytes: &[u8]) -> io::Result<()> {
         self.pass(Duration::from_millis(1));
         let disk = self.peers[peer].disk.editor();
@@ -45,26 +45,26 @@ impl Net {
         Ok(())
     }
 
-    /// A user writes into a file that is there, from some byte on.
+    /// Writes into an existing file at `offset`.
     ///
     /// # Errors
-    /// Those of the disk. Then a part may be written.
+    /// Returns the error of the disk. The write may then be partial.
     pub fn write_bytes(&mut self, peer: usize, at: &RelPath, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.pass(Duration::from_millis(1));
         let disk = self.peers[peer].disk.editor();
         let file = disk.open(at)?;
         let written = disk.write_at(&file, bytes, offset);
-        // File systems with a journal keep the name of a file that is synced as well.
+        // On a journalling file system, syncing a file also makes its name durable.
         disk.sync(&file)?;
         disk.sync_directory(&at.parent().unwrap_or_default())?;
         self.changed(peer, "write", at, &super::net::text_of(&disk.contents(at)));
         written
     }
 
-    /// A user removes what is there, with all that is in it.
+    /// Removes a file, or a directory with all its descendants.
     ///
     /// # Errors
-    /// Those of the disk. Then a part may be gone.
+    /// Returns the error of the disk. Some entries may then already be removed.
     pub fn remove_all(&mut self, peer: usize, at: &RelPath) -> io::Result<()> {
         self.pass(Duration::from_millis(1));
         let disk = self.peers[peer].disk.editor();
@@ -88,10 +88,10 @@ impl Net {
         Ok(())
     }
 
-    /// A user renames something. A file that is there is replaced.
+    /// Renames an entry, and overwrites any file at `to`.
     ///
     /// # Errors
-    /// Those of the disk. Then nothing has changed.
+    /// Returns the error of the disk. The disk is then unchanged.
     pub fn rename_over(&mut self, peer: usize, from: &RelPath, to: &RelPath) -> io::Result<()> {
         self.pass(Duration::from_millis(1));
         self.peers[peer].disk.editor().rename_over(from, to)?;
@@ -100,10 +100,10 @@ impl Net {
         Ok(())
     }
 
-    /// A user changes the spelling of a name, in two steps.
+    /// Changes the spelling of a name, with two renames through a temporary name.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Returns the error of the disk.
     pub(crate) fn respell(&mut self, peer: usize, from: &RelPath, to: &RelPath) -> io::Result<()> {
         let beside = from.parent().unwrap_or_default().join(SAVING).map_err(io::Error::other)?;
         let disk = self.peers[peer].disk.editor();
@@ -117,10 +117,10 @@ impl Net {
         Ok(())
     }
 
-    /// A user makes a symbolic link where nothing is.
+    /// Creates a symbolic link at an unused path.
     ///
     /// # Errors
-    /// Those of the disk. Then nothing has changed.
+    /// Returns the error of the disk. The disk is then unchanged.
     pub fn link(&mut self, peer: usize, at: &RelPath, target: &str) -> io::Result<()> {
         self.pass(Duration::from_millis(1));
         let disk = self.peers[peer].disk.editor();
@@ -130,10 +130,10 @@ impl Net {
         Ok(())
     }
 
-    /// A user gives something other permissions.
+    /// Changes the permissions of an entry.
     ///
     /// # Errors
-    /// Those of the disk. Then nothing has changed.
+    /// Returns the error of the disk. The disk is then unchanged.
     pub fn set_mode(&mut self, peer: usize, at: &RelPath, mode: u32) -> io::Result<()> {
         self.pass(Duration::from_millis(1));
         self.peers[peer].disk.editor().set_mode(at, mode)?;
@@ -141,50 +141,50 @@ impl Net {
         Ok(())
     }
 
-    /// [`Self::save_bytes`] where nothing can be in the way.
+    /// A shorthand for [`Self::save_bytes`].
     ///
     /// # Panics
-    /// When something is.
+    /// Panics if the file cannot be saved.
     pub fn save(&mut self, peer: usize, at: &str, text: &str) {
         self.save_bytes(peer, &path(at), text.as_bytes()).expect("nothing is in the way");
     }
 
-    /// [`Self::remove_all`] where nothing can be in the way.
+    /// A shorthand for [`Self::remove_all`].
     ///
     /// # Panics
-    /// When something is.
+    /// Panics if the entry cannot be removed.
     pub fn remove(&mut self, peer: usize, at: &str) {
         self.remove_all(peer, &path(at)).expect("nothing is in the way");
     }
 
-    /// [`Self::rename_over`] where nothing can be in the way.
+    /// A shorthand for [`Self::rename_over`].
     ///
     /// # Panics
-    /// When something is.
+    /// Panics if the entry cannot be renamed.
     pub fn rename(&mut self, peer: usize, from: &str, to: &str) {
         self.rename_over(peer, &path(from), &path(to)).expect("nothing is in the way");
     }
 
-    /// Something was done at a path: it is seen in the trace, and by the watcher.
+    /// Adds a change by a user to the trace, and reports it to the engine.
     fn changed(&mut self, peer: usize, event: &'static str, at: &RelPath, text: &str) {
         self.see(peer, event, || facts([("path", json!(at.to_string())), ("text", json!(text))]));
         self.touch(peer, at);
     }
 
-    /// The watcher tells.
+    /// Reports a changed path to the engine, as the watcher would.
     pub(super) fn touch(&mut self, peer: usize, at: &RelPath) {
         let disk = self.peers[peer].disk.editor();
         if let Some(engine) = &mut self.peers[peer].engine {
             at.ancestors().filter(|at| !at.is_root()).for_each(|at| engine.touch(at, false));
             engine.touch(at.clone(), true);
-            // A directory that has come from elsewhere is listed.
+            // A directory may have been moved here with its children, so it needs a scan.
             if disk.stat(at).is_ok_and(|stat| stat.kind == Kind::Directory) {
                 engine.scan(at.clone());
             }
         }
     }
 
-    /// Whether something is there.
+    /// Returns the type of the entry at a path, or `None` if the path is missing or inaccessible.
     pub(super) fn kind(&self, peer: usize, at: &RelPath) -> Option<Kind> {
         self.peers[peer].disk.editor().stat(at).ok().map(|stat| stat.kind)
     }
