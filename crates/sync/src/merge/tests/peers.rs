@@ -14,40 +14,21 @@ const PATHS: [&str; 8] = ["a", "a/x", "a/x/y", "a/b", "b", "b/x", "b/b", "c.txt"
 #[derive(Clone, Copy, Debug)]
 enum Deed {
     /// Writes a file, and creates its parent directories.
-    Write {
-        path: usize,
-        content: u8,
-    },
-    Make {
-        path: usize,
-    },
+    Write { path: usize, content: u8 },
+    /// Creates a directory and its parent directories.
+    Make { path: usize },
     /// Removes the `nth` entry on the disk recursively. Selecting by index also reaches conflict copies.
-    Remove {
-        nth: usize,
-    },
+    Remove { nth: usize },
     /// Edits the `nth` entry on the disk.
-    Edit {
-        nth: usize,
-        content: u8,
-    },
-    Rename {
-        from: usize,
-        to: usize,
-    },
+    Edit { nth: usize, content: u8 },
+    /// Renames a file or directory.
+    Rename { from: usize, to: usize },
     /// Swaps the names of two files.
-    Swap {
-        a: usize,
-        b: usize,
-    },
+    Swap { a: usize, b: usize },
     /// Receives at most `limit` batches from another peer.
-    Hear {
-        from: usize,
-        limit: usize,
-    },
+    Hear { from: usize, limit: usize },
     /// Runs at most `limit` steps of the plan.
-    Install {
-        limit: usize,
-    },
+    Install { limit: usize },
 }
 
 fn deed() -> impl Strategy<Value = Deed> {
