@@ -1,33 +1,33 @@
-//! The contract between a protocol machine and whatever drives it.
+//! The contract between a protocol machine and its driver.
 //!
-//! A machine does no I/O: an [`Input`] and the [`Time`] go in, an ordered list of [`Effect`]s comes
-//! out. The drivers, `net` with real sockets and a real disk and `sim` in
-//! virtual time, run the same machine through the same [`host`](crate::host).
+//! A machine does no I/O. It takes an [`Input`] and the [`Time`], and returns an ordered list of [`Effect`]s. There are two drivers: `net`
+//! uses real sockets and a real disk, and `sim` runs in virtual time. Both run the same machine through the same [`host`](crate::host).
 //!
 //! # The order of effects is the durability contract
 //!
-//! What follows an [`Effect::Persist`] waits until that record is durable; what precedes it need not.
-//! A vote therefore comes after its `Persist`, and a leader's appends may come before its own, so that
-//! its disk and its followers work in parallel. A driver may delay an effect past later persists, and
-//! never moves one before an earlier persist. To everybody outside, the machine is thus one that writes
-//! its disk synchronously and happens to be slow; the machine itself never asks whether a write is done.
-//! The same rule gives group commit: step every queued input, write all their records at once, make them
-//! durable with one `fdatasync`, let the effects go.
+//! Effects after an [`Effect::Persist`] wait until that record is durable. Effects before it do not have to wait. So a node sends its vote
+//! after the `Persist` of the vote. A leader may send its appends before its own `Persist`, so that its disk and its followers work in
+//! parallel.
 //!
-//! Two effects stand outside of that order, for what rests on no record: [`Effect::Meanwhile`] and [`Effect::EmitAtOnce`].
-//! A node whose disk is slow goes on saying that it is there, and that it has no answer, while nothing durable is said.
+//! A driver may delay an effect past later persists, but never moves an effect before an earlier persist. From the outside, the machine
+//! therefore looks like a slow machine that writes synchronously. The machine never has to check whether a write has finished. The same
+//! rule allows group commit: the driver steps all queued inputs, writes all their records with one `fdatasync`, and then releases the
+//! effects.
 //!
-//! # Chance comes from the driver
+//! Two effects do not wait for the disk, because they depend on no record: [`Effect::Meanwhile`] and [`Effect::EmitAtOnce`]. With them, a
+//! node with a slow disk can still send heartbeats and report timeouts.
 //!
-//! The same inputs at the same times give the same effects. A machine may own a seeded generator; the driver gives the seed when it
-//! makes the machine, and draws the lengths of its timers. The generator is `rand_chacha`, because its numbers are the same in every
-//! version: a seed that finds a bug finds it in every later build, too.
+//! # Randomness comes from the driver
+//!
+//! The same inputs at the same times give the same effects. A machine may own a random generator, but the driver provides the seed. The
+//! driver also draws the lengths of timers. The generator is `rand_chacha`, because its output is the same in every version. So a seed that
+//! finds a bug also finds that bug in every later build.
 //!
 //! # Protocols that do not fit
 //!
-//! The trait has six associated types. A protocol that needs another one does not implement it, and is ordinary asynchronous code.
+//! The trait has six associated types. A protocol that would need a seventh is written as ordinary asynchronous code instead.
 //!
-//! # A protocol, and a driver
+//! # Example: a protocol and a driver
 //!
 //! ```
 //! use std::time::Duration;
@@ -35,7 +35,7 @@
 //! use netbelt_machines::host::{Host, Output};
 //! use netbelt_machines::protocol::{Effects, Input, Protocol, Time};
 //!
-//! /// Counts what its peers say, and answers with the count once that is durable.
+//! /// Counts received messages, and responds with the count once the count is durable.
 //! struct Counter(u64);
 //!
 //! impl Protocol for Counter {
@@ -65,7 +65,7 @@
 //! host.step(now, Input::Started);
 //! host.step(now, Input::Received { from: 7, message: 0 });
 //! assert!(host.next_output().is_none(), "the answer waits for the disk");
-//! assert_eq!(host.take_batch(now), Some(vec![1])); // which a driver writes and syncs
+//! assert_eq!(host.take_batch(now), Some(vec![1])); // a driver writes and syncs this batch
 //! host.batch_durable(now);
 //! assert!(matches!(host.next_output(), Some(Output::Send { to: 7, message: 1 })));
 //!
@@ -80,7 +80,7 @@ use std::time::Duration;
 #[cfg(test)]
 pub(crate) mod testing;
 
-/// A point in time, counted from the driver's epoch. Only drivers make one; machines compare and add.
+/// A point in time, measured from the driver's epoch. Only drivers read a clock; machines only compare times and add durations.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Time(Duration);
 
@@ -88,17 +88,15 @@ impl Time {
     /// The driver's epoch.
     pub const ZERO: Self = Self(Duration::ZERO);
 
-    /// The point `since_epoch` after the driver's epoch.
     pub const fn after_epoch(since_epoch: Duration) -> Self {
         Self(since_epoch)
     }
 
-    /// How long after the driver's epoch this is.
     pub const fn since_epoch(self) -> Duration {
         self.0
     }
 
-    /// How long after `earlier` this is; zero when it is not after it.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is in the future.
     pub const fn since(self, earlier: Self) -> Duration {
         self.0.saturating_sub(earlier.0)
     }
@@ -120,84 +118,73 @@ impl Debug for Time {
 
 /// A protocol as a plain state machine.
 pub trait Protocol: Sized {
-    /// Names another participant.
+    /// Identifier of another node.
     type Peer: Copy + Ord + Debug;
-    /// What participants say to each other: typed, never bytes.
+    /// A message between nodes, as a typed value and not as bytes.
     type Message: Clone + Debug;
-    /// What the local application asks.
+    /// A request from the local application.
     type Command: Debug;
-    /// The machine's timers: a closed set of names, each running at most once.
+    /// The names of the machine's timers. At most one timer of each name runs at a time.
     type Timer: Copy + Ord + Debug;
-    /// What must survive a crash. Recovery is a fold over the records, in the order they were persisted.
+    /// Data that must survive a crash. Recovery replays the records in the order in which they were persisted.
     type Record: Clone + Debug;
-    /// What the local application is told.
+    /// A report to the local application.
     type Event: Debug;
 
-    /// Takes one input at `now` and appends what is to be done about it to `out`, in order.
+    /// Handles one input at time `now`, and appends the resulting effects to `out` in order.
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>);
 
-    /// About how many bytes a record takes on a disk: a driver makes no more durable at a time than a disk takes in a short
-    /// time.
+    /// Returns the approximate size of a record on disk. The driver uses the size to limit batches, so that each write stays short.
     fn record_bytes(_record: &Self::Record) -> usize {
         0
     }
 }
 
-/// The record of a machine that has no disk: there is none.
+/// The record type for machines that persist nothing.
 #[derive(Clone, Debug)]
 pub enum NoRecord {}
 
-/// What happens to a machine.
+/// An input that the driver passes to a machine.
 pub enum Input<P: Protocol> {
     /// The first input after construction or recovery.
     Started,
     /// A peer's message arrived.
     Received {
-        /// The peer, as the driver knows it (not as the message claims).
+        /// The sender, as identified by the driver and not by the content of the message.
         from: P::Peer,
-        /// What it said.
         message: P::Message,
     },
-    /// A timer set earlier has run out; it is no longer set.
+    /// A timer expired. Timers do not repeat.
     Elapsed(P::Timer),
-    /// The local application asks for something.
+    /// The local application submitted a command.
     Requested(P::Command),
-    /// Records have become durable, after so long. Effects that waited go by themselves; this is for a machine that sets
-    /// its times by its disk.
+    /// A batch of records has become durable. The driver releases waiting effects by itself, so a machine needs this input only to adapt
+    /// its timeouts to the speed of the disk.
     Synced {
         /// How long the write and its sync took.
         took: Duration,
-        /// Whether records are left that are not durable.
+        /// True if further records are still waiting to become durable.
         more: bool,
     },
 }
 
-/// What a machine wants done.
+/// An action that a machine requests from its driver.
 pub enum Effect<P: Protocol> {
     /// Make this record durable; every later effect waits for it.
     Persist(P::Record),
-    /// Send a message; it may be lost, delayed, repeated or overtaken.
-    Send {
-        /// To whom.
-        to: P::Peer,
-        /// What to say.
-        message: P::Message,
-    },
-    /// Start a timer, replacing the one of that name. The driver draws the length from the range. A zero length runs out once
-    /// everything queued has been stepped.
+    /// Send a message. The message may be lost, delayed, duplicated or reordered.
+    Send { to: P::Peer, message: P::Message },
+    /// Start a timer, replacing any running timer of the same name. The driver draws a random length from the range. A timer of length zero
+    /// expires once all queued inputs have been handled.
     SetTimer(P::Timer, RangeInclusive<Duration>),
-    /// Stop a timer, if it runs.
+    /// Stop a timer if it is running.
     CancelTimer(P::Timer),
-    /// Tell the local application.
+    /// Report an event to the local application.
     Emit(P::Event),
-    /// Send this at once if what follows has to wait for the disk, and nothing at all otherwise: what follows says more.
-    Meanwhile {
-        /// To whom.
-        to: P::Peer,
-        /// What to say.
-        message: P::Message,
-    },
-    /// Tell the local application, past everything that waits for the disk.
+    /// If later effects have to wait for the disk, send this message immediately. Otherwise drop this message, because the message that
+    /// follows it makes it redundant.
+    Meanwhile { to: P::Peer, message: P::Message },
+    /// Report an event to the local application immediately, ahead of any effects that wait for the disk.
     EmitAtOnce(P::Event),
 }
 
@@ -205,52 +192,43 @@ pub enum Effect<P: Protocol> {
 pub struct Effects<P: Protocol>(Vec<Effect<P>>);
 
 impl<P: Protocol> Effects<P> {
-    /// An empty list.
     pub const fn new() -> Self {
         Self(Vec::new())
     }
 
-    /// Appends [`Effect::Persist`].
     pub fn persist(&mut self, record: P::Record) {
         self.0.push(Effect::Persist(record));
     }
 
-    /// Appends [`Effect::Send`].
     pub fn send(&mut self, to: P::Peer, message: P::Message) {
         self.0.push(Effect::Send { to, message });
     }
 
-    /// Appends [`Effect::SetTimer`].
     pub fn set_timer(&mut self, timer: P::Timer, length: RangeInclusive<Duration>) {
         self.0.push(Effect::SetTimer(timer, length));
     }
 
-    /// Appends [`Effect::CancelTimer`].
     pub fn cancel_timer(&mut self, timer: P::Timer) {
         self.0.push(Effect::CancelTimer(timer));
     }
 
-    /// Appends [`Effect::Emit`].
     pub fn emit(&mut self, event: P::Event) {
         self.0.push(Effect::Emit(event));
     }
 
-    /// Appends [`Effect::Meanwhile`].
     pub fn meanwhile(&mut self, to: P::Peer, message: P::Message) {
         self.0.push(Effect::Meanwhile { to, message });
     }
 
-    /// Appends [`Effect::EmitAtOnce`].
     pub fn emit_at_once(&mut self, event: P::Event) {
         self.0.push(Effect::EmitAtOnce(event));
     }
 
-    /// Takes the effects out, in order, and keeps the room they used.
+    /// Removes and returns the effects in order. The list keeps its allocated capacity.
     pub fn drain(&mut self) -> impl Iterator<Item = Effect<P>> {
         self.0.drain(..)
     }
 
-    /// The effects so far, in order.
     pub fn as_slice(&self) -> &[Effect<P>] {
         &self.0
     }
@@ -262,7 +240,7 @@ impl<P: Protocol> Default for Effects<P> {
     }
 }
 
-// Derived impls would ask `P: Debug` of the machine itself, which nobody needs.
+// Not derived, because a derived impl would needlessly require `P: Debug`.
 impl<P: Protocol> Debug for Input<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

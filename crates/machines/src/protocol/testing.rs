@@ -1,4 +1,4 @@
-//! What the tests of every machine want: a machine that is stepped as a driver steps it, and its effects by kind.
+//! Helpers for the unit tests of machines: step a machine as a driver would, and group its effects by kind.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -6,34 +6,34 @@ use std::time::Duration;
 
 use super::{Effect, Effects, Input, Protocol, Time};
 
-/// A machine with its time.
+/// A machine under test and its clock.
 pub(crate) struct Bench<P: Protocol> {
     pub(crate) machine: P,
     pub(crate) now: Time,
 }
 
-/// What one input led to.
+/// The effects of one input, grouped by kind.
 #[derive(Debug)]
 pub(crate) struct Did<P: Protocol> {
     pub(crate) persisted: Vec<P::Record>,
     pub(crate) sent: Vec<(P::Peer, P::Message)>,
     pub(crate) meanwhile: Vec<(P::Peer, P::Message)>,
     pub(crate) told: Vec<P::Event>,
-    /// Names of effects in order, for rules about order.
+    /// The kind of each effect in order, for tests that check the order. Timer effects are left out.
     pub(crate) order: Vec<&'static str>,
-    /// Those that were set, and to what.
+    /// The timers that were set, with their lengths.
     pub(crate) timers: BTreeMap<P::Timer, RangeInclusive<Duration>>,
 }
 
 impl<P: Protocol> Bench<P> {
-    /// The machine at the driver's epoch, started.
+    /// Starts the machine at time zero.
     pub(crate) fn start(machine: P) -> Self {
         let mut bench = Self { machine, now: Time::ZERO };
         bench.step(Input::Started);
         bench
     }
 
-    /// Steps with a disk that is done at once; [`Bench::step_with_busy_disk`] leaves it busy.
+    /// Steps the machine, then reports an instant disk sync. [`Bench::step_with_busy_disk`] reports no sync.
     pub(crate) fn step(&mut self, input: Input<P>) -> Did<P> {
         let did = self.step_with_busy_disk(input);
         self.step_with_busy_disk(Input::Synced { took: Duration::ZERO, more: false });
@@ -54,7 +54,7 @@ impl<P: Protocol> Bench<P> {
 }
 
 impl<P: Protocol> Did<P> {
-    /// What `machine` does about this input.
+    /// Steps `machine` with `input` and collects the effects.
     pub(crate) fn of(machine: &mut P, now: Time, input: Input<P>) -> Self {
         let mut effects = Effects::new();
         machine.step(now, input, &mut effects);
@@ -85,7 +85,7 @@ impl<P: Protocol> Did<P> {
     }
 }
 
-// A derived one would ask it of the machine.
+// Not derived, because a derived impl would require `P: Default`.
 impl<P: Protocol> Default for Did<P> {
     fn default() -> Self {
         Self {
