@@ -1,4 +1,4 @@
-//! What is committed: told to the application, and noted among the records (Raft, Figure 2, all servers).
+//! Passes committed entries to the application (Raft, Figure 2, all servers), and persists the commit index.
 
 use super::message::{Event, Timer};
 use super::record::Record;
@@ -8,7 +8,7 @@ use crate::defaults::APPLY_PAUSE;
 use crate::protocol::Effects;
 
 impl Raft {
-    /// Moves the commit index and tells what is committed now.
+    /// Advances the commit index to `index` and applies the newly committed entries.
     pub(super) fn commit_through(&mut self, index: Index, out: &mut Effects<Self>) {
         if index > self.commit_index {
             self.commit_index = index;
@@ -24,7 +24,7 @@ impl Raft {
         }
     }
 
-    /// The next append takes along what is committed by now: that costs no write of its own.
+    /// Persists entries. Adds the current commit index to the same batch, so that the commit index needs no write of its own.
     pub(super) fn persist_append(&mut self, entries: Vec<Entry>, out: &mut Effects<Self>) {
         if !self.config.note_commit.is_zero() {
             self.note_commit(out);
@@ -44,8 +44,8 @@ impl Raft {
         self.note_commit(out);
     }
 
-    /// Tells what is committed (Raft, Figure 2, all servers), a part at a time: after a restart the whole log is
-    /// committed at once, and a node that spoke to nobody while it applies it would be taken for dead.
+    /// Passes the next batch of committed entries to the application (Raft, Figure 2, all servers). The batch size is limited because the
+    /// whole log may be committed at once after a restart. A node that applied the whole log in one step would appear dead to its peers.
     pub(super) fn apply(&mut self, out: &mut Effects<Self>) {
         let through = self.commit_index.min(Index(self.last_applied.0 + self.config.apply_batch));
         if through > self.last_applied {

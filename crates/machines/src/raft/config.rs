@@ -1,4 +1,4 @@
-//! What a node is configured with.
+//! The settings of a Raft node.
 
 use std::hash::{Hash, Hasher};
 use std::ops::RangeInclusive;
@@ -12,52 +12,52 @@ use super::record::Incomplete;
 use crate::defaults;
 use crate::node_id::NodeId;
 
-/// What a node is told once, at its start.
+/// The settings of a node, fixed at start-up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// This node.
+    /// The id of this node.
     pub id: NodeId,
-    /// A number that no earlier start of this node had, drawn at random by the driver: an answer to a question of an
-    /// earlier life must not be taken for one to this life's.
+    /// A random number that the driver draws at each boot. It keeps the node from confusing a late response to a request of an earlier boot
+    /// with the response to a new request.
     pub boot_nonce: u64,
-    /// The members when the cluster began, the same on every one of them. A node that joins later has no members.
+    /// The founding members of the cluster. Must be the same on all founding nodes, and empty on a node that joins later.
     pub initial: Configuration,
-    /// A follower that hears of no leader for a time drawn from here seeks election (Raft §5.2).
+    /// A follower starts an election if it receives nothing from a leader for a random time in this range (Raft §5.2).
     pub election_timeout: RangeInclusive<Duration>,
-    /// How often a leader speaks when it has nothing to say.
+    /// Interval between the leader's heartbeats.
     pub heartbeat: Duration,
-    /// Ask first whether an election could be won (thesis §9.6).
+    /// Run a pre-vote before each election (thesis §9.6).
     pub pre_vote: bool,
-    /// A leader that hears from no majority steps down (thesis §6.2), and nobody votes while he hears a leader
-    /// (thesis §4.2.3): the second is only safe for availability with the first.
+    /// Enables two rules: a leader steps down if no majority responds (thesis §6.2), and a node with an active leader does not vote (thesis
+    /// §4.2.3). Without the first rule, the second could leave the cluster unavailable.
     pub check_quorum: bool,
-    /// Bytes after which an append, or a record of entries, is full; one entry always fits.
+    /// Size at which an append message or a record of entries counts as full. One entry always fits.
     pub max_append_bytes: usize,
-    /// What a follower may have unanswered.
+    /// Limits on the unacknowledged appends per follower.
     pub window: Window,
-    /// Bytes of entries before a snapshot that are kept in memory for followers that are a little behind.
+    /// Bytes of entries that stay in memory after a snapshot has replaced them, for followers that lag slightly.
     pub retained_bytes: usize,
-    /// Bytes of entries beyond which applied ones are forgotten although no snapshot replaces them: a follower that is
-    /// further behind gets a snapshot. Those that followers are catching up with are kept.
+    /// Memory limit for the log. Above the limit, applied entries are removed even without a snapshot, unless a reachable follower still
+    /// needs them. A follower that needs a removed entry receives a snapshot.
     pub memory_bytes: usize,
-    /// Entries applied in one step.
+    /// Maximum number of entries that are applied in one step.
     pub apply_batch: u64,
-    /// How long proposals wait to share a batch while earlier ones are on their way to a majority; with zero, not at all.
+    /// Maximum time that proposals wait to form a batch while earlier entries are uncommitted. Zero disables the wait.
     pub batch_delay: Duration,
-    /// How long after a commit it is noted among the records, if no append has taken the note along: what a node knows to be
-    /// committed it then knows after a restart, too, without a majority. Zero notes nothing.
+    /// Delay after which a new commit index is persisted, unless an append has persisted it earlier. A restarted node can then apply its
+    /// committed entries without contacting a majority. With zero, the commit index is not persisted.
     pub note_commit: Duration,
-    /// A leader whose disk has not finished a write for so long steps down, unless nobody else is there.
+    /// Disk stall timeout. A leader steps down if a write takes this long, provided that the other nodes can form a majority.
     pub disk_patience: Duration,
 }
 
-/// A configuration that cannot work.
+/// The reason why a node cannot start.
 #[derive(Debug, Error)]
 pub enum ConfigError {
-    /// This node is not among the voters.
+    /// This node is not one of the founding members.
     #[error("node {0} is not among the members of its own cluster")]
     NotAMember(NodeId),
-    /// The records are not those of a whole log.
+    /// The records do not form a complete log.
     #[error("{0}")]
     Incomplete(#[from] Incomplete),
     /// Followers would time out between two heartbeats.
@@ -66,12 +66,11 @@ pub enum ConfigError {
          raise --election-timeout or lower --heartbeat"
     )]
     HeartbeatTooSlow {
-        /// The heartbeat.
         heartbeat: Duration,
         /// The lower end of the election timeout.
         election: Duration,
     },
-    /// Without spread, candidates collide for ever.
+    /// The election timeout is not a range, so split votes could repeat for ever.
     #[error(
         "the election timeout must be a range such as 150ms..300ms, so that candidates do not collide, and not {:?}..{:?}",
         .0.start(),
@@ -80,7 +79,7 @@ pub enum ConfigError {
     NoSpread(RangeInclusive<Duration>),
 }
 
-/// A configuration never changes: to a model checker, the name stands for it.
+/// Hashes only the node id. The settings never change, so the id is enough for the model checker.
 impl Hash for Config {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.id.hash(hasher);
@@ -88,7 +87,7 @@ impl Hash for Config {
 }
 
 impl Config {
-    /// The usual configuration of a member of a cluster.
+    /// Returns the default settings for a node of a cluster with the founding `members`.
     pub fn new(id: NodeId, boot_nonce: u64, members: impl IntoIterator<Item = NodeId>) -> Self {
         Self {
             id,
@@ -109,10 +108,10 @@ impl Config {
         }
     }
 
-    /// Refuses what cannot work.
+    /// Checks that the settings are consistent.
     ///
     /// # Errors
-    /// Says which setting is wrong and how to mend it.
+    /// Returns an error that names the invalid setting and how to correct it.
     pub fn validate(&self) -> Result<(), ConfigError> {
         if !self.initial.members().is_empty() && !self.initial.contains(self.id) {
             return Err(ConfigError::NotAMember(self.id));

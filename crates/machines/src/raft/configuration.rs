@@ -1,7 +1,7 @@
-//! Who is in the cluster, and how that changes: one member at a time (thesis §4.1).
+//! The cluster membership, which changes by one member at a time (thesis §4.1).
 //!
-//! Any majority of the old voters shares a node with any majority of the new ones when they differ in one voter, so
-//! no two leaders can be elected at once, and no joint configuration is needed.
+//! If two configurations differ by only one voter, every old majority overlaps every new majority. So two leaders cannot be elected in the
+//! same term, and no joint configuration is needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,61 +11,53 @@ use crate::mutant;
 use crate::node_id::NodeId;
 use crate::quorum::{majority, reached_by_majority};
 
-/// The members of a cluster. It takes effect as soon as it is in a node's log, committed or not (thesis §4.1).
+/// The members of a cluster. A node uses a configuration as soon as it is in the log, even before it is committed (thesis §4.1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Configuration {
     members: BTreeMap<NodeId, Member>,
 }
 
-/// What a configuration says of one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Member {
-    /// Whether it votes and counts. A learner only receives the log, until its leader finds that it has caught up
-    /// (thesis §4.2.1).
+    /// False for a learner. A learner receives the log but does not count towards majorities until it has caught up (thesis §4.2.1).
     pub voter: bool,
-    /// Where it is, for drivers; empty when that is not known. Raft does not look into it.
+    /// Network address, for use by the driver and opaque to Raft. Empty if unknown.
     pub addr: String,
 }
 
-/// A change of the members.
+/// A membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Change {
-    /// Lets a node join, as a learner first; tells the address of one that is a member already.
+    /// Adds a node as a learner. If the node is already a member, updates its address.
     Add {
-        /// The node.
         node: NodeId,
-        /// Where it is.
         addr: String,
     },
-    /// Lets a member go.
     Remove {
-        /// The member.
         node: NodeId,
     },
 }
 
-/// Why a change, or the transfer of leadership, is refused. Nothing was done.
+/// The reason why a membership change or a leadership transfer was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Error)]
 pub enum Refusal {
-    /// Only a leader can do it.
     #[error("this node is not the leader")]
     NotLeader,
-    /// A new leader does not know yet what is committed (thesis §4.1; the bug found in 2015 in the thesis' first text).
+    /// The new leader has not yet committed an entry of its term (thesis §4.1, with the fix for the bug that was found in 2015).
     #[error("the leader has just been elected and is not ready yet: try again in a moment")]
     NotReady,
-    /// One change at a time.
+    /// Another membership change or a leadership transfer is in progress.
     #[error("another change of the members is in progress: try again later")]
     ChangePending,
-    /// It is a member already, at that address.
+    /// The node is already a member with the same address.
     #[error("it is a member already")]
     AlreadyAMember,
-    /// It is none.
     #[error("it is not a member")]
     NotAMember,
-    /// Without it nobody could vote.
+    /// The change would remove the last voter.
     #[error("it is the only voter")]
     LastVoter,
-    /// Leadership goes to voters only, and to nodes that are heard.
+    /// The chosen successor is not a reachable follower with a vote.
     #[error("it is not a voter that is connected to the leader")]
     CannotLead,
     /// The chosen node did not take over within an election timeout.
@@ -74,42 +66,38 @@ pub enum Refusal {
 }
 
 impl Configuration {
-    /// These voters, whose addresses are not known.
+    /// Creates a configuration with these voters and no addresses.
     pub fn of_voters(voters: impl IntoIterator<Item = NodeId>) -> Self {
         voters.into_iter().map(|id| (id, Member { voter: true, addr: String::new() })).collect()
     }
 
-    /// Every member by name.
     pub const fn members(&self) -> &BTreeMap<NodeId, Member> {
         &self.members
     }
 
-    /// The members that vote.
     pub fn voters(&self) -> impl Iterator<Item = NodeId> {
         self.members.iter().filter(|(_, member)| member.voter || mutant!("learner_counts")).map(|(id, _)| *id)
     }
 
-    /// Whether `id` is a member.
     pub fn contains(&self, id: NodeId) -> bool {
         self.members.contains_key(&id)
     }
 
-    /// Whether `id` votes.
     pub fn is_voter(&self, id: NodeId) -> bool {
         self.members.get(&id).is_some_and(|member| member.voter)
     }
 
-    /// Whether these nodes have among them a majority of the voters.
+    /// Returns true if `nodes` includes a majority of the voters.
     pub fn is_majority(&self, nodes: &BTreeSet<NodeId>) -> bool {
         self.voters().filter(|id| nodes.contains(id)).count() >= majority(self.voters().count())
     }
 
-    /// The largest value that a majority of the voters has reached; None without voters.
+    /// Returns the largest value that a majority of the voters has reached, or `None` if there are no voters.
     pub fn reached_by_majority<T: Copy + Ord>(&self, reached: impl Fn(NodeId) -> T) -> Option<T> {
         reached_by_majority(self.voters().map(reached))
     }
 
-    /// The members after a change.
+    /// Returns a copy with the change applied.
     pub(super) fn changed(&self, change: Change) -> Result<Self, Refusal> {
         let mut changed = self.clone();
         match change {
@@ -128,7 +116,7 @@ impl Configuration {
         Ok(changed)
     }
 
-    /// With a learner as a voter.
+    /// Returns a copy in which `node` is a voter.
     pub(super) fn promoted(&self, node: NodeId) -> Self {
         let mut promoted = self.clone();
         promoted.members.entry(node).or_default().voter = true;
@@ -151,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn learners_do_not_count() {
+    fn learners_do_not_count_towards_majority() {
         let add = Change::Add { node: n(4), addr: "d".to_owned() };
         let three_and_one = Configuration::of_voters((1..=3).map(n)).changed(add).unwrap();
         assert!(three_and_one.is_majority(&BTreeSet::from([n(1), n(3)])));
@@ -163,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_changes_nothing_or_leaves_nobody_is_refused() {
+    fn redundant_change_or_removal_of_last_voter_is_rejected() {
         let one = Configuration::of_voters([n(1)]);
         assert_eq!(one.changed(Change::Remove { node: n(1) }), Err(Refusal::LastVoter));
         assert_eq!(one.changed(Change::Remove { node: n(2) }), Err(Refusal::NotAMember));

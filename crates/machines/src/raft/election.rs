@@ -1,4 +1,4 @@
-//! Elections: who leads in which term (Raft §5.2, §5.4.1).
+//! Leader election (Raft §5.2, §5.4.1).
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 impl Raft {
-    /// Starts as a follower. Alone in the cluster there is nobody to wait for.
+    /// Starts the node as a follower. A sole voter elects itself immediately.
     pub(super) fn start(&mut self, now: Time, out: &mut Effects<Self>) {
         let alone = BTreeSet::from([self.config.id]);
         if self.configuration().is_majority(&alone) && self.configuration().is_voter(self.config.id) {
@@ -21,10 +21,10 @@ impl Raft {
         } else {
             out.set_timer(Timer::Election, self.election_timeout());
         }
-        self.apply(out); // what the records say is committed
+        self.apply(out); // Apply the entries that the records mark as committed.
     }
 
-    /// No leader was heard in time, or the candidacy came to nothing: seek election (Raft §5.2).
+    /// Starts an election (Raft §5.2). A node that may not campaign, or whose disk has stalled, stays a follower and restarts the timer.
     pub(super) fn on_election_timeout(&mut self, now: Time, out: &mut Effects<Self>) {
         match self.role {
             Role::Follower(_) | Role::PreCandidate { .. } | Role::Candidate { .. }
@@ -44,8 +44,8 @@ impl Raft {
         }
     }
 
-    /// Asks every voter for a vote; for a pre-vote, without raising the term (thesis §9.6). `transfer` tells that the
-    /// leader wants it (thesis §3.10).
+    /// Requests a vote from every voter. A pre-vote does not raise the term (thesis §9.6). `transfer` is true if the leader requested this
+    /// election (thesis §3.10).
     pub(super) fn campaign(&mut self, now: Time, ballot: Ballot, transfer: bool, out: &mut Effects<Self>) {
         self.leave_role(out);
         let term = self.term().next();
@@ -66,8 +66,8 @@ impl Raft {
         self.count_votes(now, out);
     }
 
-    /// Grants at most one vote a term, first come first served, and only to a log at least as up to date (Raft,
-    /// Figure 2, RequestVote RPC 2; §5.4.1). The caller has dealt with terms and with stickiness.
+    /// Grants at most one vote per term, and only if the candidate's log is at least as up to date as this node's log (Raft, Figure 2,
+    /// RequestVote RPC 2; §5.4.1). The caller has already checked the term and vote stickiness.
     pub(super) fn on_request_vote(
         &mut self,
         from: NodeId,
@@ -77,7 +77,7 @@ impl Raft {
         out: &mut Effects<Self>,
     ) {
         let free = match ballot {
-            // Would be given in a term not yet begun, where no vote has been cast.
+            // A pre-vote is granted only for a future term, in which this node cannot have voted yet.
             Ballot::PreVote => term > self.term(),
             Ballot::Vote => self.hard_state.voted_for.is_none_or(|candidate| candidate == from),
         };
@@ -89,7 +89,7 @@ impl Raft {
             self.set_hard_state(HardState { voted_for: Some(from), ..self.hard_state }, out);
             out.set_timer(Timer::Election, self.election_timeout());
         }
-        // The grant of a pre-vote names the term asked for; a refusal tells the candidate ours.
+        // A grant carries the requested term, even for a pre-vote. A rejection carries this node's term.
         let term = if granted { term } else { self.term() };
         out.send(from, Message { term, body: Body::Vote { ballot, granted } });
     }
@@ -114,14 +114,14 @@ impl Raft {
         out: &mut Effects<Self>,
     ) {
         if !granted {
-            return; // A newer term has been taken over already; the election timer tries again.
+            return; // The caller has already adopted any newer term. The election timer triggers the retry.
         }
         let next_term = self.term().next();
         let current_term = self.term();
         let votes = match (&mut self.role, ballot) {
             (Role::PreCandidate { granted }, Ballot::PreVote) if term == next_term => granted,
             (Role::Candidate { granted }, Ballot::Vote) if term == current_term => granted,
-            // Late: for a candidacy that has been won, lost or begun anew.
+            // A late vote for an election that has already ended.
             (Role::Follower(_) | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leader(_), _) => return,
         };
         votes.insert(from);
@@ -139,7 +139,7 @@ impl Raft {
         }
     }
 
-    /// Follows `leader`, or nobody yet, in `term`.
+    /// Becomes a follower in `term`. `leader` is `None` if the leader is not known yet.
     pub(super) fn become_follower(&mut self, term: Term, leader: Option<(NodeId, Time)>, out: &mut Effects<Self>) {
         let led = matches!(self.role, Role::Leader(_));
         self.leave_role(out);
@@ -153,7 +153,7 @@ impl Raft {
         }
     }
 
-    /// What waits for the role that ends will not be done by it.
+    /// Cancels the pending reads, proposals, installs and transfer of the current role, and reports this to the application.
     pub(super) fn leave_role(&mut self, out: &mut Effects<Self>) {
         if mutant!("questions_counted_anew") {
             self.next_question = 0;
@@ -177,8 +177,8 @@ impl Raft {
         }
     }
 
-    /// Whether a leader was heard within the shortest election timeout, so that nobody needs another (thesis
-    /// §4.2.3). A leader hears itself: it would have stepped down without a majority.
+    /// Returns true if the leader made contact within the minimum election timeout (vote stickiness, thesis §4.2.3). A leader counts as its
+    /// own active leader, because it would have stepped down without a majority.
     pub(super) fn hears_a_leader(&self, now: Time) -> bool {
         self.config.check_quorum
             && !mutant!("no_stickiness")

@@ -1,7 +1,7 @@
-//! What must always hold (Raft, Figure 3), as plain functions.
+//! Checks of Raft's safety properties (Raft, Figure 3).
 //!
-//! `check_local` runs at the end of every step, in release builds too. The others look at a whole cluster;
-//! the simulator calls them, and so can a model checker.
+//! `check_local` runs at the end of every step, also in release builds. The other checks compare several nodes, and are meant for the
+//! simulator and the model checker.
 
 use std::ops::RangeInclusive;
 
@@ -11,7 +11,7 @@ use super::state::Raft;
 use super::types::{Entry, Index};
 use crate::node_id::NodeId;
 
-/// Panics when a single node's state cannot be.
+/// Panics if the state of the node is inconsistent.
 pub(super) fn check_local(raft: &Raft) {
     let last = raft.log.last();
     assert!(raft.last_applied <= raft.commit_index, "applied {:?} beyond {:?}", raft.last_applied, raft.commit_index);
@@ -33,10 +33,10 @@ pub(super) fn check_local(raft: &Raft) {
     }
 }
 
-/// Election safety: at most one leader a term (Raft §5.2).
+/// Checks election safety: each term has at most one leader (Raft §5.2).
 ///
 /// # Errors
-/// Names the two leaders.
+/// Returns a message that names the two leaders.
 pub fn election_safety<'a>(nodes: impl IntoIterator<Item = &'a Raft>) -> Result<(), String> {
     let mut leaders: Vec<(u64, NodeId)> = nodes
         .into_iter()
@@ -50,11 +50,10 @@ pub fn election_safety<'a>(nodes: impl IntoIterator<Item = &'a Raft>) -> Result<
     }
 }
 
-/// Log matching: where two logs have an entry of the same term at the same index, they are equal up to there (Raft
-/// §5.3).
+/// Checks log matching: if two logs have an entry with the same index and term, the logs are equal up to that entry (Raft §5.3).
 ///
 /// # Errors
-/// Names the first entry that differs.
+/// Returns a message that names the first differing entry.
 pub fn log_matching(a: &Raft, b: &Raft) -> Result<(), String> {
     let both = kept_by_both(a, b, a.log.last().index.min(b.log.last().index));
     let entry = |raft: &Raft, index: u64| -> Entry { raft.log.get(Index(index)).expect("within the log").clone() };
@@ -73,10 +72,10 @@ pub fn log_matching(a: &Raft, b: &Raft) -> Result<(), String> {
     }
 }
 
-/// State-machine safety, on logs: what two nodes have both committed is the same (Raft §5.4.3).
+/// Checks state-machine safety: if both nodes have committed an index, they have the same entry at that index (Raft §5.4.3).
 ///
 /// # Errors
-/// Names the first entry that differs.
+/// Returns a message that names the first differing entry.
 pub fn committed_agree(a: &Raft, b: &Raft) -> Result<(), String> {
     let mut both = kept_by_both(a, b, a.commit_index.min(b.commit_index));
     match both.find(|&i| a.log.get(Index(i)) != b.log.get(Index(i))) {
@@ -87,16 +86,15 @@ pub fn committed_agree(a: &Raft, b: &Raft) -> Result<(), String> {
     }
 }
 
-/// The indices up to `last` of which neither log has lost the entry to a snapshot.
+/// Returns the indices up to `last` that neither log has compacted.
 fn kept_by_both(a: &Raft, b: &Raft, last: Index) -> RangeInclusive<u64> {
     a.log.first_index().max(b.log.first_index()).0..=last.0
 }
 
-/// Leader completeness: a leader has every entry that a node has committed, if it leads a term not older than that
-/// node's (Raft §5.4.3).
+/// Checks leader completeness: `leader` has every entry that `other` has committed, unless `other` has a newer term (Raft §5.4.3).
 ///
 /// # Errors
-/// Names what the leader lacks.
+/// Returns a message that names the entry that the leader lacks.
 pub fn leader_completeness(leader: &Raft, other: &Raft) -> Result<(), String> {
     if leader.role() != RoleName::Leader || leader.term() < other.term() {
         return Ok(());

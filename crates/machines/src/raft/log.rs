@@ -1,6 +1,7 @@
-//! The log in memory: entries, where terms begin and end, and the configurations among them.
+//! The in-memory log: the entries, and the configurations that they contain.
 //!
-//! It begins after its *base*: what stood there and before was applied, and is in a snapshot or on the disk.
+//! The log starts after a position called the *base*. Entries up to the base have been applied and removed from memory. They are either
+//! part of a snapshot or still on disk.
 
 use std::collections::VecDeque;
 
@@ -13,64 +14,62 @@ use crate::mutant;
 pub struct Log {
     base: Position,
     entries: VecDeque<Entry>,
-    /// What they take, by [`Entry::size`].
+    /// Sum of [`Entry::size`] over all entries.
     bytes: usize,
-    /// Every configuration that the entries hold, and before them the one that held at the base; never empty.
+    /// The configuration in effect at the base, followed by all configurations in `entries`. Never empty.
     configurations: Vec<(Position, Configuration)>,
 }
 
 impl Log {
-    /// An empty log after `base`, where `configuration` holds.
+    /// Creates an empty log that starts after `base`. `configuration` is the membership as of `base`.
     pub fn new(base: Position, configuration: Configuration) -> Self {
         Self { base, entries: VecDeque::new(), bytes: 0, configurations: vec![(base, configuration)] }
     }
 
-    /// The place before the first entry kept; [`Position::ORIGIN`] while nothing has been compacted.
+    /// Returns the position just before the first entry in memory, or [`Position::ORIGIN`] if nothing has been compacted.
     pub const fn base(&self) -> Position {
         self.base
     }
 
-    /// The index of the first entry kept.
+    /// Returns the index of the first entry in memory.
     pub const fn first_index(&self) -> Index {
         self.base.index.next()
     }
 
-    /// The last entry's place; the base of an empty log.
+    /// Returns the position of the last entry, or the base if the log is empty.
     pub fn last(&self) -> Position {
         self.entries.back().map_or(self.base, |entry| entry.position)
     }
 
-    /// How many entries are kept.
+    /// Returns the number of entries in memory.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// What they take, by [`Entry::size`].
+    /// Returns the sum of [`Entry::size`] over the entries in memory.
     pub const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// The entry at `index`.
     pub fn get(&self, index: Index) -> Option<&Entry> {
         self.entries.get(self.place(index)?)
     }
 
-    /// The place at `index`: of an entry, or of the base.
+    /// Returns the term and index of the entry at `index`. Also works for the index of the base.
     pub fn position(&self, index: Index) -> Option<Position> {
         if index == self.base.index { Some(self.base) } else { self.get(index).map(|entry| entry.position) }
     }
 
-    /// Whether the log contains the entry named by `position`, hence all before it (Raft §5.3).
+    /// Returns true if the log contains the entry at `position`. All earlier entries then match too (Raft §5.3).
     pub fn contains(&self, position: Position) -> bool {
         self.position(position.index) == Some(position)
     }
 
-    /// Clones entries from `from` on, until `max_bytes` are passed; at least one when there is one.
+    /// Clones the entries starting at index `from`, until their total size reaches `max_bytes`. The last entry may exceed the limit.
     pub fn from(&self, from: Index, max_bytes: usize) -> Vec<Entry> {
         let start = self.place(from).map_or(usize::MAX, |place| place);
         let mut bytes = 0;
@@ -82,7 +81,7 @@ impl Log {
         within.cloned().collect()
     }
 
-    /// Clones the entries after `after`, which is kept or the base, up to and including `through`.
+    /// Clones the entries after `after`, up to and including `through`. `after` must not be before the base.
     pub fn between(&self, after: Index, through: Index) -> Vec<Entry> {
         let place = |index: Index| (index.0 - self.base.index.0) as usize;
         self.entries.range(place(after)..place(through)).cloned().collect()
@@ -100,7 +99,7 @@ impl Log {
         self.entries.push_back(entry);
     }
 
-    /// Removes the entry at `index`, which is after the base, and everything after it.
+    /// Removes the entry at `index` and all later entries. `index` must be after the base.
     pub fn truncate_from(&mut self, index: Index) {
         let place = self.place(index).expect("what is gone was applied, hence committed, and stays");
         let gone = self.entries.drain(place.min(self.entries.len())..);
@@ -110,7 +109,7 @@ impl Log {
         }
     }
 
-    /// Forgets the entries up to and including `through`, which have been applied.
+    /// Removes the entries up to and including `through`. The entries must have been applied.
     pub fn compact(&mut self, through: Index) {
         let Some(base) = self.position(through) else { return };
         let gone = self.entries.drain(..(through.0 - self.base.index.0) as usize);
@@ -120,35 +119,35 @@ impl Log {
         self.configurations.drain(..passed - 1);
     }
 
-    /// The first index that holds an entry of `term` or a later one; one past the end when none does.
+    /// Returns the index of the first entry whose term is at least `term`, or the index after the last entry if there is none.
     pub fn first_index_not_before(&self, term: Term) -> Index {
         let place = self.entries.partition_point(|entry| entry.position.term < term) as u64;
         Index(self.base.index.0 + place + 1)
     }
 
-    /// The last index whose entry, or the base, is of `term`.
+    /// Returns the index of the last entry of `term`. The base counts as an entry.
     pub fn last_index_of(&self, term: Term) -> Option<Index> {
         let index = self.first_index_not_before(term.next()).prev();
         (self.position(index)?.term == term && index > Index(0)).then_some(index)
     }
 
-    /// The latest configuration, committed or not (thesis §4.1).
+    /// Returns the latest configuration, whether or not it is committed (thesis §4.1).
     pub fn configuration(&self) -> &Configuration {
         &self.latest().1
     }
 
-    /// The configuration before the latest one, unless that is the one of the base.
+    /// Returns the configuration before the latest one, or `None` if the configuration has not changed since the base.
     pub fn earlier_configuration(&self) -> Option<&Configuration> {
         let earlier = self.configurations.len().checked_sub(2)?;
         Some(&self.configurations[earlier].1)
     }
 
-    /// Where the latest configuration stands: at an entry, or at or before the base.
+    /// Returns the position of the latest configuration, which may be at or before the base.
     pub fn configuration_position(&self) -> Position {
         self.latest().0
     }
 
-    /// The configuration that holds at `index`, which is kept or the base.
+    /// Returns the configuration in effect at `index`. `index` must not be before the base.
     pub fn configuration_at(&self, index: Index) -> &Configuration {
         let known = self.configurations.iter().rev().find(|(position, _)| position.index <= index);
         &known.unwrap_or(&self.configurations[0]).1
@@ -158,7 +157,7 @@ impl Log {
         self.configurations.last().expect("a log has the configuration of its base")
     }
 
-    /// Where the entry at `index` is in memory, or would be.
+    /// Converts a log index to an offset into `entries`. The offset may be past the end.
     fn place(&self, index: Index) -> Option<usize> {
         usize::try_from(index.0.checked_sub(self.base.index.0 + 1)?).ok()
     }
@@ -179,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_compacted_is_gone_and_the_rest_keeps_its_place() {
+    fn compaction_keeps_indices_of_remaining_entries() {
         let mut log = Log::new(Position::ORIGIN, members(1));
         for (term, index) in [(1, 1), (1, 2), (3, 3), (3, 4)] {
             log.push(entry(term, index, Payload::Noop));
@@ -199,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_counts_from_its_entry_on_and_goes_with_it() {
+    fn configuration_applies_on_append_and_reverts_on_truncation() {
         let mut log = Log::new(Position::ORIGIN, members(1));
         log.push(entry(1, 1, Payload::Noop));
         log.push(entry(1, 2, Payload::Configuration(members(2))));

@@ -1,4 +1,4 @@
-//! Changes of the members, one at a time (thesis §4).
+//! Membership changes, one member at a time (thesis §4).
 
 use super::configuration::{Change, Configuration, Refusal};
 use super::message::{Body, Event, Ticket};
@@ -11,13 +11,13 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 impl Raft {
-    /// The members that the latest configuration in the log names, committed or not.
+    /// Returns the latest configuration in the log, whether or not it is committed.
     pub fn configuration(&self) -> &Configuration {
         self.log.configuration()
     }
 
-    /// Whether this node may seek election: as a voter, or as one that is about to be none. Until that is committed it may be
-    /// needed, since others may not win against its longer log; its own vote does not count (thesis §4.2.2).
+    /// Returns true if this node may start an election: it is a voter, or its removal is not committed yet. A node that is being removed
+    /// may have the longest log, so it may be the only node that can win. Its own vote does not count (thesis §4.2.2).
     pub(super) fn may_campaign(&self) -> bool {
         let id = self.config.id;
         let is_open = self.log.configuration_position().index > self.commit_index;
@@ -25,7 +25,7 @@ impl Raft {
         self.configuration().is_voter(id) || (is_open && was_voter())
     }
 
-    /// The other members.
+    /// Returns all members except this node.
     pub(super) fn peers(&self) -> Vec<NodeId> {
         self.configuration().members().keys().copied().filter(|id| *id != self.config.id).collect()
     }
@@ -42,8 +42,8 @@ impl Raft {
         }
     }
 
-    /// A leader may change the members once an entry of its own term is committed, and one change at a time: otherwise
-    /// two majorities that do not know of each other could exist (thesis §4.1).
+    /// Checks that a membership change is allowed: the leader must have committed an entry of its term, and no other change may be pending.
+    /// Otherwise two disjoint majorities could exist (thesis §4.1).
     fn may_change(&self) -> Result<(), Refusal> {
         match &self.role {
             Role::Leader(leader)
@@ -70,7 +70,7 @@ impl Raft {
         position
     }
 
-    /// A leader begins to replicate to new members and stops replicating to those that are gone.
+    /// Starts replication to added members, and stops replication to removed members.
     fn adopt_members(&mut self, now: Time, configuration: &Configuration, out: &mut Effects<Self>) {
         let last = self.log.last();
         for peer in self.peers() {
@@ -86,8 +86,7 @@ impl Raft {
         }
     }
 
-    /// Makes a learner a voter that has caught up: one round of catching up took less than an election timeout (thesis
-    /// §4.2.1).
+    /// Promotes a learner to a voter if it finished a catch-up round in less than the minimum election timeout (thesis §4.2.1).
     pub(super) fn promote(&mut self, now: Time, learner: NodeId, out: &mut Effects<Self>) {
         if self.configuration().is_voter(learner) {
             return;
@@ -109,7 +108,7 @@ impl Raft {
         }
     }
 
-    /// A leader that is no voter any more goes once that is committed, and says who shall follow (thesis §4.2.2).
+    /// If this leader's own removal is committed, sends `TimeoutNow` to the best successor and steps down (thesis §4.2.2).
     pub(super) fn leave_if_removed(&mut self, out: &mut Effects<Self>) {
         let is_committed = self.log.configuration_position().index <= self.commit_index;
         if matches!(self.role, Role::Leader(_)) && is_committed && !self.configuration().is_voter(self.config.id) {

@@ -1,4 +1,4 @@
-//! What nodes say to each other (Raft, Figure 2), what they are asked and what they answer.
+//! The messages between Raft nodes (Raft, Figure 2), and the machine's commands, events and timers.
 
 use bytes::Bytes;
 
@@ -6,103 +6,100 @@ use super::configuration::{Change, Configuration, Refusal};
 use super::types::{Entry, Index, Position, Term};
 use crate::node_id::NodeId;
 
-/// A message: the sender's term (for a pre-vote request and its grant, the term asked for) and what it says.
+/// A message between Raft nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Message {
-    /// The term.
+    /// The sender's term. In a pre-vote request or grant, the term of the proposed election instead.
     pub term: Term,
-    /// The rest.
     pub body: Body,
 }
 
-/// What a message says.
+/// The content of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
-    /// Asks for a vote (Raft, Figure 2, RequestVote RPC).
+    /// Requests a vote (Raft, Figure 2, RequestVote RPC).
     RequestVote {
-        /// A vote, or whether one would be given.
+        /// Whether this is a pre-vote or a real vote.
         ballot: Ballot,
         /// The candidate's last entry.
         last: Position,
-        /// The leader itself wants this election: to hear a leader is no reason to refuse (thesis §4.2.3).
+        /// True in a leadership transfer. A node then votes even if it has an active leader (thesis §4.2.3).
         transfer: bool,
     },
-    /// Answers [`Body::RequestVote`].
+    /// The response to [`Body::RequestVote`].
     Vote {
-        /// The kind that was asked for.
+        /// Copied from the request.
         ballot: Ballot,
-        /// Yes or no.
         granted: bool,
     },
-    /// Replicates entries; without entries, a heartbeat (Raft, Figure 2, AppendEntries RPC).
+    /// Replicates entries (Raft, Figure 2, AppendEntries RPC). An append without entries serves as a heartbeat.
     Append(Append),
-    /// Answers [`Body::Append`].
+    /// The response to [`Body::Append`].
     Appended {
-        /// The round of the append that is answered.
+        /// Copied from the append.
         round: Round,
-        /// Whether the logs match now.
         outcome: AppendOutcome,
     },
-    /// A leader whose appends wait for its disk is there all the same. It says nothing of its log.
+    /// A heartbeat that the leader sends while its appends wait for its disk. It carries no information about the log.
     Heartbeat {
-        /// The leader's latest round.
+        /// The leader's latest read round.
         round: Round,
     },
-    /// A follower hears the leader of this term, although its answers may wait for its disk. It says nothing of its log.
+    /// Acknowledges a heartbeat without waiting for the follower's disk. It carries no information about the log.
     HeartbeatReply {
-        /// The round that it has heard of.
+        /// Copied from the heartbeat.
         round: Round,
     },
-    /// A follower asks for a read index on behalf of its readers (thesis §6.4).
+    /// A follower requests a read index from the leader, to serve its local reads (thesis §6.4).
     ReadIndex {
-        /// The follower's name for this question.
+        /// Request id, chosen by the follower.
         question: u64,
     },
-    /// Answers [`Body::ReadIndex`].
+    /// The response to [`Body::ReadIndex`].
     ReadIndexIs {
-        /// The question answered.
+        /// Request id, copied from the request.
         question: u64,
-        /// A read that sees the entries up to here is linearizable.
+        /// The read is linearizable once the follower has applied the log up to this index.
         index: Index,
     },
-    /// A part of a snapshot, for a follower that needs entries which are gone (Raft §7, InstallSnapshot RPC).
+    /// A snapshot chunk for a follower that needs entries which the leader has compacted (Raft §7, InstallSnapshot RPC).
     InstallSnapshot(InstallSnapshot),
-    /// Answers [`Body::InstallSnapshot`], unless that was the last part: then an append has been matched.
+    /// The response to [`Body::InstallSnapshot`]. The final chunk is acknowledged with `Appended` instead.
     Installing {
-        /// The snapshot.
+        /// The last entry that the snapshot replaces; identifies the snapshot.
         last: Position,
-        /// The part wanted next.
+        /// Number of the chunk that the follower needs next.
         next: u64,
     },
-    /// The leader wants the receiver to lead: start an election now (thesis §3.10).
+    /// Sent by the leader to make the receiver start an election immediately, for a leadership transfer (thesis §3.10).
     TimeoutNow,
 }
 
-/// A part of a snapshot.
+/// One chunk of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct InstallSnapshot {
     /// The last entry that the snapshot replaces.
     pub last: Position,
-    /// The members at that entry.
+    /// The cluster members as of entry `last`.
     pub configuration: Configuration,
-    /// Which part: 0, 1, ...
+    /// Chunk number, starting at 0.
     pub number: u64,
-    /// The part, which Raft does not look into.
+    /// The content of the chunk, opaque to Raft.
     pub data: Bytes,
-    /// Whether it is the last one.
+    /// True for the final chunk.
     pub done: bool,
 }
 
-/// A pre-vote asks whether an election could be won, and changes nothing (thesis §9.6).
+/// The kind of a vote request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Ballot {
-    /// Whether one would be given.
+    /// Checks whether the candidate could win an election, without changing any term or vote (thesis §9.6).
     PreVote,
-    /// A vote.
+    /// A real vote.
     Vote,
 }
 
-/// Entries, and the leader's heartbeat.
+/// An AppendEntries request, which also serves as the leader's heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Append {
     /// The entry just before the first of `entries`.
@@ -111,173 +108,121 @@ pub struct Append {
     pub entries: Vec<Entry>,
     /// The leader's commit index.
     pub commit: Index,
-    /// The latest round of reads the leader wants confirmed.
+    /// The leader's latest read round, which the follower acknowledges in its response.
     pub round: Round,
 }
 
-/// Counts the times a leader asked its followers whether it still leads, in its term (thesis §6.4).
+/// Sequence number of a leadership check within a term. The leader starts a new round for each batch of reads (thesis §6.4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Round(pub u64);
 
-/// Whether an append found its place.
+/// The result of a follower's consistency check of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum AppendOutcome {
-    /// The follower's log equals the leader's up to here.
+    /// The follower's log matches the leader's log up to this index.
     Matched(Index),
-    /// The follower has no entry at `prev`, or another one.
+    /// The follower's log does not contain the entry `prev`.
     Conflict {
-        /// The `prev` that was refused.
+        /// The `prev` of the rejected append.
         prev: Position,
-        /// Where the leader may try next: the first entry of the follower's term at `prev`, or the end
-        /// of a log that is too short (Raft §5.3, the optimisation at its end).
+        /// Index at which the leader may retry: the follower's first entry of `term`, or the index after its last entry if its log is too
+        /// short (Raft §5.3, the optimisation at the end).
         first: Index,
-        /// The follower's term at `prev`, unless its log is too short.
+        /// Term of the follower's entry at the index of `prev`. `None` if the follower's log is too short.
         term: Option<Term>,
     },
 }
 
-/// The application's name for what it asked: each is answered by an event that repeats it.
+/// Request id, chosen by the application. The event that reports the result carries the same ticket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// What the application asks.
+/// A request from the application to Raft.
 #[derive(Clone, Debug)]
 pub enum Command {
-    /// Replicate a command. Answered by [`Event::Proposed`] or [`Event::Dropped`].
-    Propose {
-        /// Its name.
-        ticket: Ticket,
-        /// The command.
-        command: Bytes,
-    },
-    /// A point at which a read is linearizable. Answered by [`Event::ReadReady`] or [`Event::Dropped`].
-    Read {
-        /// Its name.
-        ticket: Ticket,
-    },
-    /// Change the members. Answered by [`Event::Proposed`] or [`Event::Refused`].
-    Change {
-        /// Its name.
-        ticket: Ticket,
-        /// The change.
-        change: Change,
-    },
-    /// Let another node lead (thesis §3.10). Answered by [`Event::Refused`] or [`Event::SteppedDown`].
+    /// Replicate a command. The result is [`Event::Proposed`] or [`Event::Dropped`].
+    Propose { ticket: Ticket, command: Bytes },
+    /// Wait until a linearizable read is possible. The result is [`Event::ReadReady`] or [`Event::Dropped`].
+    Read { ticket: Ticket },
+    /// Change the membership. The result is [`Event::Proposed`] or [`Event::Refused`].
+    Change { ticket: Ticket, change: Change },
+    /// Transfer the leadership to another node (thesis §3.10). The result is [`Event::Refused`] or [`Event::SteppedDown`].
     Transfer {
-        /// Its name.
         ticket: Ticket,
-        /// Who shall lead; None lets the leader choose.
+        /// The successor. With `None`, the leader chooses the successor.
         to: Option<NodeId>,
     },
-    /// Begin a snapshot of what has been applied. Its parts and its end are to follow; until then it is none.
+    /// Begin a snapshot of the applied state. The snapshot becomes valid only after its chunks and `EndSnapshot` have followed.
     BeginSnapshot,
-    /// The next part of the snapshot begun.
+    /// Persist the next chunk of the snapshot in progress.
     SnapshotChunk(Bytes),
-    /// It is whole: forget the entries that it replaces.
+    /// Complete the snapshot in progress, and compact the entries that it replaces.
     EndSnapshot,
-    /// Forget what came of the leader's snapshot: nothing can be made of it.
+    /// Discard the partly received snapshot from the leader, because the application cannot decode it.
     GiveUpInstall,
-    /// The part that [`Event::ChunkWanted`] asked for. Part 0 begins a view of what has been applied by now.
+    /// Provide the chunk that [`Event::ChunkWanted`] requested. Chunk 0 must come from a new view of the currently applied state.
     OfferChunk {
-        /// For whom.
+        /// The follower that needs the chunk.
         to: NodeId,
-        /// Which part.
         number: u64,
-        /// The part.
         data: Bytes,
-        /// Whether it is the last one.
+        /// True for the final chunk.
         done: bool,
     },
 }
 
-/// What the application is told.
+/// A report from Raft to the application.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// These entries are committed: apply them, in order. Every entry is told once between two starts.
+    /// These entries are committed, and the application must apply them in order. Each entry is reported once per boot.
     Committed(Vec<Entry>),
-    /// The command has this place in the log of the leader, who is this node. It is committed when an entry
-    /// with this very position is, and lost when another one is at its index.
-    Proposed {
-        /// Its name.
-        ticket: Ticket,
-        /// Its place.
-        position: Position,
-    },
-    /// A read of what has been applied by now is linearizable.
-    ReadReady {
-        /// The reads that may go.
-        tickets: Vec<Ticket>,
-    },
-    /// Not done, and it will not be: there is no leader, or no longer the same one. To ask again is safe. A change of
-    /// the members is dropped like a proposal.
-    Dropped {
-        /// What is given up.
-        tickets: Vec<Ticket>,
-    },
-    /// Refused; nothing was done.
-    Refused {
-        /// What was asked.
-        ticket: Ticket,
-        /// Why.
-        why: Refusal,
-    },
-    /// The leader that was asked to let another one lead leads no more, for that reason or another.
+    /// This node, as the leader, appended the command at `position`. The command is committed if an entry with exactly this position is
+    /// committed. The command is lost if an entry of another term is committed at the same index.
+    Proposed { ticket: Ticket, position: Position },
+    /// The application may serve these reads from its applied state; the result is linearizable.
+    ReadReady { tickets: Vec<Ticket> },
+    /// These requests were not executed and never will be, because there is no leader or the leader changed. A retry is safe.
+    Dropped { tickets: Vec<Ticket> },
+    /// The request was rejected and had no effect.
+    Refused { ticket: Ticket, why: Refusal },
+    /// The leader stepped down during a leadership transfer, either because of the transfer or for another reason.
     SteppedDown {
-        /// What was asked.
+        /// The ticket of the transfer request.
         ticket: Ticket,
     },
-    /// The latest configuration in the log is another one.
+    /// The latest configuration in the log changed.
     ConfigurationChanged(Configuration),
-    /// A follower needs this part of a snapshot: [`Command::OfferChunk`] is to give it.
+    /// A follower needs this snapshot chunk. The application must provide it with [`Command::OfferChunk`].
     ChunkWanted {
-        /// The follower.
         to: NodeId,
-        /// Which part; 0 is that of a new view.
+        /// Chunk number. For chunk 0, the application opens a new view.
         number: u64,
     },
-    /// No more parts for this follower.
-    ChunksUnwanted {
-        /// The follower.
-        to: NodeId,
-    },
-    /// A part of a snapshot came from the leader. Part 0 begins anew.
-    Chunk {
-        /// Which part.
-        number: u64,
-        /// The part.
-        data: Bytes,
-    },
-    /// The parts since the last part 0 are the state after `last`: it takes the place of what was applied.
+    /// The leader has stopped sending a snapshot to this follower, so the application can close the view.
+    ChunksUnwanted { to: NodeId },
+    /// A snapshot chunk arrived from the leader. Chunk 0 starts a new snapshot.
+    Chunk { number: u64, data: Bytes },
+    /// The snapshot from the leader is complete. The application must replace its state with the content of the received chunks.
     Restored {
-        /// The last entry that the state comprises.
+        /// The last entry that the snapshot includes.
         last: Position,
     },
     /// The role, the term or the known leader changed.
-    RoleChanged {
-        /// The role now.
-        role: RoleName,
-        /// The term now.
-        term: Term,
-        /// The leader, when it is known.
-        leader: Option<NodeId>,
-    },
+    RoleChanged { role: RoleName, term: Term, leader: Option<NodeId> },
 }
 
 /// A role without its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RoleName {
-    /// Follows a leader, or waits for one.
     Follower,
-    /// Asks whether it could be elected.
+    /// Collects pre-votes.
     PreCandidate,
-    /// Asks for votes.
     Candidate,
-    /// Leads.
     Leader,
 }
 
 impl RoleName {
-    /// The name in lower case; both kinds of candidate are one.
+    /// Returns the name in lower case. A pre-candidate is reported as "candidate".
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Follower => "follower",
@@ -287,19 +232,18 @@ impl RoleName {
     }
 }
 
-/// The machine's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// A follower or candidate heard of no leader for this long (Raft §5.2).
+    /// The election timeout of a follower or candidate (Raft §5.2).
     Election,
-    /// A leader's next heartbeat, and its count of whom it heard.
+    /// Makes the leader send heartbeats and check that a majority still responds.
     Heartbeat,
-    /// Everything queued has been stepped: what is pending goes out as one batch.
+    /// Sends the pending proposals and reads as one batch, once all queued inputs have been handled.
     Flush,
-    /// More is committed than has been applied.
+    /// Applies the next batch of committed entries.
     Apply,
-    /// A snapshot replaces more entries than have been forgotten.
+    /// Removes the next batch of entries that a snapshot has replaced.
     Compact,
-    /// What is committed is to be noted among the records.
+    /// Persists the commit index.
     Note,
 }

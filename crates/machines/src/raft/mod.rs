@@ -1,13 +1,13 @@
 //! Raft, as a pure state machine.
 //!
-//! Sources, cited at each rule: *Raft* is Ongaro and Ousterhout, "In Search of an Understandable Consensus
-//! Algorithm" (extended version, 2014); *thesis* is Ongaro, "Consensus: Bridging Theory and Practice" (2014).
+//! Each rule cites its source. *Raft* is Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (extended version,
+//! 2014). *Thesis* is Ongaro, "Consensus: Bridging Theory and Practice" (2014).
 //!
-//! The tour, in reading order:
+//! The modules, in reading order:
 //!
-//! | Figure 2 | here |
+//! | Raft, Figure 2 | implementation |
 //! |---|---|
-//! | state: `currentTerm`, `votedFor`, `log[]` | [`record`], [`log`], folded by [`Raft::recover`] |
+//! | state: `currentTerm`, `votedFor`, `log[]` | [`record`], [`log`], replayed by [`Raft::recover`] |
 //! | state: `commitIndex`, `lastApplied`, `nextIndex[]`, `matchIndex[]` | [`Raft`], [`progress`] |
 //! | AppendEntries RPC; rules for leaders | [`replication`](self) |
 //! | RequestVote RPC; rules for followers and candidates | [`election`](self) |
@@ -16,12 +16,15 @@
 //! | (Raft §7, Figure 13) snapshots, compaction, install | [`record`], [`snapshot`](self) |
 //! | (thesis §4, §3.10) members, leadership transfer | [`configuration`], [`membership`](self), [`transfer`](self) |
 //!
-//! Beyond Figure 2: pre-vote (thesis §9.6), check-quorum (thesis §6.2), vote stickiness (thesis §4.2.3), conflict
-//! back-off by term (Raft §5.3), pipelined appends with a window of appends and bytes (thesis §10.2.1), a leader's disk
-//! written in parallel with its followers' (thesis §10.2.1), learners that are promoted when they have caught up
-//! (thesis §4.2.1).
+//! Extensions beyond Figure 2:
 //!
-//! Sessions (thesis §6.3) are the application's: see [`kv`](crate::kv).
+//! - pre-vote (thesis §9.6), check-quorum (thesis §6.2) and vote stickiness (thesis §4.2.3)
+//! - back-off by a whole term after a log conflict (Raft §5.3)
+//! - pipelined appends, limited by count and by bytes (thesis §10.2.1)
+//! - the leader writes to its disk in parallel with its followers (thesis §10.2.1)
+//! - learners, which become voters when they have caught up (thesis §4.2.1)
+//!
+//! Client sessions (thesis §6.3) are implemented by the application, in [`kv`](crate::kv).
 
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 
@@ -63,13 +66,13 @@ pub use types::{Entry, Index, Payload, Position, Term};
 
 use role::Role;
 
-/// No cluster holds so many elections while one node is away: a term further ahead is a mistake, and believing it would
-/// use up the terms there are.
+/// How far the term of a message may be ahead of this node's term. No cluster holds this many elections while a node is offline, so a
+/// larger jump is an error. Accepting such a jump could exhaust the range of terms.
 const MAX_TERM_JUMP: u64 = 1 << 32;
 
 impl Raft {
     fn receive(&mut self, now: Time, from: NodeId, message: Message, out: &mut Effects<Self>) {
-        // A peer need not be a member: its configuration may be newer than this node's (thesis §4.1).
+        // Messages from non-members are accepted, because the sender may have a newer configuration than this node (thesis §4.1).
         let Message { term, body } = message;
         if !self.is_plausible(from, term) {
             return self.bad_message();
@@ -79,7 +82,7 @@ impl Raft {
         let is_prevote_grant = matches!(body, Body::Vote { ballot: Ballot::PreVote, granted: true });
 
         if matches!(body, Body::RequestVote { transfer: false, .. }) && self.hears_a_leader(now) {
-            // Not even its term counts, lest a node that was cut off disrupt the others (thesis §4.2.3).
+            // Ignore the request and its term, so that a node that rejoins after a partition cannot depose the leader (thesis §4.2.3).
             tracing::debug!("no vote for {from} in term {term}: this node has a leader in term {}", self.term());
             return;
         }
@@ -113,8 +116,8 @@ impl Raft {
         from != self.config.id && term.0.saturating_sub(self.term().0) <= MAX_TERM_JUMP
     }
 
-    /// Whoever asks in an old term is told the new one, so that a stale leader or candidate stands down (Raft
-    /// §5.1). Answers from an old term are of no use.
+    /// Responds to a request from an old term with the current term, so that a stale leader or candidate steps down (Raft §5.1). Responses
+    /// from an old term are ignored.
     fn answer_old_term(&self, from: NodeId, body: &Body, out: &mut Effects<Self>) {
         match body {
             Body::RequestVote { ballot, .. } => {
@@ -136,7 +139,7 @@ impl Raft {
         }
     }
 
-    /// What is pending goes out as one batch.
+    /// Sends the pending proposals and reads as one batch.
     fn flush(&mut self, now: Time, out: &mut Effects<Self>) {
         match &self.role {
             Role::Leader(_) => self.replicate_batch(now, out),

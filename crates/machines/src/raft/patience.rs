@@ -1,5 +1,4 @@
-//! When a node loses patience: with a leader it does not hear, with voters that do not answer, with its own disk. None of it
-//! decides what a node says, only when.
+//! Adapts the election timeout and the disk stall timeout to slow disks and failed elections. This affects only timing, not safety.
 
 use std::hash::{Hash, Hasher};
 use std::ops::RangeInclusive;
@@ -8,51 +7,50 @@ use std::time::Duration;
 use crate::mutant;
 use crate::protocol::Time;
 
-/// Candidacies that came to nothing, beyond which patience grows no more.
+/// The election timeout stops growing after this number of consecutive failed elections.
 const MOST_FRUITLESS: u32 = 4;
 
-/// A disk that takes longer is not waited for any longer: a leader that is gone must be missed some time.
+/// Upper limit on the sync time that extends the timeouts, so that a node with a very slow disk still detects a dead leader.
 const LONGEST_SYNC: Duration = Duration::from_secs(1);
 
-/// What a node's patience goes by, beside its configuration.
+/// The measurements that are used to extend the configured timeouts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Patience {
-    /// Since when the disk has had records that are not durable.
+    /// When the disk started its current write. `None` if all records are durable.
     busy_since: Option<Time>,
     /// How long the last two syncs took.
     took: [Duration; 2],
-    /// Candidacies that came to nothing, one after the other.
+    /// Number of consecutive failed elections.
     fruitless: u32,
 }
 
-/// To a model checker, nodes that differ only in when they lose patience are the same: it lets them do so at any time.
+/// Hashes nothing. The model checker lets timers expire at any time, so it must treat nodes that differ only in timeouts as equal.
 impl Hash for Patience {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
 impl Patience {
-    /// The disk was given a record.
+    /// Marks the disk as busy, unless it is busy already.
     pub(super) fn record_given(&mut self, now: Time) {
         self.busy_since.get_or_insert(now);
     }
 
-    /// The disk has made records durable; there may be more that it was given meanwhile.
+    /// Records the duration of a finished sync. `more` is true if further records are waiting for the disk.
     pub(super) fn synced(&mut self, now: Time, took: Duration, more: bool) {
         self.took = [took, self.took[0]];
         self.busy_since = more.then_some(now);
     }
 
-    /// A candidacy came to nothing: perhaps the voters were not given the time to answer.
+    /// Extends the election timeout, because the election may have failed only for lack of time.
     pub(super) fn candidacy_failed(&mut self) {
         self.fruitless = (self.fruitless + 1).min(MOST_FRUITLESS);
     }
 
-    /// There is a leader.
     pub(super) const fn leader_found(&mut self) {
         self.fruitless = 0;
     }
 
-    /// What a sync takes. One that took unusually long says nothing of the next.
+    /// Returns the shorter of the last two sync times, so that a single slow sync is ignored.
     fn usual_sync(&self) -> Duration {
         if mutant!("impatient_with_slow_disks") {
             return Duration::ZERO;
@@ -60,19 +58,18 @@ impl Patience {
         self.took[0].min(self.took[1]).min(LONGEST_SYNC)
     }
 
-    /// How long a follower waits for its leader, and a candidate for votes.
+    /// Returns the configured election timeout, extended for a slow disk and for failed elections.
     ///
-    /// A candidate makes its own vote durable, then the voters make theirs, and each of these may have to wait for a sync under
-    /// way: an election takes up to four syncs. So a slow disk asks for more time than the configuration gives, and one that
-    /// is fast enough changes nothing. Of the voters' disks a candidate knows nothing: it gives them more time with each
-    /// candidacy that came to nothing.
+    /// An election takes up to four syncs: the candidate persists its vote, then the voters persist theirs, and each write may first wait
+    /// for a sync in progress. So the minimum timeout is raised to four sync times if necessary. A candidate does not know how slow the
+    /// voters' disks are, so it also extends the timeout after each failed election.
     pub(super) fn election_timeout(&self, configured: &RangeInclusive<Duration>) -> RangeInclusive<Duration> {
         let slow_disk = (4 * self.usual_sync()).saturating_sub(*configured.start());
         let more = slow_disk + *configured.start() * self.fruitless;
         *configured.start() + more..=*configured.end() + more
     }
 
-    /// Whether the disk stands still, as far as anybody can tell from a disk that is always slow.
+    /// Returns true if a write has been pending for at least `configured`, and for at least four times the usual sync time.
     pub(super) fn disk_stands_still(&self, now: Time, configured: Duration) -> bool {
         let patience = configured.max(self.usual_sync().saturating_mul(4));
         self.busy_since.is_some_and(|since| now.since(since) >= patience)

@@ -1,4 +1,4 @@
-//! What a leader knows of one follower.
+//! The leader's replication state for each follower.
 
 use std::collections::VecDeque;
 
@@ -7,107 +7,96 @@ use super::types::{Index, Position};
 use crate::mutant;
 use crate::protocol::Time;
 
-/// A follower as its leader sees it (Raft, Figure 2, "Volatile state on leaders").
+/// The leader's replication state for one follower (Raft, Figure 2, "Volatile state on leaders").
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Progress {
     /// The next entry to send: `match_index < next_index <= last log index + 1`.
     pub next_index: Index,
-    /// The follower's log is known to equal the leader's up to here: `0 <= match_index < next_index`.
+    /// The follower's log is known to match the leader's log up to this index: `0 <= match_index < next_index`.
     pub match_index: Index,
-    /// How entries travel.
+    /// The replication mode: probe, replicate or snapshot.
     pub flow: Flow,
-    /// The latest round it has answered.
+    /// The latest read round that the follower has acknowledged.
     pub round: Round,
-    /// When it was last heard.
+    /// Time of the last response of any kind from the follower.
     pub heard: Time,
-    /// When it last answered for its log, for which it may have had to wait for its disk.
+    /// Time of the last response to an append or a snapshot chunk. Unlike heartbeat replies, these responses wait for the follower's disk.
     pub answered: Time,
-    /// Whether it has been heard and has answered lately: nobody is sent a snapshot who is not there, or cannot take it.
+    /// True if both `heard` and `answered` are recent. The leader starts to send a snapshot only to a reachable follower.
     pub reachable: bool,
-    /// How a learner catches up.
+    /// The current catch-up round, if the follower is a learner.
     pub catching_up: CatchingUp,
 }
 
-/// The round of a learner's catching up: what the leader had when it began, and when that was (thesis §4.2.1).
+/// One catch-up round of a learner. The round ends when the learner has replicated the log up to `target` (thesis §4.2.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CatchingUp {
     /// The leader's last entry when the round began.
     pub target: Index,
-    /// When it began.
+    /// When the round began.
     pub since: Time,
 }
 
-/// How entries travel to a follower (after etcd-io/raft's probe and replicate states).
+/// The replication mode of a follower, modelled on the probe and replicate states of etcd-io/raft.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Flow {
-    /// Where the logs agree is not known: one append at a time, until one matches.
+    /// The leader does not know where the logs match, so it sends one append at a time until the follower accepts one.
     Probe {
-        /// An append is on its way. In case it was lost, the answer to the next heartbeat tells as much.
+        /// True while an append is in flight. If the append is lost, the response to the next heartbeat provides the same information.
         awaiting: bool,
     },
-    /// The logs agree: appends follow each other without waiting, up to a window.
+    /// The logs match, so the leader pipelines appends up to the limits of the window.
     Replicate {
-        /// Each append that is not answered yet: its last index, and how many bytes it has.
+        /// The last index and the size in bytes of each unacknowledged append.
         in_flight: VecDeque<(Index, usize)>,
-        /// The sum of those bytes.
+        /// Total size of the appends in `in_flight`.
         bytes: usize,
     },
-    /// The entries it needs are gone: it gets a snapshot, one part at a time.
+    /// The follower needs entries that the leader has compacted, so the leader sends a snapshot, one chunk at a time.
     Snapshot(Install),
 }
 
-/// A snapshot on its way to a follower.
+/// A snapshot that the leader is sending to a follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Install {
-    /// The part on its way, or wanted from the application.
+    /// Number of the chunk that is in flight, or that the leader has requested from the application.
     pub number: u64,
-    /// The last entry the snapshot replaces, once part 0 has been offered.
+    /// The last entry that the snapshot replaces. `None` until the application has provided chunk 0.
     pub last: Option<Position>,
-    /// The part on its way, kept in case it is lost, and when it was first and last sent.
+    /// The chunk in flight, kept for retransmission.
     pub unanswered: Option<Unanswered>,
 }
 
-/// A part of a snapshot to which there is no answer yet.
+/// A snapshot chunk that the follower has not acknowledged yet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Unanswered {
-    /// The part.
     pub part: InstallSnapshot,
-    /// When it was sent first.
+    /// Time of the first transmission.
     pub first: Time,
-    /// When it was sent last.
+    /// Time of the latest transmission.
     pub last: Time,
 }
 
-/// How much may be on its way to one follower (thesis §10.2.1).
+/// Limits on the appends in flight to one follower (thesis §10.2.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Window {
-    /// Appends.
+    /// Maximum number of appends.
     pub appends: usize,
-    /// Bytes; the append that passes them is the last.
+    /// Maximum total size. The last append may exceed this limit.
     pub bytes: usize,
 }
 
-/// Room for an append to one follower.
+/// A free slot for one more append to a follower.
 #[derive(Debug)]
 pub enum Room<'a> {
-    /// In [`Flow::Probe`].
-    Probe {
-        /// Whether one is on its way.
-        awaiting: &'a mut bool,
-    },
-    /// In [`Flow::Replicate`].
-    Replicate {
-        /// Those on their way.
-        in_flight: &'a mut VecDeque<(Index, usize)>,
-        /// Their bytes.
-        bytes: &'a mut usize,
-        /// The next entry to send.
-        next_index: &'a mut Index,
-    },
+    /// A slot in the mode [`Flow::Probe`].
+    Probe { awaiting: &'a mut bool },
+    /// A slot in the mode [`Flow::Replicate`].
+    Replicate { in_flight: &'a mut VecDeque<(Index, usize)>, bytes: &'a mut usize, next_index: &'a mut Index },
 }
 
 impl Room<'_> {
-    /// An append of `size` bytes that ends at `last` takes it.
+    /// Fills the slot with an append of `size` bytes whose last entry has index `last`.
     pub fn take(self, last: Index, size: usize) {
         match self {
             Self::Probe { awaiting } => *awaiting = true,
@@ -121,7 +110,7 @@ impl Room<'_> {
 }
 
 impl Progress {
-    /// A new leader knows nothing, and begins at its own end (Raft §5.3).
+    /// Creates the state for a follower whose log is unknown. Probing starts at the end of the leader's log (Raft §5.3).
     pub const fn new(last: Position, now: Time) -> Self {
         Self {
             next_index: last.index.next(),
@@ -135,12 +124,12 @@ impl Progress {
         }
     }
 
-    /// The follower has answered for its log.
+    /// Records that the follower responded to an append or a snapshot chunk.
     pub const fn note_answer(&mut self, now: Time) {
         (self.heard, self.answered, self.reachable) = (now, now, true);
     }
 
-    /// Room for another append with entries, if there is any.
+    /// Returns a slot for another append with entries, or `None` if the leader must wait for the follower.
     pub fn room(&mut self, window: Window) -> Option<Room<'_>> {
         match &mut self.flow {
             Flow::Probe { awaiting } => (!*awaiting).then_some(Room::Probe { awaiting }),
@@ -152,14 +141,14 @@ impl Progress {
         }
     }
 
-    /// The follower matches up to `index`. True when that is news.
+    /// Records that the follower's log matches up to `index`. Returns true if `match_index` advanced.
     pub fn matched(&mut self, index: Index) -> bool {
         let news = index > self.match_index;
         self.match_index = self.match_index.max(index);
         self.next_index = self.next_index.max(index.next());
         let agreed = match &mut self.flow {
             Flow::Probe { .. } => true,
-            // A heartbeat is answered in the meantime, too, and says nothing.
+            // The follower also acknowledges heartbeats during an install. Only a match that covers the snapshot ends the install.
             Flow::Snapshot(install) => install.last.is_some_and(|last| index >= last.index),
             Flow::Replicate { in_flight, bytes } => {
                 while let Some((_, size)) = in_flight.pop_front_if(|(last, _)| *last <= index) {
@@ -175,8 +164,7 @@ impl Progress {
         news
     }
 
-    /// The follower refused an append after `prev`; `retry` is where to try next. False for an answer that is
-    /// out of date.
+    /// Records that the follower rejected the append after `prev`, and backs off to `retry`. Returns false if the rejection is stale.
     pub fn refused(&mut self, prev: Index, retry: Index) -> bool {
         let current = match &self.flow {
             Flow::Probe { .. } => prev == self.next_index.prev(),
@@ -197,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_old_refusal_does_not_move_a_follower_that_has_matched_since() {
+    fn stale_rejection_does_not_change_progress() {
         let mut progress = Progress::new(Position { term: super::super::Term(1), index: Index(10) }, Time::ZERO);
         assert!(progress.refused(Index(10), Index(4)));
         assert_eq!(progress.next_index, Index(4));

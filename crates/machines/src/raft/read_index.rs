@@ -1,8 +1,8 @@
 //! Linearizable reads without writing the log (thesis §6.4): ReadIndex, on the leader and on followers.
 //!
-//! The leader notes its commit index, asks its followers whether it still leads, and once a majority has answered
-//! that round, a read of everything up to that index is linearizable. One round serves all reads that wait. A
-//! follower asks the leader for the index and serves the read itself as soon as it has committed that far.
+//! The leader records its commit index as the read index, and sends a round of heartbeats to check that it is still the leader. Once a
+//! majority has acknowledged the round, a read of the state at that index is linearizable. One round serves all pending reads. A follower
+//! requests the read index from the leader, and serves the read itself once it has applied the log up to that index.
 
 use super::message::{Body, Event, Round, Ticket};
 use super::reads::{Asked, Reader};
@@ -14,7 +14,7 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 impl Raft {
-    /// Gathers a read for the next round.
+    /// Queues a read for the next round. Drops the read if no leader is known.
     pub(super) fn read(&mut self, ticket: Ticket, out: &mut Effects<Self>) {
         match &mut self.role {
             Role::Leader(leader) => leader.reads.pending.push(Reader::Local(ticket)),
@@ -26,7 +26,7 @@ impl Raft {
         Self::flush_soon(out);
     }
 
-    /// A follower wants a read index.
+    /// Queues a follower's read index request for the next round.
     pub(super) fn on_read_index(&mut self, from: NodeId, question: u64, out: &mut Effects<Self>) {
         if let Role::Leader(leader) = &mut self.role {
             leader.reads.pending.push(Reader::Follower { node: from, question });
@@ -34,8 +34,8 @@ impl Raft {
         }
     }
 
-    /// Puts all pending reads into a new round. False when there is none, or when no entry of this term is
-    /// committed yet: until then a new leader does not know what is committed (Raft §8).
+    /// Starts a new round for all pending reads. Returns false if no reads are pending, or if no entry of this term is committed yet. Until
+    /// such an entry is committed, a new leader's commit index may be out of date (Raft §8).
     pub(super) fn open_read_round(&mut self) -> bool {
         let Role::Leader(leader) = &mut self.role else { return false };
         let reads = &mut leader.reads;
@@ -48,7 +48,7 @@ impl Raft {
         true
     }
 
-    /// Serves the rounds that a majority has answered.
+    /// Serves the reads of all rounds that a majority has acknowledged.
     pub(super) fn confirm_reads(&mut self, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let reads = &mut leader.reads;
@@ -79,12 +79,12 @@ impl Raft {
         }
         self.serve_reads(out);
         for (node, question, index) in followers {
-            self.send_empty_append(node, out); // tells the follower that the index is committed
+            self.send_empty_append(node, out); // Send the commit index, so that the follower can apply up to `index`.
             self.send(node, Body::ReadIndexIs { question, index }, out);
         }
     }
 
-    /// A follower asks for one index for all its pending reads.
+    /// On a follower, sends one read index request to the leader for all pending reads.
     pub(super) fn ask_read_index(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let (Some((leader, _)), reads) = (follower.leader, &mut follower.reads) else { return };
@@ -97,7 +97,7 @@ impl Raft {
         self.send(leader, Body::ReadIndex { question }, out);
     }
 
-    /// The leader has answered.
+    /// Handles the leader's response to a read index request.
     pub(super) fn on_read_index_is(&mut self, question: u64, index: Index, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let reads = &mut follower.reads;
@@ -107,7 +107,7 @@ impl Raft {
         self.serve_reads(out);
     }
 
-    /// Serves the reads whose index has been applied. They outlive a change of role: their index stays right.
+    /// Serves the reads whose read index has been applied. These reads survive a role change, because a confirmed index stays valid.
     pub(super) fn serve_reads(&mut self, out: &mut Effects<Self>) {
         for (_, tickets) in self
             .pending_reads
@@ -117,7 +117,7 @@ impl Raft {
         }
     }
 
-    /// Asks again for the reads whose question or answer must have been lost.
+    /// Retries the read index requests that got no response within the minimum election timeout.
     pub(super) fn repeat_lost_questions(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let reads = &mut follower.reads;

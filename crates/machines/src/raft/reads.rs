@@ -1,4 +1,4 @@
-//! Linearizable reads that wait, see [`read_index`](super).
+//! Queues of pending linearizable reads. The protocol is in [`read_index`](super).
 
 use std::collections::VecDeque;
 
@@ -7,18 +7,18 @@ use super::types::Index;
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 
-/// Reads at a leader.
+/// The pending reads of a leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct LeaderReads {
-    /// The latest round.
+    /// The round that was started last.
     pub(super) round: Round,
-    /// Not yet in a round.
+    /// Reads that are not yet assigned to a round.
     pub(super) pending: Vec<Reader>,
-    /// Rounds not yet confirmed, oldest first, each with the commit index when it began.
+    /// Rounds that a majority has not confirmed yet, oldest first. Each has the commit index at its start, and its readers.
     pub(super) rounds: VecDeque<(Round, Index, Vec<Reader>)>,
 }
 
-/// Whom a read index is for.
+/// The requester of a read index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Reader {
     Local(Ticket),
@@ -26,7 +26,7 @@ pub(super) enum Reader {
 }
 
 impl LeaderReads {
-    /// Gives up every read; followers find out by themselves.
+    /// Removes all reads and returns the tickets of the local ones. Followers detect the leader change by themselves.
     pub(super) fn take_local(&mut self) -> Vec<Ticket> {
         let waiting = self.rounds.drain(..).flat_map(|(_, _, readers)| readers).chain(self.pending.drain(..));
         waiting
@@ -38,12 +38,12 @@ impl LeaderReads {
     }
 }
 
-/// Reads at a follower.
+/// The pending reads of a follower.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct FollowerReads {
-    /// Not yet asked for.
+    /// Reads for which no read index has been requested yet.
     pub(super) pending: Vec<Ticket>,
-    /// Asked for, oldest first.
+    /// Read index requests that the leader has not responded to yet, oldest first.
     pub(super) asked: VecDeque<Asked>,
 }
 
@@ -55,7 +55,7 @@ pub(super) struct Asked {
 }
 
 impl FollowerReads {
-    /// Gives up every read.
+    /// Removes all reads and returns their tickets.
     pub(super) fn take_all(&mut self) -> Vec<Ticket> {
         let asked = self.asked.drain(..).flat_map(|asked| asked.tickets);
         self.pending.drain(..).chain(asked).collect()

@@ -1,9 +1,9 @@
-//! What survives a crash (Raft, Figure 2, "Persistent state on all servers"; thesis §3.8), and how it is recovered.
+//! The persistent state (Raft, Figure 2, "Persistent state on all servers"; thesis §3.8) and its recovery.
 //!
-//! A snapshot is written into the log of records like everything else, in parts, while other records go on between
-//! them. On its [`Record::SnapshotBegin`] a second state is begun beside the first; on its [`Record::SnapshotEnd`] that
-//! one takes its place, and what came before the beginning is needed no more. A beginning without an end, cut short by a
-//! crash or given up, comes to nothing.
+//! A snapshot is stored in chunks, in the same sequence of records as everything else. Other records may lie between its chunks. At
+//! [`Record::SnapshotBegin`], recovery starts to build a second state next to the current one. At [`Record::SnapshotEnd`], the second state
+//! replaces the current one, and all records before the snapshot become obsolete. Recovery ignores a snapshot without an end record, which
+//! results from a crash or an abandoned install.
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -14,29 +14,28 @@ use super::types::{Entry, Index, Position, Term};
 use crate::mutant;
 use crate::node_id::NodeId;
 
-/// One change of the persistent state. Recovery folds them, oldest first.
+/// One change of the persistent state. Recovery replays the records, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Record {
     /// The term or the vote changed.
     HardState(HardState),
-    /// These consecutive entries were appended, after whatever stood at the first one's index and beyond was
-    /// removed.
+    /// Appends consecutive entries. Any existing entries from the first one's index onwards are removed first.
     Append(Vec<Entry>),
     /// A snapshot begins.
     SnapshotBegin(Checkpoint),
-    /// Entries after the snapshot begun last that the log had before it began; they follow its beginning at once. They
-    /// say nothing new of the log as it was, which must not lose its end when only some of them become durable.
+    /// A copy of the existing entries after the snapshot's last entry, written directly after `SnapshotBegin`. Unlike `Append`, this record
+    /// does not truncate the current log, so a crash in the middle of the copy loses no entries.
     SnapshotTail(Vec<Entry>),
-    /// A part of the snapshot begun last.
+    /// A chunk of the snapshot in progress.
     SnapshotChunk(Bytes),
-    /// The snapshot begun last is whole.
+    /// The snapshot in progress is complete.
     SnapshotEnd,
-    /// All entries up to here are committed. It is written now and then, so the latest commits may be missing.
+    /// All entries up to this index are committed. This record is written only periodically, so it may lag behind the real commit index.
     Committed(Index),
 }
 
 impl Record {
-    /// About how many bytes it takes on a disk.
+    /// Returns the approximate size of the record on disk.
     pub fn bytes(&self) -> usize {
         match self {
             Self::Append(entries) | Self::SnapshotTail(entries) => entries.iter().map(Entry::size).sum(),
@@ -45,7 +44,7 @@ impl Record {
         }
     }
 
-    /// How many log entries it holds.
+    /// Returns the number of log entries in the record.
     pub const fn entries(&self) -> usize {
         match self {
             Self::Append(entries) | Self::SnapshotTail(entries) => entries.len(),
@@ -58,69 +57,70 @@ impl Record {
     }
 }
 
-/// The term and the vote.
+/// The current term and vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub struct HardState {
     /// Latest term this node has seen.
     pub current_term: Term,
-    /// The candidate that received its vote in that term.
+    /// The candidate that this node voted for in the current term.
     pub voted_for: Option<NodeId>,
 }
 
-/// All that a snapshot replaces but the application's state.
+/// The Raft metadata of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Checkpoint {
-    /// The term and the vote when it began.
+    /// The term and vote at the time when the snapshot began.
     pub hard_state: HardState,
-    /// The last entry that it replaces.
+    /// The last entry that the snapshot replaces.
     pub last: Position,
-    /// The members at that entry.
+    /// The cluster members as of entry `last`.
     pub configuration: Configuration,
 }
 
-/// The fold over a node's records.
+/// Rebuilds the persistent state of a node by replaying its records.
 #[derive(Clone, Debug)]
 pub struct Recovery {
-    /// None when the records begin in the middle, before the snapshot that replaces what is missing is whole.
+    /// `None` if earlier records are missing and no complete snapshot has replaced them yet.
     state: Option<Stored>,
+    /// The state that is built from the snapshot in progress. It replaces `state` when the snapshot is complete.
     begun: Option<Stored>,
-    /// The last entry that the records say is committed.
+    /// The highest commit index found in the records.
     committed: Index,
 }
 
-/// What the records so far come to.
+/// The persistent state that results from the records replayed so far.
 #[derive(Clone, Debug)]
 pub(super) struct Stored {
     pub(super) hard_state: HardState,
     pub(super) log: Log,
 }
 
-/// What a record means for the application's state.
+/// The effect of a replayed record on the application's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Recovered {
-    /// Nothing.
+    /// The record does not affect the application.
     Nothing,
-    /// A snapshot begins: parts follow.
+    /// A snapshot begins, and its chunks follow.
     Begun,
-    /// A part of it.
+    /// A chunk of the snapshot in progress.
     Chunk(Bytes),
-    /// The parts since it began are the state.
+    /// The snapshot is complete. Its chunks replace the application's state.
     Whole,
 }
 
-/// Records that begin in the middle of a log, without the snapshot that would replace what is missing.
+/// The error for a log whose beginning is missing and is not covered by a complete snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("the log begins in the middle, without a whole snapshot of what came before")]
 pub struct Incomplete;
 
 impl Recovery {
-    /// Before the first record, in a cluster that began with the members `initial`.
+    /// Starts a recovery. `initial` holds the founding members of the cluster.
     pub fn new(initial: Configuration) -> Self {
         let log = Log::new(Position::ORIGIN, initial);
         Self { state: Some(Stored { hard_state: HardState::default(), log }), begun: None, committed: Index(0) }
     }
 
-    /// The next record.
+    /// Replays the next record.
     pub fn push(&mut self, record: Record) -> Recovered {
         match record {
             Record::HardState(newer) => {
@@ -157,7 +157,7 @@ impl Recovery {
         Recovered::Nothing
     }
 
-    /// The state, and the last entry of its log that is known to be committed.
+    /// Returns the recovered state and its commit index.
     pub(super) fn finish(self) -> Result<(Stored, Index), Incomplete> {
         let state = self.state.ok_or(Incomplete)?;
         let committed = self.committed.clamp(state.log.base().index, state.log.last().index);
@@ -166,7 +166,7 @@ impl Recovery {
 }
 
 impl Stored {
-    /// False when there is a gap before the entries, or when they reach into what a snapshot replaced.
+    /// Returns false if the entries would leave a gap in the log or overlap the snapshot.
     fn append(&mut self, entries: &[Entry]) -> bool {
         let Some(first) = entries.first().map(|entry| entry.position.index) else { return true };
         if first < self.log.first_index() || first > self.log.last().index.next() {

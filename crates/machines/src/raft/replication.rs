@@ -1,4 +1,4 @@
-//! Replication: one log, everywhere (Raft §5.3, §5.4.2).
+//! Log replication (Raft §5.3, §5.4.2).
 
 use std::collections::BTreeSet;
 
@@ -12,9 +12,9 @@ use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
-/// The leader's half.
+/// Replication on the leader.
 impl Raft {
-    /// Won the election: tell everybody at once, with an entry of the new term (Raft §5.2, §8).
+    /// Becomes the leader, and announces this to all followers by replicating a no-op entry of the new term (Raft §5.2, §8).
     pub(super) fn become_leader(&mut self, now: Time, out: &mut Effects<Self>) {
         self.give_up_incoming();
         let last = self.log.last();
@@ -34,7 +34,7 @@ impl Raft {
         self.advance_commit(out);
     }
 
-    /// Gathers a proposal for the next batch.
+    /// Queues a proposal for the next batch. Drops the proposal if this node is not the leader.
     pub(super) fn propose(&mut self, ticket: Ticket, command: bytes::Bytes, out: &mut Effects<Self>) {
         match &mut self.role {
             Role::Leader(leader) => {
@@ -47,8 +47,7 @@ impl Raft {
         }
     }
 
-    /// All pending proposals and reads share one append to each follower. While another node is about to
-    /// take over, proposals wait.
+    /// Sends all pending proposals and reads in one append per follower. Proposals stay queued during a leadership transfer.
     pub(super) fn replicate_batch(&mut self, now: Time, out: &mut Effects<Self>) {
         let new_round = self.open_read_round();
         let held_back = self.holds_batch_back(now, out);
@@ -79,13 +78,13 @@ impl Raft {
         for (ticket, position) in tickets {
             out.emit(Event::Proposed { ticket, position });
         }
-        self.advance_commit(out); // alone in the cluster, at once; a proposal has been told its place by then
-        self.confirm_reads(out); // alone in the cluster, nobody else will
+        self.advance_commit(out); // A sole voter commits here, so this must come after the `Proposed` events.
+        self.confirm_reads(out); // A sole voter receives no responses, so it confirms its reads here.
     }
 
-    /// Whether proposals wait for those before them to be committed, so that those which come meanwhile share an append, a
-    /// write and an answer of each follower (as Nagle's algorithm does with segments, RFC 896). A long way to the
-    /// followers holds them up for no more than [`Config::batch_delay`](super::Config::batch_delay).
+    /// Returns true if the queued proposals should wait until the earlier entries are committed. Proposals that arrive during the wait then
+    /// share one append, one disk write and one response per follower (like Nagle's algorithm, RFC 896). The wait lasts at most
+    /// [`Config::batch_delay`](super::Config::batch_delay), even if the followers are far away.
     fn holds_batch_back(&mut self, now: Time, out: &mut Effects<Self>) -> bool {
         let Role::Leader(leader) = &mut self.role else { return false };
         if leader.proposals.is_empty() || self.commit_index == self.log.last().index {
@@ -102,8 +101,8 @@ impl Raft {
         true
     }
 
-    /// Appends to the leader's log. The followers get the entries before its own disk does: whatever it says
-    /// later waits for both (thesis §10.2.1; see the order of effects in [`crate::protocol`]).
+    /// Appends entries to the leader's log, sends them to the followers, and then persists them, so that all disks write in parallel
+    /// (thesis §10.2.1). All later effects wait for the leader's disk; see the order of effects in [`crate::protocol`].
     pub(super) fn append_and_send(&mut self, entries: Vec<Entry>, out: &mut Effects<Self>) {
         for entry in &entries {
             self.log.push(entry.clone());
@@ -121,13 +120,14 @@ impl Raft {
         leader.progress.get_mut(&peer).is_some_and(|progress| progress.room(self.config.window).is_some())
     }
 
-    /// Sends what the follower lacks, as far as its window allows.
+    /// Sends the entries that the follower lacks, up to the limits of its window.
     fn send_entries(&mut self, peer: NodeId, out: &mut Effects<Self>) {
         let term = self.term();
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&peer) else { return };
         while progress.next_index <= self.log.last().index && !matches!(progress.flow, Flow::Snapshot(_)) {
-            // Even with a full window: what was lost of it cannot be asked for any more, so it would stay full.
+            // Check for compacted entries even if the window is full. Lost appends cannot be resent after compaction, so the window would
+            // stay full for ever.
             if mutant!("full_window_stays_full") && progress.room(self.config.window).is_none() {
                 return;
             }
@@ -144,15 +144,15 @@ impl Raft {
         }
     }
 
-    /// A heartbeat; also a probe for the place where the logs agree, and news of the commit index.
+    /// Sends an append without entries. It serves as a heartbeat, probes where the logs match, and carries the commit index.
     pub(super) fn send_empty_append(&self, peer: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &self.role else { return };
         let Some(progress) = leader.progress.get(&peer) else { return };
-        // Where the entry before is gone, the beginning of all logs will do: it asks for nothing but an answer.
+        // If the previous entry is compacted, use the origin. The origin matches every log, so the follower simply acknowledges.
         let prev = self.log.position(progress.next_index.prev()).unwrap_or(Position::ORIGIN);
         let round = leader.reads.round;
-        // Its commit index may rest on entries that its own disk has yet to get; that it leads does not.
-        // A sole voter has elected itself in the same moment: its term may not be durable anywhere.
+        // The append must wait for the disk, because its commit index may depend on entries that are not durable yet. A plain heartbeat
+        // need not wait. The exception is a sole voter: it elects itself instantly, so its term may not be durable on any node yet.
         if self.configuration().voters().nth(1).is_some() {
             out.meanwhile(peer, Message { term: self.term(), body: Body::Heartbeat { round } });
         }
@@ -160,8 +160,8 @@ impl Raft {
         self.send(peer, Body::Append(append), out);
     }
 
-    /// Speaks to everybody, unless a majority has been silent for the shortest election timeout: then another
-    /// leader may exist, and this one steps down (thesis §6.2).
+    /// Sends heartbeats to all followers. Steps down instead if no majority has responded within the minimum election timeout, because
+    /// another leader may then exist (thesis §6.2).
     pub(super) fn on_heartbeat(&mut self, now: Time, out: &mut Effects<Self>) {
         let patience = *self.config.election_timeout.start();
         let Role::Leader(leader) = &mut self.role else { return };
@@ -171,7 +171,8 @@ impl Raft {
             progress.reachable &= is_heard && now.since(progress.answered) < self.config.disk_patience;
             heard.extend(is_heard.then_some(*peer));
         }
-        // Whether the others' disks do better is not known: they are sent nothing that they could answer for.
+        // Step down if this disk has stalled and the other nodes can form a majority. The state of their disks is unknown, because this
+        // leader cannot send them anything to persist.
         let others: BTreeSet<_> = heard.iter().copied().filter(|id| *id != self.config.id).collect();
         if self.configuration().is_majority(&others)
             && self.disk_stands_still(now)
@@ -194,7 +195,7 @@ impl Raft {
         }
     }
 
-    /// The follower is there.
+    /// Records that the follower responded.
     pub(super) fn hear_from(&mut self, now: Time, follower: NodeId) {
         let Role::Leader(leader) = &mut self.role else { return };
         if let Some(progress) = leader.progress.get_mut(&follower) {
@@ -202,7 +203,7 @@ impl Raft {
         }
     }
 
-    /// The follower is there, and may be busy with its disk.
+    /// Handles a heartbeat reply. The reply shows that the follower is alive, but not that its disk makes progress.
     pub(super) fn on_heartbeat_reply(&mut self, now: Time, from: NodeId, round: Round, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         if round > leader.reads.round {
@@ -246,8 +247,8 @@ impl Raft {
                 }
             }
             AppendOutcome::Conflict { prev, first, term } => {
-                // A whole term is passed over at a time: to the end of our entries of the follower's term when
-                // we have some, to its beginning otherwise (Raft §5.3).
+                // Back off by a whole term (Raft §5.3). If this log has entries of the follower's term, retry after the last of them.
+                // Otherwise retry at the follower's first entry of that term.
                 let ours = term.and_then(|term| self.log.last_index_of(term));
                 progress.refused(prev.index, ours.map_or(first, Index::next));
             }
@@ -258,9 +259,11 @@ impl Raft {
         self.go_on_with_transfer(from, out);
     }
 
-    /// Commits what a majority has, if it is of the current term: an older entry is never committed by counting,
-    /// only by one of the current term after it (Raft §5.4.2, Figure 8). The leader counts itself at once:
-    /// what follows from that leaves this node only after its own [`Record::Append`](super::Record::Append) is durable.
+    /// Commits the entries that a majority has stored, if the last of them is from the current term. Entries of older terms are committed
+    /// only indirectly, by a later entry of the current term (Raft §5.4.2, Figure 8).
+    ///
+    /// The leader counts its own log without waiting for its disk. This is safe, because the resulting effects are released only after its
+    /// own [`Record::Append`](super::Record::Append) is durable.
     pub(super) fn advance_commit(&mut self, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &self.role else { return };
         let own = self.log.last().index;
@@ -276,13 +279,13 @@ impl Raft {
         self.commit_through(index, out);
         let batch_waits = matches!(&self.role, Role::Leader(leader) if leader.batch_since.is_some());
         if first_of_term_committed || batch_waits {
-            Self::flush_soon(out); // reads, or proposals, may have waited for this
+            Self::flush_soon(out); // Reads or proposals may be waiting for this commit.
         }
         self.leave_if_removed(out);
     }
 }
 
-/// The follower's half.
+/// Replication on a follower.
 impl Raft {
     pub(super) fn on_append(&mut self, now: Time, from: NodeId, append: Append, out: &mut Effects<Self>) {
         if !self.is_well_formed(&append) || !self.follow(now, from, out) {
@@ -293,13 +296,13 @@ impl Raft {
         let is_heartbeat = entries.is_empty();
         let base = self.log.base();
         if prev.index < base.index {
-            // What is gone was applied, hence committed, so it is the leader's, too.
+            // Skip the compacted entries. They were committed, so they match the leader's log.
             entries.drain(..entries.len().min((base.index.0 - prev.index.0) as usize));
             prev = base;
         }
         let outcome = if self.log.contains(prev) {
-            // Only a real conflict removes anything: an append that was overtaken by a longer one must not
-            // shorten the log (Raft, Figure 2, AppendEntries RPC 3 and 4).
+            // Truncate only at a real conflict. A delayed append that arrives after a longer one must not shorten the log (Raft, Figure 2,
+            // AppendEntries RPC 3 and 4).
             if let Some(new) = entries
                 .iter()
                 .position(|entry| mutant!("overtaken_append_truncates") || !self.log.contains(entry.position))
@@ -307,7 +310,7 @@ impl Raft {
                 let new = entries.split_off(new);
                 let first = new[0].position.index;
                 if first <= self.commit_index {
-                    return self.bad_message(); // nobody may take back what is committed
+                    return self.bad_message(); // Committed entries must never be overwritten.
                 }
                 self.give_up_incoming();
                 self.log.truncate_from(first);
@@ -319,7 +322,7 @@ impl Raft {
                 }
                 self.persist_append(new, out);
             }
-            // What lies beyond this append may still differ from the leader's (Figure 2, AppendEntries RPC 5).
+            // Do not commit beyond this append, because later entries may differ from the leader's (Figure 2, AppendEntries RPC 5).
             let vouched = if mutant!("commit_beyond_append") { self.log.last().index } else { matched };
             self.commit_through(commit.min(vouched), out);
             AppendOutcome::Matched(matched)
@@ -330,19 +333,19 @@ impl Raft {
             );
             self.conflict_at(prev)
         };
-        // That the logs match is told when it is durable; that the leader is heard rests on no record, not even on that of
-        // its term: whoever elected it has that one on the disk.
+        // `Appended` must wait until the log is durable, but a heartbeat reply depends on no record. Even the leader's term need not be
+        // durable here, because the nodes that elected the leader have persisted it.
         if is_heartbeat {
             out.meanwhile(from, Message { term: self.term(), body: Body::HeartbeatReply { round } });
         }
-        // What says nothing new need not pile up behind a disk that stands still.
+        // If the disk has stalled, skip the responses to heartbeats, because they would only pile up in the queue.
         if !is_heartbeat || !self.disk_stands_still(now) {
             self.send(from, Body::Appended { round, outcome }, out);
         }
         self.repeat_lost_questions(now, out);
     }
 
-    /// The leader's disk is busy.
+    /// Handles the heartbeat that a leader sends while its disk is busy.
     pub(super) fn on_leader_heartbeat(&mut self, now: Time, from: NodeId, round: Round, out: &mut Effects<Self>) {
         if !self.follow(now, from, out) {
             return self.bad_message();
@@ -354,7 +357,7 @@ impl Raft {
         }
     }
 
-    /// Follows the sender of an append, who leads the current term. False when that cannot be.
+    /// Accepts `from` as the leader of the current term and resets the election timer. Returns false if the term has another leader.
     pub(super) fn follow(&mut self, now: Time, from: NodeId, out: &mut Effects<Self>) -> bool {
         match &mut self.role {
             Role::Leader(_) => return false,
@@ -372,7 +375,7 @@ impl Raft {
         true
     }
 
-    /// Entries follow each other and `prev`, with terms that never decrease and are not of the future.
+    /// Returns true if the indices are consecutive after `prev`, and the terms neither decrease nor exceed the current term.
     fn is_well_formed(&self, append: &Append) -> bool {
         let mut before = append.prev;
         append.entries.iter().all(|entry| {
@@ -382,7 +385,7 @@ impl Raft {
         }) && before.term <= self.term()
     }
 
-    /// Tells a leader where to try next (Raft §5.3).
+    /// Builds the rejection of an append, with a hint where the leader should retry (Raft §5.3).
     pub(super) fn conflict_at(&self, prev: Position) -> AppendOutcome {
         match self.log.position(prev.index) {
             Some(ours) => {
@@ -394,7 +397,7 @@ impl Raft {
     }
 }
 
-/// Cuts a batch into parts of about `max_bytes`.
+/// Splits entries into batches of about `max_bytes` each.
 pub(super) fn in_parts(entries: Vec<Entry>, max_bytes: usize) -> Vec<Vec<Entry>> {
     let mut parts = Vec::new();
     let mut part = Vec::with_capacity(entries.len());

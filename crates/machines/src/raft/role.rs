@@ -1,4 +1,4 @@
-//! The roles, with what only they have.
+//! The Raft roles and the state that is specific to each role.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,6 @@ use super::types::Index;
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 
-/// A role with the data that only it has.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Role {
     Follower(Follower),
@@ -22,7 +21,7 @@ pub(super) enum Role {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Follower {
-    /// The leader of the current term and when it was last heard.
+    /// The leader of the current term, and the time of the last message from that leader.
     pub(super) leader: Option<(NodeId, Time)>,
     pub(super) reads: FollowerReads,
 }
@@ -30,24 +29,24 @@ pub(super) struct Follower {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
     pub(super) progress: BTreeMap<NodeId, Progress>,
-    /// The first entry of its term: once it is committed, the commit index is known to be right (Raft §8).
+    /// Index of the first entry of this leader's term. The commit index is known to be current only once this entry is committed (Raft §8).
     pub(super) first_of_term: Index,
-    /// Proposals of the next batch; they have no place in the log yet.
+    /// Proposals for the next batch, not yet appended to the log.
     pub(super) proposals: Vec<(Ticket, Bytes)>,
-    /// Since when they wait for earlier ones to be committed.
+    /// When `proposals` started to wait for earlier entries to be committed.
     pub(super) batch_since: Option<Time>,
     pub(super) reads: LeaderReads,
-    /// Another node is to lead.
+    /// The leadership transfer in progress, if any.
     pub(super) transfer: Option<Transfer>,
 }
 
-/// A leader that lets another one lead.
+/// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Transfer {
     pub(super) ticket: Ticket,
     pub(super) to: NodeId,
-    /// Until then the leader takes no new entries; after that it goes on as if nothing had been.
+    /// The leader appends no new entries until this time. After it, the leader abandons the transfer and resumes normal work.
     pub(super) deadline: Time,
-    /// The other has all entries and was told to seek election.
+    /// True once the successor has all entries and `TimeoutNow` has been sent to it.
     pub(super) told: bool,
 }

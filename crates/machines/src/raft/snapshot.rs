@@ -1,9 +1,10 @@
 //! Snapshots and compaction (Raft §7, Figure 13; thesis §5).
 //!
-//! Raft does not look into a snapshot: it says what the snapshot replaces and makes its parts durable, in order, as
-//! [records](super::record); the application makes the parts and takes them back. To a follower that needs entries which
-//! are gone, the leader sends a view of its application as it is, not the snapshot on its disk: the view is newer.
-//! One part is on its way at a time, and the follower says which one it wants next.
+//! The content of a snapshot is opaque to Raft. The application produces and decodes the chunks. Raft decides which entries the snapshot
+//! replaces, and persists the chunks in order as [records](super::record).
+//!
+//! If a follower needs compacted entries, the leader sends a view of the current application state, because that is newer than the snapshot
+//! on its disk. Only one chunk is in flight at a time, and each response names the chunk that the follower needs next.
 
 use std::collections::BTreeMap;
 
@@ -23,12 +24,12 @@ use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
-/// No log gets so long: a snapshot that says otherwise is a mistake, and would leave no room for what follows it.
+/// Upper limit on the last index of a received snapshot. No real log is this long, and a larger index could overflow later.
 const MOST_ENTRIES: u64 = 1 << 62;
 
-/// A node's own snapshot.
+/// Local snapshots and log compaction.
 impl Raft {
-    /// Whether a snapshot has begun and is not whole yet.
+    /// Returns true while a snapshot is being written, either a local one or one from the leader.
     pub const fn is_taking_snapshot(&self) -> bool {
         self.incoming.is_some()
     }
@@ -56,7 +57,7 @@ impl Raft {
     fn begin_record(&mut self, last: Position, configuration: Configuration, source: Source, out: &mut Effects<Self>) {
         self.incoming = Some(Incoming { last, source });
         out.persist(Record::SnapshotBegin(Checkpoint { hard_state: self.hard_state, last, configuration }));
-        // What was noted before goes with the older records.
+        // The snapshot makes the older records obsolete, including the stored commit index, so persist the commit index again.
         self.noted.through = self.noted.through.min(last.index);
         self.note_soon(out);
         if self.log.contains(last) && !mutant!("snapshot_forgets_tail") {
@@ -67,9 +68,10 @@ impl Raft {
         }
     }
 
-    /// Forgets entries that the snapshot replaces, but for the latest of them, which spare a follower that is only
-    /// a little behind a snapshot of its own, and for those that follow a snapshot on its way. It does so a part at a time:
-    /// to give back the memory of a hundred thousand entries takes longer than a write may wait.
+    /// Removes from memory the entries that the snapshot replaces, with two exceptions. The latest `retained_bytes` stay, so that a
+    /// slightly lagging follower needs no snapshot. Entries after a snapshot that is being sent to a follower also stay.
+    ///
+    /// Each call removes one batch only, because freeing 100,000 entries at once would delay writes for too long.
     pub(super) fn compact(&mut self, out: &mut Effects<Self>) {
         let mut through = self.snapshot.index;
         let mut bytes = 0;
@@ -90,8 +92,8 @@ impl Raft {
         }
     }
 
-    /// Forgets the oldest entries when there are too many of them, whether a snapshot replaces them or not: they are on the
-    /// disk until one does.
+    /// Removes the oldest applied entries from memory if the log exceeds `memory_bytes`, even if no snapshot replaces them. The entries
+    /// stay on disk until the next snapshot.
     pub(super) fn trim(&mut self) {
         let excess = self.log.bytes().saturating_sub(self.config.memory_bytes);
         if excess == 0 {
@@ -118,7 +120,7 @@ impl Raft {
         }
     }
 
-    /// No further than to where the snapshots end that are on their way to followers.
+    /// Lowers the compaction limit `through`, so that the log keeps all entries after any snapshot that is being sent to a follower.
     fn not_on_its_way(&self, through: Index) -> Index {
         let on_their_way =
             self.progress().into_iter().flat_map(BTreeMap::values).filter_map(|progress| match &progress.flow {
@@ -129,9 +131,9 @@ impl Raft {
     }
 }
 
-/// The leader's half of an install.
+/// Sending a snapshot to a follower.
 impl Raft {
-    /// The follower needs entries that are gone. Nothing is sent to one that is not there.
+    /// Starts to send a snapshot to a follower that needs compacted entries. Does nothing if the follower is unreachable.
     pub(super) fn begin_install(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&to).filter(|progress| progress.reachable) else { return };
@@ -139,7 +141,7 @@ impl Raft {
         out.emit(Event::ChunkWanted { to, number: 0 });
     }
 
-    /// The application gives the part that was wanted.
+    /// Sends the chunk that the application provided in response to `ChunkWanted`.
     pub(super) fn offer_chunk(
         &mut self,
         now: Time,
@@ -163,7 +165,7 @@ impl Raft {
         self.send(to, Body::InstallSnapshot(part), out);
     }
 
-    /// The follower wants another part: the next one, or the first, if it has lost what it had.
+    /// Handles a follower's request for the next chunk, or for chunk 0 if the follower has lost the earlier chunks.
     pub(super) fn on_installing(
         &mut self,
         now: Time,
@@ -175,7 +177,7 @@ impl Raft {
         self.hear_from(now, from);
         let Some(install) = self.install_of(from) else { return };
         if install.last != Some(last) || install.unanswered.is_none() || next == install.number {
-            return; // a late answer, or one that lost its part: that is sent again in time
+            return; // The response is stale, or the chunk was lost. A lost chunk is resent after a timeout.
         }
         install.number = if next == install.number + 1 { next } else { 0 };
         install.unanswered = None;
@@ -183,8 +185,8 @@ impl Raft {
         out.emit(Event::ChunkWanted { to: from, number });
     }
 
-    /// Sends again what must have been lost. A follower that is there and does not answer, since it cannot read the snapshot,
-    /// must not keep the leader from forgetting entries for ever.
+    /// Resends an unacknowledged chunk after a timeout. Eventually aborts the install, so that a follower that cannot decode the snapshot
+    /// does not block log compaction for ever.
     pub(super) fn repeat_lost_chunk(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let patience = *self.config.election_timeout.start();
         let Some(unanswered) = self.install_of(to).and_then(|install| install.unanswered.as_mut()) else { return };
@@ -197,7 +199,7 @@ impl Raft {
         }
     }
 
-    /// The follower is not there any more, or this node leads no more.
+    /// Stops sending a snapshot to this follower, if an install is in progress.
     pub(super) fn give_up_install(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&to) else { return };
@@ -216,10 +218,10 @@ impl Raft {
     }
 }
 
-/// The follower's half.
+/// Receiving a snapshot from the leader.
 impl Raft {
-    /// Whether this node, when it hears this, makes a part of a snapshot durable and hands it to its application. The
-    /// application may look at the part before, and keep from this node what it can make nothing of.
+    /// Returns true if `message` is a snapshot chunk that this node would persist and pass to the application. The application can use this
+    /// to validate the chunk first, and to drop the message if the chunk is invalid.
     pub fn would_take_part(&self, from: NodeId, message: &Message) -> bool {
         let Message { term, body: Body::InstallSnapshot(InstallSnapshot { last, number, .. }) } = message else {
             return false;
@@ -244,9 +246,9 @@ impl Raft {
         let InstallSnapshot { last, configuration, number, data, done } = part;
         if last.index <= self.commit_index {
             self.give_up_incoming();
-            return self.send_matched(from, last.index, out); // all of it is here already
+            return self.send_matched(from, last.index, out); // This node already has every entry that the snapshot covers.
         }
-        // The first part begins anew, but for the repetition of one just taken.
+        // Chunk 0 restarts the install, unless it is a duplicate of the chunk that was just accepted.
         let mut next = self.next_part(last);
         if number == 0 && next != 1 {
             self.begin_record(last, configuration.clone(), Source::Leader { next: 0 }, out);
@@ -268,7 +270,7 @@ impl Raft {
         self.send(from, Body::Installing { last, next }, out);
     }
 
-    /// The part that is wanted next of the leader's snapshot up to `last`.
+    /// Returns the number of the next expected chunk of the leader's snapshot that ends at `last`.
     fn next_part(&self, last: Position) -> u64 {
         match self.incoming {
             Some(Incoming { last: known, source: Source::Leader { next } }) if known == last => next,
@@ -276,14 +278,13 @@ impl Raft {
         }
     }
 
-    /// The leader sends entries after all, or this node leads, or its application makes nothing of what came: that is not
-    /// needed. This node's own one goes on.
+    /// Discards a partly received snapshot from the leader. A local snapshot in progress is not affected.
     pub(super) fn give_up_incoming(&mut self) {
         self.incoming.take_if(|incoming| matches!(incoming.source, Source::Leader { .. }));
     }
 
-    /// The snapshot is whole: it replaces the log up to its last entry, or all of it, if that is another log (Figure
-    /// 13, InstallSnapshot RPC 6 to 8).
+    /// Installs the complete snapshot. If the log contains the snapshot's last entry, the later entries are kept. Otherwise the whole log
+    /// is discarded (Figure 13, InstallSnapshot RPC 6 to 8).
     fn restore(&mut self, from: NodeId, last: Position, configuration: Configuration, out: &mut Effects<Self>) {
         if self.log.contains(last) {
             self.log.compact(last.index);
@@ -303,7 +304,7 @@ impl Raft {
     }
 }
 
-/// Whether there can be a snapshot up to `last` in that term.
+/// Returns true if a correct leader of `term` could send a snapshot that ends at `last`.
 fn is_possible(last: Position, term: Term) -> bool {
     last.term <= term && last.index.0 < MOST_ENTRIES
 }

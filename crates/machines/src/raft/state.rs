@@ -1,4 +1,4 @@
-//! A node's state (Raft, Figure 2, "State"), and what is to be known of it.
+//! The state of a Raft node (Raft, Figure 2, "State") and its accessors.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -24,33 +24,32 @@ pub struct Raft {
     pub(super) log: Log,
     /// `last_applied <= commit_index <= log.last().index`.
     pub(super) commit_index: Index,
-    /// What of it the records tell.
     pub(super) noted: Noted,
-    /// The last entry that the application was told to apply, or that a snapshot gave it: `snapshot.index <= last_applied`.
+    /// Index of the last entry passed to the application, directly or in a snapshot: `snapshot.index <= last_applied`.
     pub(super) last_applied: Index,
-    /// The last entry that the latest whole snapshot replaces; the log may begin earlier.
+    /// The last entry that the latest complete snapshot replaces. The log may still hold older entries.
     pub(super) snapshot: Position,
-    /// A snapshot that is not whole yet.
+    /// The snapshot that is being written to disk, if any.
     pub(super) incoming: Option<Incoming>,
     pub(super) role: Role,
-    /// Reads that may go once their index has been applied.
+    /// Confirmed reads that wait until their read index has been applied.
     pub(super) pending_reads: Vec<(Index, Vec<Ticket>)>,
-    /// Names the next question for a read index. It never starts again, not with a new leader either.
+    /// Id for the next read index request. The counter is never reset, even when the leader changes.
     pub(super) next_question: u64,
     pub(super) patience: Patience,
     pub(super) counters: Counters,
 }
 
-/// How much of the commit index is among the records, which need not have the latest.
+/// The commit index as stored on disk, which may lag behind the commit index in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Noted {
     /// `through <= commit_index`.
     pub(super) through: Index,
-    /// [`Timer::Note`] runs.
+    /// True while [`Timer::Note`] is running.
     pub(super) due: bool,
 }
 
-/// A snapshot that this node's disk is getting.
+/// A snapshot that is being written to this node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Incoming {
     pub(super) last: Position,
@@ -61,30 +60,30 @@ pub(super) struct Incoming {
 pub(super) enum Source {
     /// This node's own application.
     Own,
-    /// The leader, which is to send this part next.
+    /// The leader. `next` is the number of the next expected chunk.
     Leader { next: u64 },
 }
 
-/// What happened since the start, for operators.
+/// Statistics since the node started, for operators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// Elections started by this node (pre-votes not counted).
     pub elections: u64,
-    /// Messages dropped because they came from a stranger or broke a rule.
+    /// Messages that were dropped because they violated the protocol.
     pub bad_messages: u64,
 }
 
-/// What is counted decides nothing: to a model checker, nodes that differ in it alone are the same.
+/// Hashes nothing. Counters do not affect behaviour, so the model checker must treat nodes that differ only in counters as equal.
 impl Hash for Counters {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
 impl Raft {
-    /// A node as it was when the last of `records` became durable: a fold over them, oldest first. What the application
-    /// is to make of the parts of a snapshot among them, [`Recovery`] tells.
+    /// Recovers a node by replaying `records`, oldest first. Use [`Recovery`] instead if the application needs the snapshot chunks in the
+    /// records.
     ///
     /// # Errors
-    /// Those of [`Config::validate`], and when the records are not those of a whole log.
+    /// Fails if [`Config::validate`] fails, or if the records do not form a complete log.
     pub fn recover(config: Config, records: impl IntoIterator<Item = Record>) -> Result<Self, ConfigError> {
         let mut recovery = Recovery::new(config.initial.clone());
         for record in records {
@@ -93,10 +92,10 @@ impl Raft {
         Self::recovered(config, recovery)
     }
 
-    /// The same, after a fold that the caller has made.
+    /// Creates a node from a `Recovery` into which the caller has pushed all records.
     ///
     /// # Errors
-    /// Those of [`Raft::recover`].
+    /// Fails for the same reasons as [`Raft::recover`].
     pub fn recovered(config: Config, recovery: Recovery) -> Result<Self, ConfigError> {
         config.validate()?;
         let (Stored { hard_state, log }, commit_index) = recovery.finish()?;
@@ -120,37 +119,34 @@ impl Raft {
         })
     }
 
-    /// What it was configured with.
     pub const fn config(&self) -> &Config {
         &self.config
     }
 
-    /// Its term and vote.
+    /// Returns the current term and vote.
     pub const fn hard_state(&self) -> HardState {
         self.hard_state
     }
 
-    /// Its log.
     pub const fn log(&self) -> &Log {
         &self.log
     }
 
-    /// The last entry known to be committed.
+    /// Returns the index of the last entry known to be committed.
     pub const fn commit_index(&self) -> Index {
         self.commit_index
     }
 
-    /// The last entry that has been told ([`Event::Committed`](super::Event::Committed)).
+    /// Returns the index of the last entry passed to the application with [`Event::Committed`](super::Event::Committed) or in a snapshot.
     pub const fn last_applied(&self) -> Index {
         self.last_applied
     }
 
-    /// The last entry that the latest whole snapshot replaces.
+    /// Returns the position of the last entry that the latest complete snapshot replaces.
     pub const fn snapshot(&self) -> Position {
         self.snapshot
     }
 
-    /// Its role.
     pub const fn role(&self) -> RoleName {
         match self.role {
             Role::Follower(_) => RoleName::Follower,
@@ -160,7 +156,7 @@ impl Raft {
         }
     }
 
-    /// The leader of its term, when it knows one.
+    /// Returns the leader of the current term, if known.
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
             Role::Follower(follower) => follower.leader.map(|(leader, _)| leader),
@@ -169,7 +165,7 @@ impl Raft {
         }
     }
 
-    /// What it knows of its followers, when it leads.
+    /// Returns the replication progress of each follower, or `None` if this node is not the leader.
     pub const fn progress(&self) -> Option<&BTreeMap<NodeId, Progress>> {
         match &self.role {
             Role::Leader(leader) => Some(&leader.progress),
@@ -177,19 +173,18 @@ impl Raft {
         }
     }
 
-    /// What happened since the start.
     pub const fn counters(&self) -> Counters {
         self.counters
     }
 
-    /// About how many bytes of its log are not committed.
+    /// Estimates the total size of the uncommitted entries, from the average entry size.
     pub fn uncommitted_bytes(&self) -> u64 {
         let entries = self.log.len() as u64;
         let uncommitted = self.log.last().index.0 - self.commit_index.0;
         (self.log.bytes() as u64 * uncommitted.min(entries)).checked_div(entries).unwrap_or(0)
     }
 
-    /// Whether its disk stands still, as far as anybody can tell from a disk that is always slow.
+    /// Returns true if the disk has stalled: a write has been pending for much longer than is usual for this disk.
     pub fn disk_stands_still(&self, now: Time) -> bool {
         self.patience.disk_stands_still(now, self.config.disk_patience)
     }
@@ -198,7 +193,7 @@ impl Raft {
         self.hard_state.current_term
     }
 
-    /// How long a follower waits for its leader, and a candidate for votes, with its disk.
+    /// Returns the election timeout, extended for a slow disk and for failed elections.
     pub(super) fn election_timeout(&self) -> RangeInclusive<Duration> {
         self.patience.election_timeout(&self.config.election_timeout)
     }
@@ -208,12 +203,12 @@ impl Raft {
         out.send(to, Message { term: self.term(), body });
     }
 
-    /// Runs [`Timer::Flush`] as soon as everything queued has been stepped.
+    /// Schedules [`Timer::Flush`] to expire as soon as all queued inputs have been handled.
     pub(super) fn flush_soon(out: &mut Effects<Self>) {
         out.set_timer(Timer::Flush, Duration::ZERO..=Duration::ZERO);
     }
 
-    /// A message that no correct peer sends: dropped and counted.
+    /// Counts a message that the caller drops because it violates the protocol.
     pub(super) const fn bad_message(&mut self) {
         self.counters.bad_messages += 1;
     }

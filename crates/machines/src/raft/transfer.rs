@@ -1,4 +1,4 @@
-//! The transfer of leadership (thesis §3.10).
+//! Leadership transfer (thesis §3.10).
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,8 @@ impl Raft {
         match to {
             None => self.best_follower().ok_or(Refusal::CannotLead),
             Some(to) => match leader.progress.get(&to) {
-                // A new leader has heard nobody yet; a transfer to somebody who is not there comes to its end in time.
+                // A new leader does not know yet which followers are reachable, so it accepts any voter. A transfer to an unreachable node
+                // simply times out.
                 Some(progress)
                     if (progress.reachable || self.commit_index < leader.first_of_term)
                         && self.configuration().is_voter(to) =>
@@ -45,7 +46,7 @@ impl Raft {
         }
     }
 
-    /// The voter that has most, among those that are there.
+    /// Returns the reachable voter with the highest match index.
     pub(super) fn best_follower(&self) -> Option<NodeId> {
         let nobody = BTreeMap::new();
         let followers = self.progress().unwrap_or(&nobody).iter();
@@ -53,7 +54,7 @@ impl Raft {
         able.max_by_key(|(_, progress)| progress.match_index).map(|(id, _)| *id)
     }
 
-    /// As soon as the successor has every entry, it is told to seek election.
+    /// Sends `TimeoutNow` to the successor as soon as the successor has every entry.
     pub(super) fn go_on_with_transfer(&mut self, from: NodeId, out: &mut Effects<Self>) {
         let last = self.log.last().index;
         let Role::Leader(leader) = &mut self.role else { return };
@@ -66,7 +67,7 @@ impl Raft {
         }
     }
 
-    /// The successor did not take over in time.
+    /// Aborts the transfer if the successor has not taken over by the deadline.
     pub(super) fn end_late_transfer(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         if let Some(transfer) = leader.transfer.take_if(|transfer| now >= transfer.deadline) {
@@ -75,7 +76,7 @@ impl Raft {
         }
     }
 
-    /// The leader wants this node to lead. It asks at once and without a pre-vote, since the others hear a leader.
+    /// Starts an election at the leader's request. Skips the pre-vote, which would fail because the other nodes have an active leader.
     pub(super) fn on_timeout_now(&mut self, now: Time, from: NodeId, out: &mut Effects<Self>) {
         let follows =
             matches!(&self.role, Role::Follower(follower) if follower.leader.is_none_or(|(id, _)| id == from));

@@ -1,4 +1,4 @@
-//! Names and numbers: ids, terms, indices, positions, entries.
+//! The basic types of Raft: terms, indices, positions and entries.
 
 use std::fmt;
 
@@ -12,7 +12,6 @@ use crate::node_id::NodeId;
 pub struct Term(pub u64);
 
 impl Term {
-    /// The term after this one.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0 + 1)
@@ -31,18 +30,17 @@ impl fmt::Debug for Term {
     }
 }
 
-/// An index into the log. The first entry has index 1; zero is the place before it (Raft, Figure 2).
+/// An index into the log. The first entry has index 1, and 0 means "before the first entry" (Raft, Figure 2).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Index(pub u64);
 
 impl Index {
-    /// The index after this one.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0 + 1)
     }
 
-    /// The index before this one; zero has none before it and stays.
+    /// Returns the previous index, saturating at zero.
     #[must_use]
     pub const fn prev(self) -> Self {
         Self(self.0.saturating_sub(1))
@@ -55,18 +53,17 @@ impl fmt::Debug for Index {
     }
 }
 
-/// Where an entry stands and when it was created: by the Log Matching Property (Raft §5.3) this names
-/// the entry and every entry before it. Ordered as §5.4.1 compares logs: by term, then by index.
+/// The term and index of an entry. By the Log Matching Property, a position also identifies all earlier entries (Raft §5.3). Positions are
+/// ordered by term and then by index, which is how Raft §5.4.1 compares logs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Position {
-    /// The term in which a leader created it.
+    /// The term in which a leader created the entry.
     pub term: Term,
-    /// Its index.
     pub index: Index,
 }
 
 impl Position {
-    /// The place before the first entry.
+    /// The position before the first entry.
     pub const ORIGIN: Self = Self { term: Term(0), index: Index(0) };
 }
 
@@ -85,14 +82,12 @@ impl fmt::Debug for Position {
 /// One entry of the log.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Entry {
-    /// Its term and index.
     pub position: Position,
-    /// What it carries.
     pub payload: Payload,
 }
 
 impl Entry {
-    /// About how many bytes it takes in a message or a record.
+    /// Returns the approximate size of the entry in a message or a record, in bytes.
     pub fn size(&self) -> usize {
         16 + self.payload.len()
     }
@@ -104,19 +99,19 @@ impl fmt::Debug for Entry {
     }
 }
 
-/// What an entry carries.
+/// The content of an entry.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Payload {
-    /// Nothing: a new leader's first entry, with which it learns what is committed (Raft §8).
+    /// The empty first entry of a new leader. By committing this entry, the leader learns the current commit index (Raft §8).
     Noop,
-    /// A command of the replicated state machine, which Raft does not look into.
+    /// A command for the replicated state machine, opaque to Raft.
     Command(Bytes),
-    /// The members from here on (thesis §4.1).
+    /// The cluster members from this entry onwards (thesis §4.1).
     Configuration(Configuration),
 }
 
 impl Payload {
-    /// Its size in bytes, for limits.
+    /// Returns the approximate size in bytes, for use in size limits.
     pub fn len(&self) -> usize {
         match self {
             Self::Noop => 0,
@@ -127,7 +122,6 @@ impl Payload {
         }
     }
 
-    /// Whether it carries no bytes.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -1,9 +1,9 @@
-//! Applying what is committed.
+//! Applying committed entries, and persisting the commit index.
 
 use super::*;
 
 #[test]
-fn a_long_log_is_applied_in_parts_and_reads_wait_for_all_of_it() {
+fn long_log_is_applied_in_batches_while_reads_wait() {
     let mut node = Node::with_log(1, &[1; 10_000]);
     let did = node.append(3, 1, (1, 10_000), &[], 10_000);
     assert_eq!((did.committed().len(), node.machine.commit_index()), (4096, Index(10_000)));
@@ -18,9 +18,9 @@ fn a_long_log_is_applied_in_parts_and_reads_wait_for_all_of_it() {
     assert!(matches!(did.told.last(), Some(Event::ReadReady { .. })));
 }
 
-/// Without a majority a restarted node served nothing of what it had known to be committed.
+/// The commit index is persisted, so that a restarted node can serve its committed data even without a majority.
 #[test]
-fn what_was_known_to_be_committed_is_applied_after_a_restart_without_a_majority() {
+fn restarted_node_applies_committed_entries_without_majority() {
     let mut node = Node::with_log(1, &[1]);
     node.machine.config.note_commit = Duration::from_millis(1);
     let mut records = vec![hard(1, None), Record::Append(entries(1, &[1]))];
@@ -47,7 +47,7 @@ fn what_was_known_to_be_committed_is_applied_after_a_restart_without_a_majority(
 }
 
 #[test]
-fn what_a_snapshot_replaces_takes_the_notes_of_commits_along_and_the_next_append_notes_them_again() {
+fn commit_index_is_persisted_again_after_snapshot() {
     let mut node = Node::with_log(1, &[1]);
     node.machine.config.note_commit = Duration::from_millis(1);
     node.append(2, 1, (1, 1), &[1, 1], 3);

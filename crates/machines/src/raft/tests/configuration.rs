@@ -1,9 +1,9 @@
-//! Configurations and names.
+//! Validation of settings and node ids.
 
 use super::*;
 
 #[test]
-fn settings_that_cannot_work_are_refused_with_the_remedy() {
+fn invalid_settings_are_rejected_with_remedy() {
     let ms = Duration::from_millis;
     let good = Config::new(n(1), 0, [n(1), n(2)]);
     assert!(good.validate().is_ok());
@@ -15,7 +15,7 @@ fn settings_that_cannot_work_are_refused_with_the_remedy() {
 }
 
 #[test]
-fn a_node_id_is_short_printable_and_without_separators() {
+fn node_id_must_be_short_printable_and_without_separators() {
     for good in ["n1", "raft-0.machine.svc", &"x".repeat(63)] {
         assert_eq!(good.parse::<NodeId>().unwrap().as_str(), good);
     }

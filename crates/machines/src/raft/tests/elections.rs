@@ -4,7 +4,7 @@ use super::*;
 
 /// Raft, Figure 2, RequestVote RPC 2: "if votedFor is null or candidateId".
 #[test]
-fn one_vote_a_term_first_come_first_served_and_the_same_candidate_again() {
+fn node_votes_for_only_one_candidate_per_term() {
     let mut node = Node::with_log(1, &[1]);
     assert_eq!(node.hear(2, 2, request(Ballot::Vote, (1, 1))).votes(), [(n(2), true)]);
     assert_eq!(node.hear(3, 2, request(Ballot::Vote, (1, 1))).votes(), [(n(3), false)]);
@@ -14,24 +14,24 @@ fn one_vote_a_term_first_come_first_served_and_the_same_candidate_again() {
 
 /// Raft, Figure 2, "Updated on stable storage before responding to RPCs".
 #[test]
-fn a_vote_is_persisted_before_it_is_sent() {
+fn vote_is_persisted_before_it_is_sent() {
     let mut node = Node::with_log(1, &[1]);
     let did = node.hear(2, 2, request(Ballot::Vote, (1, 1)));
     assert_eq!(did.persisted.last(), Some(&hard(2, Some(2))));
     assert_eq!(did.order[..3], ["persist", "persist", "send"], "the term, the vote, the answer");
 }
 
-/// A vote survives a restart, so the node does not vote twice in a term.
+/// Otherwise a restarted node could vote twice in the same term.
 #[test]
-fn a_vote_survives_a_restart() {
+fn vote_survives_restart() {
     let mut node = Node::with(3, vec![hard(2, None), hard(2, Some(2))]);
     assert_eq!(node.hear(3, 2, request(Ballot::Vote, (9, 9))).votes(), [(n(3), false)]);
     assert_eq!(node.hear(2, 2, request(Ballot::Vote, (9, 9))).votes(), [(n(2), true)]);
 }
 
-/// Raft §5.4.1: the later last term wins; with equal last terms, the longer log.
+/// Raft §5.4.1: the log with the later last term is more up to date. If the last terms are equal, the longer log is.
 #[test]
-fn no_vote_for_a_log_that_is_less_up_to_date() {
+fn candidate_with_outdated_log_gets_no_vote() {
     for (last, granted) in [((1, 9), false), ((2, 2), false), ((2, 3), true), ((2, 4), true), ((3, 1), true)] {
         let mut node = Node::with_log(3, &[1, 2, 2]);
         assert_eq!(node.hear(2, 4, request(Ballot::Vote, last)).votes(), [(n(2), granted)], "{last:?}");
@@ -40,16 +40,16 @@ fn no_vote_for_a_log_that_is_less_up_to_date() {
 
 /// Raft, Figure 2, RequestVote RPC 1.
 #[test]
-fn a_candidate_of_an_old_term_is_refused_and_told_the_new_one() {
+fn stale_vote_request_is_rejected_with_current_term() {
     let mut node = Node::with_log(5, &[1]);
     let did = node.hear(2, 4, request(Ballot::Vote, (1, 1)));
     assert_eq!(did.votes(), [(n(2), false)]);
     assert_eq!(did.sent[0].1.term, Term(5));
 }
 
-/// Stepping down within a term keeps the vote: cleared, it could be given to a second leader.
+/// If stepping down cleared the vote, the node could vote for a second leader in the same term.
 #[test]
-fn a_candidate_that_finds_a_leader_in_its_term_keeps_its_vote() {
+fn candidate_keeps_vote_when_stepping_down_in_same_term() {
     let mut node = Node::with_log(1, &[1]);
     node.fire(Timer::Election);
     node.hear(2, 2, Body::Vote { ballot: Ballot::PreVote, granted: true });
@@ -61,7 +61,7 @@ fn a_candidate_that_finds_a_leader_in_its_term_keeps_its_vote() {
 
 /// Thesis §9.6: a node that cannot win does not raise its term.
 #[test]
-fn a_node_that_was_cut_off_comes_back_in_its_old_term() {
+fn partitioned_node_does_not_raise_its_term() {
     let mut node = Node::with_log(4, &[1]);
     for _ in 0..100 {
         node.pass(Duration::from_secs(1));
@@ -71,9 +71,9 @@ fn a_node_that_was_cut_off_comes_back_in_its_old_term() {
     assert!(node.fire(Timer::Election).sent.iter().all(|(_, message)| message.term == Term(5)), "it asks for the next");
 }
 
-/// Thesis §4.2.3: whoever hears a leader does not vote, and does not even take over the term.
+/// Thesis §4.2.3: a node with an active leader neither votes nor adopts the candidate's term.
 #[test]
-fn nobody_votes_while_he_hears_a_leader() {
+fn node_with_active_leader_ignores_vote_requests() {
     for ballot in [Ballot::PreVote, Ballot::Vote] {
         let mut node = Node::with_log(2, &[1]);
         node.append(3, 2, (1, 1), &[], 0);
@@ -85,7 +85,7 @@ fn nobody_votes_while_he_hears_a_leader() {
     }
 }
 
-/// A pre-vote changes nothing: not the term, not the vote, not the timer (thesis §9.6).
+/// Thesis §9.6: granting a pre-vote does not change the term, the vote or the election timer.
 #[test]
 fn granting_a_pre_vote_changes_nothing() {
     let mut node = Node::with_log(2, &[1]);
@@ -96,9 +96,8 @@ fn granting_a_pre_vote_changes_nothing() {
     assert_eq!(node.hear(3, 3, request(Ballot::PreVote, (1, 1))).votes(), [(n(3), true)], "to everybody who asks");
 }
 
-/// Votes for an earlier candidacy, or counted twice, elect nobody.
 #[test]
-fn a_repeated_or_late_vote_does_not_count() {
+fn duplicate_or_stale_vote_is_not_counted() {
     let mut node = Node::with(5, vec![]);
     node.fire(Timer::Election);
     for _ in 0..3 {
@@ -121,7 +120,7 @@ fn a_repeated_or_late_vote_does_not_count() {
 
 /// Thesis §6.2.
 #[test]
-fn a_leader_that_hears_from_no_majority_steps_down_within_one_election_timeout() {
+fn leader_without_quorum_steps_down_within_election_timeout() {
     let mut node = Node::leader(2, &[1]);
     for _ in 0..3 {
         node.pass(Duration::from_millis(50));
@@ -139,7 +138,7 @@ fn a_leader_that_hears_from_no_majority_steps_down_within_one_election_timeout()
 
 /// Raft, Figure 2, all servers: "If RPC request or response contains term T > currentTerm".
 #[test]
-fn a_newer_term_in_an_answer_deposes_a_leader() {
+fn leader_steps_down_on_response_with_newer_term() {
     let mut node = Node::leader(2, &[1]);
     let did = node.hear(2, 3, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(1)) });
     assert_eq!((node.machine.role(), node.machine.term()), (RoleName::Follower, Term(3)));
@@ -147,9 +146,8 @@ fn a_newer_term_in_an_answer_deposes_a_leader() {
     assert!(did.timers.contains_key(&Timer::Election), "a deposed leader waits for another one");
 }
 
-/// A cluster of one elects itself at once.
 #[test]
-fn alone_a_node_leads_at_once_and_commits_behind_its_own_disk() {
+fn sole_voter_elects_itself_and_commits_after_persisting() {
     let config = Config::new(n(1), 0, [n(1)]);
     let mut node = Node { machine: Raft::recover(config, []).unwrap(), now: Time::ZERO };
     let did = node.step(Input::Started);

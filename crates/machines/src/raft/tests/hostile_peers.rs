@@ -1,4 +1,4 @@
-//! Peers that say anything at all.
+//! Tests with peers that send arbitrary messages.
 
 use proptest::prelude::*;
 
@@ -48,9 +48,8 @@ fn body() -> impl Strategy<Value = Body> {
 }
 
 proptest! {
-    /// Whatever peers say, a node neither panics nor lets its committed entries change.
     #[test]
-    fn no_message_makes_a_node_panic_or_take_back_what_is_committed(
+    fn arbitrary_messages_never_panic_or_change_committed_entries(
         messages in proptest::collection::vec((2usize..4, small(), body()), 1..60),
         fire in proptest::collection::vec(0usize..9, 60),
     ) {
@@ -81,9 +80,9 @@ proptest! {
     }
 }
 
-/// One such message would have used up all terms, for good: it would have been persisted.
+/// If the node adopted and persisted the maximum term, no further election would ever be possible.
 #[test]
-fn a_term_from_the_far_future_is_not_believed() {
+fn message_with_implausibly_high_term_is_dropped() {
     let mut node = Node::with_log(3, &[1]);
     let did = node.hear(2, u64::MAX, Body::Vote { ballot: Ballot::Vote, granted: false });
     assert_eq!((node.machine.term(), did.persisted.len(), node.machine.counters().bad_messages), (Term(3), 0, 1));

@@ -1,4 +1,4 @@
-//! Changes of the members (thesis §4).
+//! Membership changes (thesis §4).
 
 use super::*;
 
@@ -25,7 +25,7 @@ impl Did {
     }
 }
 
-/// A leader of three whose first entry is committed.
+/// Returns the leader of a three-node cluster after its first entry is committed.
 fn settled() -> Node {
     let mut node = Node::leader(1, &[]);
     node.matched(2, 1, 1);
@@ -36,9 +36,9 @@ fn members(raft: &Raft) -> Vec<(NodeId, bool)> {
     raft.configuration().members().iter().map(|(id, member)| (*id, member.voter)).collect()
 }
 
-/// Thesis §4.1, and the bug that was found in it in 2015.
+/// Thesis §4.1, with the fix for the bug that was found in 2015.
 #[test]
-fn membership_change_right_after_an_election_is_refused_until_an_entry_of_the_term_commits() {
+fn new_leader_rejects_membership_change_until_first_commit() {
     let mut node = Node::leader(1, &[]);
     assert_eq!(node.add(4).refusals(), [Refusal::NotReady]);
     node.matched(2, 1, 1);
@@ -48,9 +48,9 @@ fn membership_change_right_after_an_election_is_refused_until_an_entry_of_the_te
     assert!(node.remove(3).refusals().is_empty());
 }
 
-/// raft.md: "quorum raised by a member that never started".
+/// A new member that never starts must not raise the quorum.
 #[test]
-fn a_new_member_is_a_learner_until_it_has_caught_up() {
+fn new_member_is_learner_until_it_has_caught_up() {
     let mut node = settled();
     let did = node.add(4);
     assert_eq!(members(&node.machine), [(n(1), true), (n(2), true), (n(3), true), (n(4), false)]);
@@ -68,7 +68,7 @@ fn a_new_member_is_a_learner_until_it_has_caught_up() {
 }
 
 #[test]
-fn a_learner_that_catches_up_slowly_stays_one() {
+fn learner_is_not_promoted_after_slow_catch_up_round() {
     let mut node = settled();
     node.add(4);
     node.matched(2, 1, 2);
@@ -80,7 +80,7 @@ fn a_learner_that_catches_up_slowly_stays_one() {
 }
 
 #[test]
-fn a_node_that_does_not_vote_never_seeks_election() {
+fn non_voter_never_starts_election() {
     let mut config = Config::new(n(ME), 0, []);
     config.initial = Configuration::default();
     let mut node = Node { machine: Raft::recover(config, []).unwrap(), now: Time::ZERO };
@@ -100,7 +100,7 @@ fn a_node_that_does_not_vote_never_seeks_election() {
 }
 
 #[test]
-fn a_configuration_that_is_overwritten_counts_no_more() {
+fn membership_reverts_when_its_entry_is_overwritten() {
     let mut node = settled();
     node.add(4);
     assert_eq!(members(&node.machine).len(), 4);
@@ -109,9 +109,9 @@ fn a_configuration_that_is_overwritten_counts_no_more() {
     assert!(did.told.iter().any(|event| matches!(event, Event::ConfigurationChanged(_))));
 }
 
-/// Thesis §4.2.2: it goes on until its removal is committed, and does not count itself.
+/// Thesis §4.2.2: the leader keeps replicating until its removal is committed, but does not count itself towards the majority.
 #[test]
-fn a_leader_that_is_removed_leads_until_that_is_committed_and_names_a_successor() {
+fn removed_leader_hands_over_after_removal_is_committed() {
     let mut node = settled();
     node.matched(3, 1, 1);
     node.remove(ME);
@@ -128,10 +128,9 @@ fn a_leader_that_is_removed_leads_until_that_is_committed_and_names_a_successor(
     assert!(node.fire(Timer::Election).sent.is_empty());
 }
 
-/// Seed 90 of the simulation: of two voters one was about to be removed. It had the longer log and did not seek election, and the
-/// other could not win against it.
+/// The node that is being removed has the longer log, so the only other voter cannot win an election (simulation seed 90).
 #[test]
-fn who_is_about_to_be_removed_seeks_election_until_that_is_committed() {
+fn removed_voter_campaigns_until_removal_is_committed() {
     let mut node = Node::with(2, vec![]);
     node.append(2, 1, (0, 0), &[1], 1);
     let alone = Configuration::of_voters([n(2)]);
@@ -150,7 +149,7 @@ fn who_is_about_to_be_removed_seeks_election_until_that_is_committed() {
 }
 
 #[test]
-fn members_survive_a_restart_and_a_snapshot() {
+fn membership_survives_restart_and_snapshot() {
     let mut node = settled();
     let mut records = vec![hard(1, Some(ME)), Record::Append(entries(1, &[1]))];
     node.machine.config.retained_bytes = 0;
@@ -167,7 +166,7 @@ fn members_survive_a_restart_and_a_snapshot() {
 }
 
 #[test]
-fn nothing_is_refused_twice_and_nobody_but_the_leader_changes_anything() {
+fn redundant_change_or_change_on_follower_is_rejected() {
     let mut node = settled();
     assert_eq!(node.remove(7).refusals(), [Refusal::NotAMember]);
     assert!(node.add(4).refusals().is_empty());

@@ -1,4 +1,4 @@
-//! The paper's rules, one test each, on a single machine: an input goes in, the effects are read.
+//! Unit tests of the rules in the Raft paper. Each test gives inputs to a single machine and checks the effects.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "each helper picks one kind of effect out of many")]
 
@@ -23,24 +23,23 @@ use crate::protocol::testing::{self, Bench};
 
 const ME: usize = 1;
 
-/// A node with its time.
 type Node = Bench<Raft>;
 
 type Did = testing::Did<Raft>;
 
 impl Node {
-    /// One of `members` nodes, started with `records`.
+    /// Starts node 1 of a cluster of `members` nodes from `records`.
     fn with(members: usize, records: Vec<Record>) -> Self {
         let config = Config::new(n(ME), 0, (1..=members).map(n));
         Self::start(Raft::recover(config, records).unwrap())
     }
 
-    /// One of three nodes, with a log of these terms, in `term`.
+    /// Starts a follower in `term`, in a cluster of three. Its log has one entry for each element of `terms`.
     fn with_log(term: u64, terms: &[u64]) -> Self {
         Self::with(3, vec![hard(term, None), Record::Append(entries(1, terms))])
     }
 
-    /// A leader of three nodes in `term`, whose log has `terms` and its own first entry.
+    /// Returns the leader of `term` in a cluster of three. Its log has one entry for each element of `terms`, plus the leader's no-op.
     fn leader(term: u64, terms: &[u64]) -> Self {
         let mut node = Self::with_log(term - 1, terms);
         node.elect();

@@ -1,11 +1,11 @@
-//! Slow disks: what is said while they are busy, and how long a node waits.
+//! Tests of heartbeats and timeouts when disks are slow or stalled.
 
 use super::*;
 
 const MS: Duration = Duration::from_millis(1);
 
 impl Node {
-    /// Its disk has just taken so long, twice in a row.
+    /// Reports two consecutive disk syncs of duration `took` to the node.
     fn with_syncs_of(mut self, took: Duration) -> Self {
         for _ in 0..2 {
             self.step_with_busy_disk(Input::Synced { took, more: false });
@@ -26,9 +26,9 @@ fn heartbeat_reply(round: u64) -> Body {
     Body::HeartbeatReply { round: Round(round) }
 }
 
-/// Heartbeats waited for the disk behind the entries, and with 250 ms a sync there was never a leader.
+/// If heartbeats waited for the disk, a cluster whose syncs take 250 ms could never keep a leader.
 #[test]
-fn a_leader_whose_disk_is_busy_says_that_it_is_there_and_nothing_of_its_log() {
+fn leader_sends_heartbeats_while_its_disk_is_busy() {
     let mut node = Node::leader(2, &[1]);
     node.propose("x");
     let did = node.fire(Timer::Heartbeat);
@@ -38,7 +38,7 @@ fn a_leader_whose_disk_is_busy_says_that_it_is_there_and_nothing_of_its_log() {
 }
 
 #[test]
-fn a_follower_whose_disk_is_busy_says_that_it_hears_the_leader_and_not_that_it_matches() {
+fn follower_with_busy_disk_acknowledges_only_heartbeats() {
     let mut node = Node::with_log(2, &[1]);
     let did = node.append(2, 2, (1, 1), &[2], 0);
     assert!(did.meanwhile.is_empty(), "the answer to entries is that they are durable: {did:?}");
@@ -51,7 +51,7 @@ fn a_follower_whose_disk_is_busy_says_that_it_hears_the_leader_and_not_that_it_m
 }
 
 #[test]
-fn followers_that_are_heard_keep_a_leader_and_confirm_its_reads_while_their_disks_are_busy() {
+fn heartbeat_replies_maintain_quorum_and_confirm_reads() {
     let mut node = Node::leader(2, &[1]);
     node.matched(2, 2, 2);
     node.step(Input::Requested(Command::Read { ticket: Ticket(1) }));
@@ -69,9 +69,9 @@ fn followers_that_are_heard_keep_a_leader_and_confirm_its_reads_while_their_disk
     assert_eq!(node.machine.counters().bad_messages, 1, "there was no such round");
 }
 
-/// It kept the entries for it in memory, however many came.
+/// Otherwise the leader would keep an unlimited number of entries in memory for that follower.
 #[test]
-fn a_follower_that_is_heard_and_whose_disk_stands_still_is_not_there_for_entries() {
+fn follower_with_stalled_disk_counts_as_unreachable() {
     let mut node = Node::leader(2, &[1]);
     node.matched(3, 2, 2);
     assert!(node.machine.progress().unwrap()[&n(3)].reachable);
@@ -88,7 +88,7 @@ fn a_follower_that_is_heard_and_whose_disk_stands_still_is_not_there_for_entries
 }
 
 #[test]
-fn a_leader_whose_disk_stands_still_steps_down_and_does_not_seek_election_until_it_is_back() {
+fn leader_with_stalled_disk_steps_down_and_does_not_campaign() {
     let mut node = Node::leader(2, &[1]);
     node.matched(2, 2, 2);
     node.step_with_busy_disk(Input::Requested(Command::Propose { ticket: Ticket(1), command: Bytes::new() }));
@@ -98,7 +98,7 @@ fn a_leader_whose_disk_stands_still_steps_down_and_does_not_seek_election_until_
         node.pass(50 * MS);
         beats += 1;
         for follower in [2, 3] {
-            // Its appends wait for its disk, so nobody answers for any.
+            // The leader's appends wait for its disk, so the followers send only heartbeat replies.
             let message = Message { term: Term(2), body: heartbeat_reply(0) };
             node.step_with_busy_disk(Input::Received { from: n(follower), message });
         }
@@ -113,7 +113,7 @@ fn a_leader_whose_disk_stands_still_steps_down_and_does_not_seek_election_until_
 }
 
 #[test]
-fn a_leader_whose_disk_stands_still_goes_on_when_there_is_nobody_else() {
+fn sole_voter_with_stalled_disk_stays_leader() {
     let mut node = Node::with(1, Vec::new());
     assert_eq!(node.machine.role(), RoleName::Leader);
     node.step_with_busy_disk(Input::Requested(Command::Propose { ticket: Ticket(1), command: Bytes::new() }));
@@ -126,7 +126,7 @@ fn a_leader_whose_disk_stands_still_goes_on_when_there_is_nobody_else() {
 }
 
 #[test]
-fn patience_grows_with_slow_syncs_and_not_with_fast_ones_or_a_single_slow_one() {
+fn election_timeout_grows_only_after_repeated_slow_syncs() {
     let usual = crate::defaults::ELECTION_TIMEOUT;
     for (syncs, more) in [(0, 0), (1, 0), (37, 0), (50, 50), (250, 850)] {
         let mut node = Node::with_log(1, &[1]).with_syncs_of(syncs * MS);
@@ -139,7 +139,7 @@ fn patience_grows_with_slow_syncs_and_not_with_fast_ones_or_a_single_slow_one() 
 }
 
 #[test]
-fn a_candidate_gives_voters_more_time_with_each_candidacy_that_came_to_nothing_until_there_is_a_leader() {
+fn election_timeout_grows_per_failure_until_leader_is_found() {
     let mut node = Node::with_log(1, &[1]);
     let start = |did: &Did| *Node::election_timer(did).start();
     let starts: Vec<_> = (0..7).map(|_| start(&node.fire(Timer::Election)).as_millis()).collect();

@@ -19,9 +19,9 @@ fn answered(node: &mut Node, from: usize, term: u64, round: u64, index: u64) -> 
     node.hear(from, term, Body::Appended { round: Round(round), outcome })
 }
 
-/// Thesis §6.4, steps 2 to 4; one round for all reads that wait.
+/// Thesis §6.4, steps 2 to 4. One round serves all pending reads.
 #[test]
-fn a_leader_serves_reads_once_a_majority_has_answered_one_round_for_all_of_them() {
+fn leader_serves_reads_after_majority_acknowledges_round() {
     let mut node = Node::leader(2, &[1]);
     node.matched(2, 2, 2);
     read(&mut node, 1);
@@ -33,9 +33,9 @@ fn a_leader_serves_reads_once_a_majority_has_answered_one_round_for_all_of_them(
     assert_eq!(ready(&answered(&mut node, 2, 2, 1, 2)), [1, 2]);
 }
 
-/// Thesis §6.4, step 1; Raft §8: before its first commit a leader does not know what is committed.
+/// Thesis §6.4, step 1, and Raft §8: a new leader's commit index may be out of date until its first commit.
 #[test]
-fn a_new_leader_holds_reads_until_an_entry_of_its_term_is_committed() {
+fn new_leader_delays_reads_until_its_first_commit() {
     let mut node = Node::leader(2, &[1]);
     read(&mut node, 1);
     assert!(node.fire(Timer::Flush).appends().is_empty());
@@ -45,9 +45,9 @@ fn a_new_leader_holds_reads_until_an_entry_of_its_term_is_committed() {
     assert_eq!(ready(&answered(&mut node, 3, 2, 1, 1)), [1]);
 }
 
-/// Thesis §6.4: a follower asks the leader, and waits until it has committed that far itself.
+/// Thesis §6.4: the follower requests a read index from the leader, and waits until it has applied that index.
 #[test]
-fn a_follower_serves_a_read_when_it_has_committed_up_to_the_leaders_index() {
+fn follower_serves_read_after_reaching_read_index() {
     let mut node = Node::with_log(2, &[1, 2, 2]);
     node.append(3, 2, (2, 3), &[], 1);
     read(&mut node, 1);
@@ -59,7 +59,7 @@ fn a_follower_serves_a_read_when_it_has_committed_up_to_the_leaders_index() {
 }
 
 #[test]
-fn a_read_is_dropped_without_a_leader_and_when_the_leader_changes() {
+fn read_is_dropped_if_leader_is_unknown_or_changes() {
     let mut node = Node::with_log(2, &[1]);
     assert_eq!(read(&mut node, 1).dropped(), 1);
     node.append(3, 2, (1, 1), &[], 0);
@@ -71,15 +71,15 @@ fn a_read_is_dropped_without_a_leader_and_when_the_leader_changes() {
     assert_eq!(leader.append(3, 3, (1, 1), &[], 0).dropped(), 1);
 }
 
-/// Seed 11924 of the simulation: questions were counted anew after a candidacy that came to nothing, and a late answer
-/// to an old question served a new read with an index from before a write.
+/// Request ids must not restart after a failed election. Otherwise a late response could serve a new read with a stale index (simulation
+/// seed 11924).
 #[test]
-fn a_late_answer_is_not_taken_for_one_to_a_new_question() {
+fn late_read_index_response_does_not_serve_newer_read() {
     let mut node = Node::with_log(2, &[1]);
     node.append(3, 2, (1, 1), &[], 1);
     read(&mut node, 1);
     node.fire(Timer::Flush);
-    node.fire(Timer::Election); // asks for pre-votes, hears the same leader, follows it again
+    node.fire(Timer::Election); // The node starts a pre-vote, then follows the same leader again.
     node.append(3, 2, (1, 1), &[], 1);
     read(&mut node, 2);
     node.fire(Timer::Flush);
@@ -88,7 +88,7 @@ fn a_late_answer_is_not_taken_for_one_to_a_new_question() {
 }
 
 #[test]
-fn a_question_that_was_lost_is_asked_again() {
+fn lost_read_index_request_is_retried() {
     let mut node = Node::with_log(2, &[1]);
     node.append(3, 2, (1, 1), &[], 0);
     read(&mut node, 1);

@@ -4,7 +4,7 @@ use super::*;
 
 /// Raft, Figure 2, AppendEntries RPC 1.
 #[test]
-fn an_append_of_an_old_term_is_refused_and_the_stale_leader_told() {
+fn stale_append_is_rejected_with_current_term() {
     let mut node = Node::with_log(5, &[1]);
     let did = node.append(2, 4, (1, 1), &[4], 1);
     assert_eq!((did.sent[0].1.term, node.log_terms()), (Term(5), vec![1]));
@@ -13,7 +13,7 @@ fn an_append_of_an_old_term_is_refused_and_the_stale_leader_told() {
 
 /// Raft, Figure 2, AppendEntries RPC 2, and the fast back-off of §5.3.
 #[test]
-fn an_append_that_does_not_fit_is_refused_with_the_place_to_try_next() {
+fn mismatched_append_is_rejected_with_retry_hint() {
     let mut node = Node::with_log(5, &[1, 1, 4, 4]);
     let missing = node.append(2, 5, (5, 9), &[5], 0).outcomes();
     assert_eq!(missing, [AppendOutcome::Conflict { prev: at(5, 9), first: Index(5), term: None }]);
@@ -24,7 +24,7 @@ fn an_append_that_does_not_fit_is_refused_with_the_place_to_try_next() {
 
 /// Raft, Figure 2, AppendEntries RPC 3 and 4.
 #[test]
-fn a_conflicting_suffix_is_replaced_and_persisted_before_the_answer() {
+fn conflicting_suffix_is_replaced_and_persisted_before_reply() {
     let mut node = Node::with_log(3, &[1, 2, 2]);
     let did = node.append(2, 3, (1, 1), &[3, 3], 0);
     assert_eq!(node.log_terms(), [1, 3, 3]);
@@ -32,10 +32,9 @@ fn a_conflicting_suffix_is_replaced_and_persisted_before_the_answer() {
     assert_eq!(did.order[..2], ["persist", "send"]);
 }
 
-/// An old append that arrives late must not shorten a log that has grown since (Figure 2, 3: "if an existing entry
-/// conflicts").
+/// Raft, Figure 2, AppendEntries RPC 3: truncate only "if an existing entry conflicts".
 #[test]
-fn an_overtaken_append_does_not_truncate() {
+fn delayed_append_does_not_truncate_log() {
     let mut node = Node::with_log(3, &[1]);
     node.append(2, 3, (1, 1), &[3, 3, 3], 0);
     let did = node.append(2, 3, (1, 1), &[3], 0);
@@ -45,16 +44,16 @@ fn an_overtaken_append_does_not_truncate() {
 
 /// Raft, Figure 2, AppendEntries RPC 5: "min(leaderCommit, index of last new entry)".
 #[test]
-fn a_follower_commits_no_further_than_the_append_vouches_for() {
+fn follower_does_not_commit_beyond_end_of_append() {
     let mut node = Node::with_log(3, &[1, 2, 2]);
     let did = node.append(2, 3, (1, 1), &[], 3);
     assert_eq!(did.committed(), [Index(1)], "2 and 3 may differ from the leader's");
     assert_eq!(node.append(2, 3, (1, 1), &[3], 3).committed(), [Index(2)]);
 }
 
-/// The leader's append leaves before its own disk has the entries (thesis §10.2.1); the commit waits for both.
+/// Thesis §10.2.1: the leader and the followers write to their disks in parallel.
 #[test]
-fn followers_get_a_batch_before_the_leaders_disk_does() {
+fn leader_sends_batch_before_persisting_it() {
     let mut node = Node::leader(2, &[1]);
     node.matched(2, 2, 2);
     node.matched(3, 2, 2);
@@ -65,34 +64,33 @@ fn followers_get_a_batch_before_the_leaders_disk_does() {
     assert_eq!(did.appends()[0].1.entries.len(), 2);
 }
 
-/// Raft §5.4.2 and Figure 8: an entry of an old term is not committed by counting.
+/// Raft §5.4.2 and Figure 8: a majority of replicas is not enough to commit an entry of an old term.
 #[test]
-fn figure_8_an_old_terms_entry_on_a_majority_waits_for_one_of_the_current_term() {
-    let mut node = Node::leader(4, &[1, 2]); // its own entry, of term 4, is at 3
+fn old_term_entry_commits_only_with_current_term_entry() {
+    let mut node = Node::leader(4, &[1, 2]); // The leader's no-op of term 4 is at index 3.
     assert!(node.matched(2, 4, 2).committed().is_empty(), "2 is on a majority, but of term 2");
     assert_eq!(node.machine.commit_index(), Index(0));
     assert_eq!(node.matched(2, 4, 3).committed(), [Index(1), Index(2), Index(3)]);
 }
 
-/// Raft §5.3: back over a whole term at a time, not over single entries.
+/// Raft §5.3: after a conflict, the leader skips a whole term instead of one entry.
 #[test]
-fn a_leader_backs_off_over_a_whole_term() {
+fn leader_backs_off_by_whole_term() {
     let mut node = Node::leader(8, &[1, 1, 4, 4, 5, 5, 6, 6]);
     let refusal = |prev, first, term: Option<u64>| Body::Appended {
         round: Round(0),
         outcome: AppendOutcome::Conflict { prev, first: Index(first), term: term.map(Term) },
     };
-    // The follower has terms 1 1 4 4 4 4 4 4: it names its term 4 and the first entry of it.
+    // The follower's log has terms 1 1 4 4 4 4 4 4. It reports the conflicting term 4, which starts at index 3.
     let did = node.hear(2, 8, refusal(at(6, 8), 3, Some(4)));
     assert_eq!(did.appends()[0].1.prev, at(4, 4), "the leader's own last entry of term 4");
-    // The follower has terms 1 1 2 2 2 2 3 3, and the leader none of term 3.
+    // The follower's log has terms 1 1 2 2 2 2 3 3. The leader has no entry of term 3.
     let did = node.hear(3, 8, refusal(at(6, 8), 7, Some(3)));
     assert_eq!(did.appends()[0].1.prev, at(5, 6));
 }
 
-/// A follower whose log is far too short is sent what it lacks after one round trip.
 #[test]
-fn a_short_log_is_found_in_one_step() {
+fn leader_finds_end_of_short_follower_log_in_one_round_trip() {
     let mut node = Node::leader(2, &[1; 100]);
     let outcome = AppendOutcome::Conflict { prev: at(1, 100), first: Index(3), term: None };
     let did = node.hear(2, 2, Body::Appended { round: Round(0), outcome });
@@ -100,9 +98,8 @@ fn a_short_log_is_found_in_one_step() {
     assert_eq!((*to, append.prev, append.entries.len()), (n(2), at(1, 2), 99));
 }
 
-/// Pipelining, with a bounded window; a heartbeat's answer frees the window when answers were lost.
 #[test]
-fn appends_follow_each_other_up_to_the_window() {
+fn appends_are_pipelined_up_to_window_limit() {
     let mut node = Node::leader(2, &[1]);
     node.matched(2, 2, 2);
     for _ in 0..100 {
@@ -116,9 +113,8 @@ fn appends_follow_each_other_up_to_the_window() {
     assert_eq!(did.appends()[0].1.entries.len(), 100 - window, "the rest goes out as one");
 }
 
-/// A probe that was lost is sent again with the next heartbeat.
 #[test]
-fn a_lost_probe_is_repeated_at_the_next_heartbeat() {
+fn lost_probe_is_repeated_at_next_heartbeat() {
     let mut node = Node::leader(2, &[1]);
     let did = node.fire(Timer::Heartbeat);
     assert_eq!(
@@ -129,9 +125,8 @@ fn a_lost_probe_is_repeated_at_the_next_heartbeat() {
     assert_eq!(did.appends()[0].1.entries, entries(2, &[2]), "now that the place is known");
 }
 
-/// Proposals that have no place in the log yet are given back, not lost.
 #[test]
-fn proposals_of_a_deposed_leader_are_dropped_before_they_reach_its_log() {
+fn deposed_leader_reports_queued_proposals_as_dropped() {
     let mut node = Node::leader(2, &[1]);
     node.propose("x");
     let did = node.append(3, 3, (1, 1), &[3], 0);
@@ -139,9 +134,8 @@ fn proposals_of_a_deposed_leader_are_dropped_before_they_reach_its_log() {
     assert_eq!(node.propose("y").dropped(), 1, "a follower takes none");
 }
 
-/// Bad peers are ordinary input: dropped, counted, and nothing else.
 #[test]
-fn messages_that_no_correct_peer_sends_are_dropped_and_counted() {
+fn invalid_messages_are_dropped_and_counted() {
     let mut node = Node::with_log(3, &[1, 1, 1]);
     node.append(2, 3, (1, 1), &[1, 1], 3);
     assert_eq!(node.machine.commit_index(), Index(3));
@@ -162,18 +156,18 @@ fn messages_that_no_correct_peer_sends_are_dropped_and_counted() {
     assert_eq!((leader.machine.counters().bad_messages, leader.machine.role()), (2, RoleName::Leader));
 }
 
-/// Thesis §3.8: the log is what its records say, in order.
+/// Thesis §3.8: recovery rebuilds the log by replaying the records in order.
 #[test]
-fn recovery_folds_appends_that_replace_earlier_ones() {
+fn later_append_record_overwrites_earlier_entries_in_recovery() {
     let records =
         vec![hard(1, Some(1)), Record::Append(entries(1, &[1, 1, 1])), hard(3, None), Record::Append(entries(2, &[3]))];
     let node = Node::with(3, records);
     assert_eq!((node.log_terms(), node.machine.term(), node.machine.commit_index()), (vec![1, 3], Term(3), Index(0)));
 }
 
-/// RFC 896 for the log: what comes while a batch is under way leaves as one batch when that is committed.
+/// Like Nagle's algorithm (RFC 896): proposals wait until the previous batch is committed, and are then sent together.
 #[test]
-fn proposals_gather_while_earlier_ones_are_on_their_way() {
+fn proposals_are_batched_while_earlier_entries_are_uncommitted() {
     let mut node = Node::leader(2, &[1]);
     node.machine.config.batch_delay = Duration::from_millis(1);
     for follower in [2, 3] {
@@ -191,7 +185,7 @@ fn proposals_gather_while_earlier_ones_are_on_their_way() {
 }
 
 #[test]
-fn a_long_way_to_the_followers_holds_proposals_up_no_longer_than_they_gather() {
+fn proposals_wait_no_longer_than_batch_delay() {
     let mut node = Node::leader(2, &[1]);
     node.machine.config.batch_delay = Duration::from_millis(1);
     for follower in [2, 3] {

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// A follower that has applied everything up to `through`, a term 1 entry each.
+/// Returns a follower that has applied `through` entries of term 1.
 fn applied(through: u64) -> Node {
     let mut node = Node::with(3, vec![hard(1, None)]);
     node.append(2, 1, (0, 0), &vec![1; through as usize], through);
@@ -47,7 +47,7 @@ fn small(mut node: Node) -> Node {
 }
 
 #[test]
-fn a_snapshot_replaces_the_entries_that_were_applied_when_it_began() {
+fn snapshot_replaces_only_applied_entries() {
     let mut node = small(applied(3));
     node.append(2, 1, (1, 3), &[1], 3);
     let records = node.snapshot();
@@ -57,7 +57,7 @@ fn a_snapshot_replaces_the_entries_that_were_applied_when_it_began() {
 }
 
 #[test]
-fn many_entries_are_forgotten_in_parts() {
+fn long_log_is_compacted_in_batches() {
     let mut node = small(applied(4000));
     node.append(2, 1, (1, 4000), &vec![1; 1000], 5000);
     node.machine.config.apply_batch = 2000;
@@ -70,16 +70,16 @@ fn many_entries_are_forgotten_in_parts() {
 }
 
 #[test]
-fn the_latest_entries_stay_in_memory_for_followers_that_are_a_little_behind() {
+fn compaction_retains_latest_entries_for_lagging_followers() {
     let mut node = applied(5);
     node.machine.config.retained_bytes = 2 * entries(1, &[1])[0].size();
     node.snapshot();
     assert_eq!((node.machine.log().first_index(), node.machine.snapshot()), (Index(4), at(1, 5)));
 }
 
-/// raft.md: "snapshot against truncation order". Records reach the disk in order, so a crash leaves a beginning of them.
+/// Records reach the disk in order, so a crash leaves a prefix of the records. Recovery must work from every prefix.
 #[test]
-fn a_crash_at_every_effect_during_a_snapshot_boots_to_the_same_state() {
+fn crash_at_any_point_during_snapshot_loses_no_entries() {
     let mut node = small(Node::with(3, vec![]));
     let mut records = vec![hard(1, None)];
     records.extend(node.append(2, 1, (0, 0), &[1, 1, 1, 1], 3).persisted);
@@ -98,7 +98,7 @@ fn a_crash_at_every_effect_during_a_snapshot_boots_to_the_same_state() {
         let whole = cut == records.len();
         assert_eq!(raft.last_applied(), Index(if whole { 3 } else { 0 }), "cut at {cut}");
     }
-    // Once it is whole, what came before its beginning is not needed.
+    // Once the snapshot is complete, recovery does not need the records before it.
     let without = Raft::recover(config(), records[before..].iter().cloned()).unwrap();
     assert_eq!(without, Raft::recover(config(), records.clone()).unwrap());
     assert_eq!(without.hard_state(), node.machine.hard_state());
@@ -107,7 +107,7 @@ fn a_crash_at_every_effect_during_a_snapshot_boots_to_the_same_state() {
 }
 
 #[test]
-fn what_was_begun_and_not_ended_is_forgotten() {
+fn recovery_ignores_incomplete_snapshot() {
     let mut recovery = Recovery::new(Configuration::default());
     let begin = |index| {
         let configuration = Configuration::default();
@@ -117,7 +117,7 @@ fn what_was_begun_and_not_ended_is_forgotten() {
     assert_eq!(recovery.push(chunk("stray")), Recovered::Nothing);
     assert_eq!(recovery.push(begin(7)), Recovered::Begun);
     assert_eq!(recovery.push(chunk("a")), Recovered::Chunk(Bytes::from_static(b"a")));
-    // The leader sent entries after all.
+    // The leader switched back to sending entries, which abandons the snapshot.
     assert_eq!(recovery.push(Record::Append(entries(1, &[1]))), Recovered::Nothing);
     assert_eq!(recovery.push(chunk("b")), Recovered::Nothing);
     assert_eq!(recovery.push(Record::SnapshotEnd), Recovered::Nothing);
@@ -128,7 +128,7 @@ fn what_was_begun_and_not_ended_is_forgotten() {
 }
 
 #[test]
-fn a_follower_takes_a_snapshot_part_by_part_and_answers_when_it_is_durable() {
+fn follower_persists_snapshot_chunks_before_acknowledging() {
     let mut node = Node::with(3, vec![]);
     assert_eq!(node.install(1, at(1, 9), 0, false).wanted_next(), [1]);
     assert_eq!(node.install(1, at(1, 9), 1, false).wanted_next(), [2]);
@@ -146,7 +146,7 @@ fn a_follower_takes_a_snapshot_part_by_part_and_answers_when_it_is_durable() {
 }
 
 #[test]
-fn parts_that_are_repeated_or_out_of_order_do_no_harm() {
+fn duplicate_or_reordered_chunks_are_harmless() {
     let mut node = Node::with(3, vec![]);
     assert_eq!(node.install(1, at(1, 9), 1, true).wanted_next(), [0]);
     assert_eq!(node.machine.last_applied(), Index(0));
@@ -160,7 +160,7 @@ fn parts_that_are_repeated_or_out_of_order_do_no_harm() {
 }
 
 #[test]
-fn a_snapshot_of_what_is_committed_here_changes_nothing() {
+fn snapshot_of_already_committed_entries_is_not_installed() {
     let mut node = applied(5);
     let did = node.install(1, at(1, 4), 0, true);
     assert_eq!((did.persisted.len(), did.outcomes()), (0, vec![AppendOutcome::Matched(Index(4))]));
@@ -169,7 +169,7 @@ fn a_snapshot_of_what_is_committed_here_changes_nothing() {
 
 /// Figure 13, InstallSnapshot RPC 6: entries that follow the snapshot are kept.
 #[test]
-fn a_snapshot_keeps_the_entries_after_it_when_the_log_contains_its_last_one() {
+fn install_keeps_later_entries_only_if_log_matches() {
     let mut node = Node::with_log(1, &[1, 1, 1]);
     let did = node.install(1, at(1, 2), 0, true);
     assert_eq!(did.persisted[1], Record::SnapshotTail(entries(3, &[1])));
@@ -180,7 +180,7 @@ fn a_snapshot_keeps_the_entries_after_it_when_the_log_contains_its_last_one() {
 }
 
 #[test]
-fn a_leader_sends_a_snapshot_to_a_follower_that_needs_what_is_gone() {
+fn leader_sends_snapshot_if_follower_needs_compacted_entries() {
     let mut node = small(Node::leader(2, &[1, 1]));
     node.matched(2, 2, 3);
     node.snapshot();
@@ -194,7 +194,7 @@ fn a_leader_sends_a_snapshot_to_a_follower_that_needs_what_is_gone() {
     let offer = |number, done| Command::OfferChunk { to: n(3), number, data: Bytes::from_static(b"x"), done };
     let did = node.step(Input::Requested(offer(0, false)));
     assert!(matches!(&did.sent[0].1.body, Body::InstallSnapshot(part) if part.last == at(2, 3) && part.number == 0));
-    // What is lost is sent again, and a follower that lost everything gets everything again.
+    // The leader resends a lost chunk, and restarts at chunk 0 if the follower has lost all chunks.
     for _ in 0..4 {
         node.pass(Duration::from_millis(50));
         node.matched(2, 2, 3);
@@ -216,9 +216,9 @@ fn a_leader_sends_a_snapshot_to_a_follower_that_needs_what_is_gone() {
     assert_eq!(did.appends()[0].1.prev, at(2, 3), "and then the entries that follow it");
 }
 
-/// A follower that cannot read the snapshot answers heartbeats, and no part; its leader forgot no entries any more.
+/// A follower that cannot decode the snapshot acknowledges heartbeats but no chunks. It must not block the leader's log compaction.
 #[test]
-fn an_install_that_nobody_answers_for_long_is_given_up_and_begins_anew() {
+fn unacknowledged_install_times_out_and_restarts() {
     let mut node = small(Node::leader(2, &[1, 1]));
     node.matched(2, 2, 3);
     node.snapshot();
@@ -240,9 +240,9 @@ fn an_install_that_nobody_answers_for_long_is_given_up_and_begins_anew() {
     assert_eq!(node.hear(3, 2, lacking()).chunks_wanted(), [0]);
 }
 
-/// Snapshots of a large state are far apart, and the entries between them would take as much memory as it does.
+/// Snapshots of a large state are rare, so without this limit the log could use as much memory as the state itself.
 #[test]
-fn entries_that_take_too_much_memory_are_forgotten_without_a_snapshot_unless_a_follower_lacks_them() {
+fn log_over_memory_limit_is_trimmed_unless_follower_needs_it() {
     let mut node = Node::with(3, vec![hard(1, None)]);
     node.machine.config.memory_bytes = entries(1, &[1, 1]).iter().map(Entry::size).sum();
     node.append(2, 1, (0, 0), &[1; 10], 7);
@@ -264,9 +264,9 @@ fn entries_that_take_too_much_memory_are_forgotten_without_a_snapshot_unless_a_f
     assert_eq!(node.machine.log().first_index(), Index(3));
 }
 
-/// Found by a transcript of etcd-io/raft, slow_follower_after_compaction: heartbeats were answered, and freed nothing.
+/// Based on the etcd-io/raft transcript `slow_follower_after_compaction`. Heartbeat responses do not free the window in this case.
 #[test]
-fn a_follower_that_lost_a_whole_window_of_what_is_gone_is_sent_a_snapshot() {
+fn follower_with_full_window_gets_snapshot_after_compaction() {
     let mut node = small(Node::leader(2, &[1]));
     node.machine.config.window.appends = 2;
     node.matched(2, 2, 2);
@@ -284,7 +284,7 @@ fn a_follower_that_lost_a_whole_window_of_what_is_gone_is_sent_a_snapshot() {
 }
 
 #[test]
-fn nobody_is_sent_a_snapshot_who_is_not_there() {
+fn unreachable_follower_gets_no_snapshot() {
     let mut node = small(Node::leader(2, &[1, 1]));
     node.matched(2, 2, 3);
     node.snapshot();
@@ -299,13 +299,13 @@ fn nobody_is_sent_a_snapshot_who_is_not_there() {
     assert!(did.told.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3))));
     node.propose("x");
     assert!(node.fire(Timer::Flush).chunks_wanted().is_empty());
-    // It comes back, and answers a heartbeat.
+    // The follower becomes reachable again and acknowledges a heartbeat.
     let did = node.hear(3, 2, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(0)) });
     assert_eq!(did.chunks_wanted(), [0]);
 }
 
 #[test]
-fn an_append_that_reaches_back_into_the_snapshot_is_matched() {
+fn append_overlapping_snapshot_is_accepted() {
     let mut node = small(applied(3));
     node.snapshot();
     let did = node.append(2, 1, (1, 1), &[1, 1, 1], 4);

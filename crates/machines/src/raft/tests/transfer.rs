@@ -1,4 +1,4 @@
-//! The transfer of leadership (thesis §3.10).
+//! Leadership transfer (thesis §3.10).
 
 use super::*;
 
@@ -22,7 +22,7 @@ impl Did {
 }
 
 #[test]
-fn the_successor_is_told_as_soon_as_it_has_every_entry() {
+fn successor_gets_timeout_now_once_it_has_every_entry() {
     let mut node = Node::leader(1, &[]);
     node.matched(2, 1, 1);
     assert_eq!(node.transfer(Some(2)).told_to_lead(), [n(2)]);
@@ -35,9 +35,9 @@ fn the_successor_is_told_as_soon_as_it_has_every_entry() {
     assert!(node.matched(2, 1, 2).told_to_lead().is_empty(), "once");
 }
 
-/// Found by a test that asked for the next transfer as soon as the last one was done: it was refused once in many runs.
+/// A client may request the next transfer immediately after the previous one, before any follower has responded to the new leader.
 #[test]
-fn a_new_leader_hands_over_to_a_follower_that_it_has_not_heard_yet() {
+fn new_leader_accepts_transfer_before_successor_has_responded() {
     let mut node = Node::leader(1, &[]);
     let did = node.transfer(Some(2));
     assert!(did.refused().is_empty() && did.told_to_lead().is_empty());
@@ -48,7 +48,7 @@ fn a_new_leader_hands_over_to_a_follower_that_it_has_not_heard_yet() {
 }
 
 #[test]
-fn without_a_name_the_follower_that_has_most_is_chosen() {
+fn transfer_without_target_picks_most_up_to_date_follower() {
     let mut node = Node::leader(1, &[]);
     assert_eq!(node.transfer(None).refused(), [Refusal::CannotLead], "nobody has been heard yet");
     node.matched(3, 1, 1);
@@ -56,7 +56,7 @@ fn without_a_name_the_follower_that_has_most_is_chosen() {
 }
 
 #[test]
-fn proposals_wait_during_a_transfer_and_go_on_when_it_fails() {
+fn proposals_wait_during_transfer_and_resume_if_it_fails() {
     let mut node = Node::leader(1, &[]);
     node.matched(2, 1, 1);
     node.transfer(Some(2));
@@ -72,7 +72,7 @@ fn proposals_wait_during_a_transfer_and_go_on_when_it_fails() {
 }
 
 #[test]
-fn proposals_that_waited_are_dropped_when_the_successor_takes_over() {
+fn queued_proposals_are_dropped_when_successor_takes_over() {
     let mut node = Node::leader(1, &[]);
     node.matched(2, 1, 1);
     node.transfer(Some(2));
@@ -82,9 +82,9 @@ fn proposals_that_waited_are_dropped_when_the_successor_takes_over() {
     assert_eq!((did.votes(), did.dropped()), (vec![(n(2), true)], 1));
 }
 
-/// Thesis §4.2.3: the others hear a leader, and vote all the same.
+/// Thesis §4.2.3: in a transfer, the other nodes vote even though they have an active leader.
 #[test]
-fn who_is_told_to_lead_asks_at_once_and_is_not_refused_for_a_leader_that_is_heard() {
+fn transfer_election_bypasses_pre_vote_and_vote_stickiness() {
     let mut node = Node::with_log(1, &[1]);
     node.append(2, 1, (1, 1), &[], 1);
     let did = node.hear(2, 1, Body::TimeoutNow);
@@ -102,7 +102,7 @@ fn who_is_told_to_lead_asks_at_once_and_is_not_refused_for_a_leader_that_is_hear
 }
 
 #[test]
-fn a_stranger_cannot_make_a_follower_seek_election() {
+fn timeout_now_from_non_leader_is_ignored() {
     let mut node = Node::with_log(1, &[1]);
     node.append(2, 1, (1, 1), &[], 1);
     node.hear(3, 1, Body::TimeoutNow);

@@ -1,7 +1,7 @@
-//! Raft's messages and log records as bytes.
+//! The binary encoding of Raft's messages and records.
 //!
-//! A message is a tag and its fields, in the order of the type's declaration. Indices of an append's entries are not
-//! sent: they follow `prev`. A record of entries carries the index of the first.
+//! A message consists of a tag, the term and the fields of its body. An append omits the indices of its entries, because they follow from
+//! `prev`. A record of entries stores only the index of the first entry.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -13,7 +13,7 @@ use crate::node_id::NodeId;
 use crate::wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
 
 mod tag {
-    //! The first byte of a message. What a node that hosts Raft says besides has tags of its own: 7, 8 and 12 are taken.
+    //! The first byte of a message. Tags 7, 8 and 12 are used by the messages of `raft_kv`.
     pub(super) const REQUEST_VOTE: u8 = 1;
     pub(super) const VOTE: u8 = 2;
     pub(super) const APPEND: u8 = 3;
@@ -274,7 +274,7 @@ fn put_entries(out: &mut BytesMut, entries: &[Entry]) {
 fn take_entries(from: &mut Bytes, before: Index) -> Result<Vec<Entry>, WireError> {
     let count = from.try_get_u32()? as usize;
     if count > from.len() / 9 {
-        return Err(WireError::Truncated); // each entry takes at least nine bytes: no memory for a false count
+        return Err(WireError::Truncated); // Each entry takes at least nine bytes. Reject a false count before allocating.
     }
     let mut entries = Vec::with_capacity(count);
     let mut index = before;
@@ -292,7 +292,7 @@ fn take_entries(from: &mut Bytes, before: Index) -> Result<Vec<Entry>, WireError
     Ok(entries)
 }
 
-/// For each member its name, whether it votes, and its address.
+/// Writes the number of members, then the name, voter flag and address of each member.
 fn put_configuration(out: &mut BytesMut, configuration: &Configuration) {
     out.put_u32(u32::try_from(configuration.members().len()).expect("clusters are far below 2^32 members"));
     for (id, member) in configuration.members() {
@@ -337,15 +337,15 @@ fn take_ballot(from: &mut Bytes) -> Result<Ballot, WireError> {
     Ok(if take_bool(from)? { Ballot::Vote } else { Ballot::PreVote })
 }
 
-/// A node id.
+/// Decodes a node id.
 ///
 /// # Errors
-/// When they are none.
+/// Fails if the bytes are not a valid node id.
 pub fn node_id(bytes: &[u8]) -> Result<NodeId, WireError> {
     std::str::from_utf8(bytes).ok().and_then(|name| name.parse().ok()).ok_or(WireError::Bad("node id"))
 }
 
-/// The byte that stands for a refusal.
+/// Encodes a `Refusal` as one byte.
 pub const fn refusal_byte(why: Refusal) -> u8 {
     match why {
         Refusal::NotLeader => 0,
@@ -359,10 +359,10 @@ pub const fn refusal_byte(why: Refusal) -> u8 {
     }
 }
 
-/// The refusal that the next byte stands for.
+/// Decodes a `Refusal` from the next byte.
 ///
 /// # Errors
-/// When it stands for none.
+/// Fails if the byte is missing or is not a known code.
 pub fn take_refusal(from: &mut Bytes) -> Result<Refusal, WireError> {
     Ok(match from.try_get_u8()? {
         0 => Refusal::NotLeader,

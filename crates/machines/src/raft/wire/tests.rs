@@ -1,4 +1,4 @@
-//! Messages and records survive their encoding, and damaged ones are refused.
+//! Tests that messages and records round-trip through their encoding, and that damaged input is rejected.
 
 use proptest::prelude::*;
 
@@ -109,17 +109,17 @@ pub(crate) fn encoded(wire: &impl Wire) -> Bytes {
 
 proptest! {
     #[test]
-    fn a_message_survives_its_encoding(message in message()) {
+    fn message_encoding_round_trips(message in message()) {
         prop_assert_eq!(Message::decode(encoded(&message)), Ok(message));
     }
 
     #[test]
-    fn a_record_survives_its_encoding(record in record()) {
+    fn record_encoding_round_trips(record in record()) {
         prop_assert_eq!(Record::decode(encoded(&record)), Ok(record));
     }
 
     #[test]
-    fn arbitrary_bytes_are_refused_or_decoded_without_panic(bytes in bytes()) {
+    fn decoding_arbitrary_bytes_does_not_panic(bytes in bytes()) {
         if let Ok(message) = Message::decode(bytes.clone()) {
             prop_assert_eq!(encoded(&message), bytes.clone());
         }
@@ -127,7 +127,7 @@ proptest! {
     }
 
     #[test]
-    fn a_shortened_message_is_refused(message in message(), cut in any::<prop::sample::Index>()) {
+    fn truncated_message_is_rejected(message in message(), cut in any::<prop::sample::Index>()) {
         let whole = encoded(&message);
         let cut = cut.index(whole.len());
         prop_assert!(Message::decode(whole.slice(..cut)).is_err());
@@ -135,7 +135,7 @@ proptest! {
 }
 
 #[test]
-fn a_false_count_of_entries_sets_no_memory_aside() {
+fn huge_entry_count_is_rejected_without_allocating() {
     let mut bytes = BytesMut::new();
     bytes.put_u8(kind::APPEND);
     bytes.put_u64(1);
