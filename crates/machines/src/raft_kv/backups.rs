@@ -1,4 +1,4 @@
-//! Views of the state, which backups read.
+//! Opens, reads and closes the views of the state that backups use.
 
 use super::message::{Answer, Event, OpenedView, RequestError, RequestId};
 use super::node::RaftKv;
@@ -22,7 +22,7 @@ impl RaftKv {
 
     pub(super) fn next_chunk(&mut self, now: Time, id: RequestId, view: ViewId, out: &mut Effects<Self>) {
         let answer = if let Some(deadline) = self.snapshots.backups.get_mut(&view) {
-            *deadline = now + BACKUP_PATIENCE; // the timer rings before, and is set for it then
+            *deadline = now + BACKUP_PATIENCE; // The timer expires at the old deadline and is then set to the new one.
             let chunk = self.state.next_chunk(view);
             if chunk.is_none() {
                 self.forget_backup(view);

@@ -1,4 +1,4 @@
-//! Requests that one node hands to another, and what comes back.
+//! Handles requests that followers forward to the leader, and the leader's responses.
 
 use bytes::Bytes;
 
@@ -10,8 +10,8 @@ use crate::protocol::{Effects, Time};
 use crate::raft::{RoleName, Term};
 
 impl RaftKv {
-    /// A follower hands over a write. Messages may be repeated, and the follower takes a refusal as final: what may have
-    /// been taken before is neither taken nor refused again.
+    /// Handles a write that a follower forwarded. A possible duplicate is ignored. It must not be rejected, because the follower would then
+    /// assume that the write had no effect.
     pub(super) fn on_forward(
         &mut self,
         now: Time,
@@ -27,13 +27,13 @@ impl RaftKv {
         if self.forwards.may_have_taken(term, node, id) {
             return;
         }
-        // No correct node forwards anything else, and it must not reach the log.
+        // A correct node forwards only valid requests. An invalid request must not reach the log.
         let Ok(request) = EncodedRequest::try_from(request) else { return };
         let leads = self.raft.role() == RoleName::Leader && self.raft.hard_state().current_term == term;
         let result = if !leads {
             Forwarding::NotLeader
         } else {
-            self.forwards.take(term, node, id); // a repetition is not taken after this copy was refused, either
+            self.forwards.take(term, node, id); // Record the request even if it is rejected below, so that a duplicate cannot be accepted later.
             if self.takes_writes(now) {
                 return self.propose(now, Origin::Peer { node, id, term }, request, out);
             }
@@ -42,7 +42,7 @@ impl RaftKv {
         out.send(node, Message::Forwarded { id, term, result });
     }
 
-    /// A follower hands over a change of the cluster. One that comes twice finds that there is nothing left to change.
+    /// Handles a membership change or a leadership transfer that a follower forwarded. A possible duplicate is ignored.
     pub(super) fn on_administer(
         &mut self,
         now: Time,
@@ -63,7 +63,7 @@ impl RaftKv {
         out.send(node, Message::Forwarded { id, term, result: Forwarding::NotLeader });
     }
 
-    /// The leader answers. An answer in another term than the request's is a late one.
+    /// Handles the leader's response to a forwarded request. Ignores a stale response from another term.
     pub(super) fn on_forwarded(
         &mut self,
         now: Time,
@@ -76,7 +76,7 @@ impl RaftKv {
         if request.stage != Stage::Forwarded(term) {
             return;
         }
-        // No correct leader says anything else. Whoever does leaves open what became of it, until its time is over.
+        // Ignore a result that does not fit the kind of request, which only a faulty leader sends. The request then stays pending.
         let is_an_answer = match (&request.work, &result) {
             (_, Forwarding::NotLeader | Forwarding::Overloaded | Forwarding::Refused(_)) => true,
             (Work::Write(write), Forwarding::Applied(outcome)) => write.can_have(outcome),

@@ -1,4 +1,4 @@
-//! Which forwarded writes a leader has taken.
+//! Detects duplicates of forwarded requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,23 +7,23 @@ use crate::defaults::MAX_REQUESTS;
 use crate::node_id::NodeId;
 use crate::raft::Term;
 
-/// The forwarded writes that this node has taken as the leader of its latest term, so that a message which the network
-/// repeats is not proposed twice. It remembers the latest [`MAX_REQUESTS`] of each follower.
+/// The forwarded requests that this node received in its latest term as the leader, so that a duplicated message is not proposed twice.
+/// Holds the latest [`MAX_REQUESTS`] ids of each follower.
 #[derive(Debug)]
 pub(super) struct ForwardsSeen {
-    /// What was taken in this term or before is not known any more: an earlier life may have led it.
+    /// The ids of this term and all earlier terms are unknown, because the node discarded them or restarted.
     forgotten: Term,
     term: Term,
     by_node: BTreeMap<NodeId, (Option<RequestId>, BTreeSet<RequestId>)>,
 }
 
 impl ForwardsSeen {
-    /// A node that starts in `term`.
+    /// Creates an empty set for a node that boots in `term`.
     pub(super) const fn since(term: Term) -> Self {
         Self { forgotten: term, term, by_node: BTreeMap::new() }
     }
 
-    /// False only when it is certain that this was never taken.
+    /// Returns false only if this request has definitely not been seen before.
     pub(super) fn may_have_taken(&self, term: Term, node: NodeId, id: RequestId) -> bool {
         let seen = || self.by_node.get(&node).is_some_and(|(oldest, seen)| *oldest >= Some(id) || seen.contains(&id));
         term <= self.forgotten || (term == self.term && seen())

@@ -1,4 +1,4 @@
-//! Snapshots on their way to followers, and from the leader.
+//! Sends snapshots to followers, and receives snapshots from the leader.
 
 use super::message::Event;
 use super::node::{Origin, RaftKv};
@@ -8,7 +8,7 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Time};
 use crate::raft::{self, Body, Position};
 
-/// Snapshots to followers.
+/// Sending snapshots to followers.
 impl RaftKv {
     pub(super) fn offer_chunk(&mut self, now: Time, to: NodeId, number: u64, out: &mut Effects<Self>) {
         if number == 0 {
@@ -27,7 +27,7 @@ impl RaftKv {
         self.step_raft(now, Input::Requested(raft::Command::OfferChunk { to, number, data, done }), out);
     }
 
-    /// The leader has given up the snapshot that it was sending, or this node leads itself: what came of it is let go.
+    /// Frees the partly received snapshot if Raft has abandoned the install.
     pub(super) fn forget_incoming(&mut self) {
         if !self.raft.is_taking_snapshot() {
             self.snapshots.incoming = None;
@@ -41,11 +41,12 @@ impl RaftKv {
     }
 }
 
-/// Snapshots from the leader.
+/// Receiving snapshots from the leader.
 impl RaftKv {
-    /// Looks at the part of a snapshot that Raft would take next, before anything is durable or answered. False when nothing
-    /// can be made of it: what came of that snapshot is forgotten, and none is taken any more in this term, so that the log does
-    /// not fill with what is refused again.
+    /// Decodes a snapshot chunk before Raft persists or acknowledges it. Returns false if the message must not be passed to Raft.
+    ///
+    /// After an invalid chunk, the node discards the snapshot and ignores all further chunks in this term. Otherwise the leader's retries
+    /// would fill the log with useless chunks.
     pub(super) fn read_part(
         &mut self,
         now: Time,
@@ -75,7 +76,7 @@ impl RaftKv {
         }
     }
 
-    /// Raft has taken a part.
+    /// Called after Raft has accepted a chunk. The first chunk aborts any local snapshot in progress.
     pub(super) fn on_chunk(&mut self, number: u64, out: &mut Effects<Self>) {
         let parts = self.snapshots.incoming.as_ref().map(|incoming| incoming.parts);
         assert_eq!(parts, Some(number + 1), "what Raft takes has been read before");
@@ -84,14 +85,14 @@ impl RaftKv {
         }
     }
 
-    /// The state up to `last` is what has come.
+    /// Replaces the state with the received snapshot, which covers the entries up to `last`.
     pub(super) fn restore(&mut self, last: Position, out: &mut Effects<Self>) {
         let Incoming { bytes, state, .. } = self.snapshots.incoming.take().expect("its parts have come");
         let state = state.expect("its last part has come");
         self.state.replace(state);
         self.changes = Changes::starting_after(self.store().version());
         (self.snapshots.applied, self.snapshots.latest) = (0, bytes);
-        // Their views were of the state that is gone.
+        // These installs and backups were reading views of the replaced state.
         self.snapshots.installs.clear();
         self.snapshots.backups.clear();
         let later = self.proposed.split_off(&last.index.next());

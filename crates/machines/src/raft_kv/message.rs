@@ -1,4 +1,4 @@
-//! What a Raft key-value node is asked, what it answers, and what nodes say to each other.
+//! The requests, responses and events of a Raft key-value node, and the messages between nodes.
 
 use std::fmt::{self, Debug};
 use std::time::Duration;
@@ -13,75 +13,69 @@ use crate::kv::view::ViewId;
 use crate::node_id::NodeId;
 use crate::raft::{self, Change, Configuration, Index, Refusal, RoleName, Term};
 
-/// The application's name for a request. A node never uses one twice, not even after a restart.
+/// Request id, chosen by the application. A node must never reuse an id, even after a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// A request.
+/// A request from the application.
 #[derive(Debug)]
 pub struct Command {
-    /// Its name; [`Event::Answered`] repeats it.
+    /// Returned in [`Event::Answered`].
     pub id: RequestId,
-    /// What is asked.
     pub ask: Ask,
-    /// How long to try.
     pub timeout: Duration,
 }
 
-/// What is asked.
+/// The action that a request asks for.
 #[derive(Clone, Debug)]
 pub enum Ask {
-    /// Change the store.
     Write(EncodedRequest),
-    /// Read the store, linearizably: the read sees every write that was acknowledged before it was asked.
+    /// Read the store linearizably. The read sees every write that was acknowledged before the read was submitted.
     Read(Query),
-    /// Read this node's store as it is, which may be out of date.
+    /// Read the local store without contacting the leader. The result may be stale.
     ReadStale(Query),
-    /// Change the cluster.
+    /// Change the membership or the leader.
     Administer(Administration),
-    /// Write a snapshot into this node's log, and forget the entries that it replaces.
+    /// Write a snapshot to this node's log, and compact the entries that the snapshot replaces.
     Snapshot,
-    /// Open a view of the state, to back it up: linearizable, as [`Ask::Read`].
+    /// Open a view of the state for a backup. The view is linearizable, like [`Ask::Read`].
     OpenView,
-    /// Open a view of this node's state as it is, which may be out of date.
+    /// Open a view of the local state without contacting the leader. The view may be stale.
     OpenStaleView,
-    /// The next chunk of a view that [`Ask::OpenView`] opened here.
+    /// Read the next chunk of a view that [`Ask::OpenView`] opened on this node.
     NextChunk(ViewId),
-    /// Close such a view before its end.
+    /// Close a view before all its chunks have been read.
     CloseView(ViewId),
 }
 
-/// What only a leader can do; any node takes it and hands it over.
+/// An administrative request. Any node accepts the request and forwards it to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Administration {
-    /// Change the members. Answered once that is committed.
+    /// Change the membership. The response is sent once the change is committed.
     Change(Change),
-    /// Let this node lead; None lets the leader choose. Answered once another one leads.
+    /// Transfer the leadership to the given node; with `None`, the leader chooses. The response is sent once the leader has changed.
     Transfer(Option<NodeId>),
 }
 
-/// A read.
+/// A read request.
 #[derive(Clone, Debug)]
 pub enum Query {
-    /// One key.
-    Get {
-        /// The key.
-        key: Bytes,
-    },
-    /// Keys in order.
+    /// Get the value of one key.
+    Get { key: Bytes },
+    /// List keys in sorted order.
     List {
-        /// That begin with this.
+        /// Only keys that start with this prefix.
         prefix: Bytes,
-        /// That come after this.
+        /// Only keys that sort after this key.
         after: Option<Bytes>,
-        /// At most so many.
+        /// Maximum number of keys.
         limit: usize,
     },
-    /// The version of the latest change.
+    /// Get the version of the latest change.
     Version,
 }
 
-/// What became of a request.
+/// The response to a successful request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The write is committed and applied.
@@ -92,30 +86,28 @@ pub enum Answer {
     Page(Page),
     /// The version of the latest change.
     Version(u64),
-    /// It is done.
+    /// The request succeeded and has no result value.
     Done,
-    /// The view is open. It is closed when nobody asks for its chunks for [`BACKUP_PATIENCE`](crate::defaults::BACKUP_PATIENCE).
+    /// The view is open. The node closes the view if no chunk is requested for [`BACKUP_PATIENCE`](crate::defaults::BACKUP_PATIENCE).
     View(OpenedView),
-    /// The next chunk; None at the end of the view, which is closed then.
+    /// The next chunk of a view. `None` means that all chunks have been read and the view is closed.
     Chunk(Option<Bytes>),
 }
 
 /// A view that was opened for a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenedView {
-    /// Its name.
     pub id: ViewId,
-    /// The version of the latest change in it.
+    /// Version of the latest change in the view.
     pub version: u64,
-    /// The cluster's id.
     pub cluster: Option<u64>,
-    /// The last entry that is carried out in it.
+    /// Index of the last entry whose effect the view includes.
     pub through: Index,
-    /// The last entry that the node has, committed or not.
+    /// Index of the last entry in the node's log, committed or not.
     pub last: Index,
 }
 
-/// Each kind of answer as what it holds, for whoever knows what was asked.
+/// Implements `TryFrom<Answer>` for the content of each variant, for callers that know which variant to expect.
 macro_rules! answer_holds {
     ($($kind:pat => $content:expr, $type:ty;)*) => {$(
         impl TryFrom<Answer> for $type {
@@ -138,31 +130,32 @@ answer_holds! {
     Answer::Chunk(chunk) => chunk, Option<Bytes>;
 }
 
-/// Why a request has no answer. Only after [`RequestError::OutcomeUnknown`] it may have been carried out, or may be yet.
+/// The reason why a request failed. The request had no effect, unless the error is [`RequestError::OutcomeUnknown`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum RequestError {
-    /// There was no leader in time.
+    /// No leader was known before the deadline.
     #[error("no leader")]
     NoLeader,
-    /// There was a leader, and no majority confirmed it in time; nothing was read.
+    /// A read timed out because no majority confirmed the leader before the deadline.
     #[error("no majority answered in time")]
     TooLate,
-    /// The write was handed over and its outcome did not come back: it may or may not take effect.
+    /// The write was submitted, but no result arrived. The write may or may not take effect.
     #[error("outcome unknown")]
     OutcomeUnknown,
-    /// This node or the leader has too much to do.
+    /// This node or the leader is overloaded.
     #[error("overloaded")]
     Overloaded,
-    /// The leader refuses.
+    /// The leader rejected the request.
     #[error(transparent)]
     Refused(Refusal),
-    /// The view is not open, or not any more.
+    /// The view does not exist or has been closed.
     #[error("the view was not read in time and has been closed")]
     ViewClosed,
 }
 
 impl RequestError {
-    /// Whether it rests on no record: then it need not wait for the disk, which may be why it is given.
+    /// Returns true if the error depends on no record. Such an error is reported without waiting for the disk, because a slow disk may be
+    /// its cause.
     pub(super) const fn rests_on_nothing(self) -> bool {
         match self {
             Self::NoLeader | Self::TooLate | Self::OutcomeUnknown | Self::Overloaded => true,
@@ -171,42 +164,29 @@ impl RequestError {
     }
 }
 
-/// What the application is told.
+/// A report from the node to the application.
 pub enum Event {
-    /// The answer to a request; each request gets one.
-    Answered {
-        /// The request.
-        id: RequestId,
-        /// The answer, or why there is none.
-        answer: Result<Answer, RequestError>,
-    },
-    /// The members are others now, committed or not.
+    /// The response to a request. Each request gets exactly one response.
+    Answered { id: RequestId, answer: Result<Answer, RequestError> },
+    /// The membership changed. The change may not be committed yet.
     MembersChanged(Configuration),
-    /// Nothing can be made of a leader's snapshot: it is damaged, or of a format that this node does not know. This node
-    /// goes on as it was, and takes no part of that snapshot any more in this term.
+    /// The leader's snapshot is damaged or has an unknown format. This node keeps its state, and ignores all further snapshot chunks in
+    /// this term.
     SnapshotRefused {
-        /// The leader.
+        /// The leader that sent the snapshot.
         from: NodeId,
-        /// What is wrong with it.
         why: SnapshotError,
     },
     /// The store has changed.
     Changed {
-        /// The version of the latest change, up to which [`RaftKv::changes`](super::RaftKv::changes) may be told.
+        /// Version of the latest change. The application may publish [`RaftKv::changes`](super::RaftKv::changes) up to this version.
         through: u64,
     },
     /// The role, the term or the known leader changed.
-    RoleChanged {
-        /// The role now.
-        role: RoleName,
-        /// The term now.
-        term: Term,
-        /// The leader, when it is known.
-        leader: Option<NodeId>,
-    },
+    RoleChanged { role: RoleName, term: Term, leader: Option<NodeId> },
 }
 
-/// Traces of the simulation are compared by what this writes.
+/// Keep this output stable, because simulation traces are compared by their text.
 impl Debug for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -230,41 +210,38 @@ impl Debug for Event {
     }
 }
 
-/// What nodes say to each other.
+/// A message between key-value nodes.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Message {
-    /// Raft's own.
     Raft(raft::Message),
-    /// A follower hands a write to the leader of `term`.
+    /// A follower forwards a write to the leader of `term`.
     Forward {
-        /// The follower's name for it.
+        /// Request id, chosen by the follower.
         id: RequestId,
-        /// The term in which the receiver leads.
+        /// The term in which the follower expects the receiver to be the leader.
         term: Term,
-        /// A [`SessionRequest`](crate::kv::SessionRequest) as bytes, which may be anything.
+        /// An encoded [`SessionRequest`](crate::kv::SessionRequest), which the receiver must validate.
         request: Bytes,
     },
-    /// A follower hands [`Ask::Administer`] to the leader of `term`.
+    /// A follower forwards an [`Ask::Administer`] request to the leader of `term`.
     Administer {
-        /// The follower's name for it.
+        /// Request id, chosen by the follower.
         id: RequestId,
-        /// The term in which the receiver leads.
+        /// The term in which the follower expects the receiver to be the leader.
         term: Term,
-        /// What is asked.
         what: Administration,
     },
-    /// The leader answers [`Message::Forward`] or [`Message::Administer`].
+    /// The response to [`Message::Forward`] or [`Message::Administer`].
     Forwarded {
-        /// The follower's name for it.
+        /// Copied from the request.
         id: RequestId,
-        /// The term that the forwarded message named.
+        /// Copied from the request.
         term: Term,
-        /// What became of it.
         result: Forwarding,
     },
 }
 
-/// Traces of the simulation are compared by what this writes.
+/// Keep this output stable, because simulation traces are compared by their text.
 impl Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -282,29 +259,26 @@ impl Debug for Message {
     }
 }
 
-/// What became of a forwarded write.
+/// The result of a forwarded request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Forwarding {
-    /// Committed and applied.
+    /// The write is committed and applied.
     Applied(Outcome),
-    /// The receiver does not lead that term, or lost it before the write was committed: it is not done, and
-    /// never will be.
+    /// The receiver is not the leader of that term, or lost the leadership before the commit. The request will never take effect.
     NotLeader,
-    /// The leader has too much to do; it is not done.
+    /// The leader is overloaded and did not execute the request.
     Overloaded,
-    /// A change of the members is committed.
+    /// The membership change is committed.
     Done,
-    /// The leader refuses; it is not done.
+    /// The leader rejected the request.
     Refused(Refusal),
 }
 
-/// The machine's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// One of Raft's.
     Raft(raft::Timer),
     /// The earliest deadline of a request or a view.
     Deadline,
-    /// The next chunk of this node's own snapshot.
+    /// Writes the next chunk of the local snapshot.
     Snapshot,
 }

@@ -1,20 +1,22 @@
-//! Raft and the replicated state as one protocol machine.
+//! A key-value store that is replicated with Raft, as one protocol machine.
 //!
-//! A request has a deadline and goes through stages. It waits until a leader is known; a read is then served by
-//! Raft's read index on this node; a write is proposed, or forwarded to the leader. When its leader is gone and nobody
-//! can tell whether it was done, a write with a session is tried again with the next leader, which the session makes
-//! safe; one without is never tried again. When the outcome stays unknown, the answer says so.
+//! Each request has a deadline, and first waits until a leader is known. A read is then served on this node, using Raft's read index. A
+//! write is proposed if this node is the leader, and is forwarded to the leader otherwise.
 //!
-//! The first leader that commits an entry gives the cluster its id.
+//! If the leader changes, the outcome of a write may be unknown. A write with a session is then retried with the next leader, because the
+//! session prevents a second execution. A write without a session is never retried. If the outcome stays unknown, the response reports
+//! that.
 //!
-//! | what | where |
+//! The first leader that commits an entry assigns the cluster id.
+//!
+//! | topic | modules |
 //! |---|---|
-//! | what is asked, answered and said to other nodes | [`message`](self), [`wire`](self) |
+//! | requests, responses and messages between nodes | [`message`](self), [`wire`](self) |
 //! | the state of a node | [`node`](self), [`snapshots`](self), [`forwards`](self) |
-//! | requests of its application, and those of other nodes | [`requests`](self), [`forwarding`](self) |
-//! | what Raft tells, what is applied | [`raft_events`](self), [`ready`](self) |
-//! | its own snapshot, those from and to other nodes, backups | [`own_snapshot`](self), [`install`](self), [`backups`](self) |
-//! | after a restart | [`recovery`](self) |
+//! | local requests and forwarded requests | [`requests`](self), [`forwarding`](self) |
+//! | Raft events, applying entries, cluster initialisation | [`raft_events`](self), [`cluster_init`](self) |
+//! | local snapshots, snapshot installs, backups | [`own_snapshot`](self), [`install`](self), [`backups`](self) |
+//! | recovery after a restart | [`recovery`](self) |
 
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Protocol, Time};
@@ -54,7 +56,7 @@ impl Protocol for RaftKv {
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
         match input {
             Input::Started => {
-                out.emit(Event::Changed { through: self.store().version() }); // what its snapshot holds
+                out.emit(Event::Changed { through: self.store().version() }); // Announce the version that was recovered from the snapshot.
                 self.step_raft(now, Input::Started, out);
             }
             Input::Received { from, message: Message::Raft(message) } => {

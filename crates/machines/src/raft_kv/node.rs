@@ -1,4 +1,4 @@
-//! A node's state, and what is to be known of it.
+//! The state of a Raft key-value node and its accessors.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,28 +14,28 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 use crate::raft::{Index, Position, Raft, Term, Ticket};
 
-/// What happened since the start, for operators.
+/// Statistics since the node started, for operators.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counters {
     /// Writes proposed on this node, forwarded ones included.
     pub proposals: u64,
-    /// Reads asked of this node.
+    /// Read requests that this node received.
     pub reads: u64,
     /// Writes this node forwarded to the leader.
     pub forwarded: u64,
 }
 
-/// A Raft node with its state.
+/// A Raft node together with the key-value state that it replicates.
 #[derive(Debug)]
 pub struct RaftKv {
     pub(super) raft: Raft,
     pub(super) state: State,
     pub(super) changes: Changes,
     pub(super) requests: BTreeMap<RequestId, Request>,
-    /// Raft's tickets in use, and for whom. A write keeps its ticket until it has a place in the log.
+    /// The origin of each request that is pending in Raft. A write moves to `proposed` once it is appended to the log.
     pub(super) tickets: BTreeMap<Ticket, Origin>,
     pub(super) next_ticket: u64,
-    /// Writes of this node's leadership that have a place in the log, until that index is committed.
+    /// Writes that this node appended as the leader. Each stays here until an entry at its index is committed.
     pub(super) proposed: BTreeMap<Index, (Position, Origin)>,
     pub(super) forwards: ForwardsSeen,
     pub(super) snapshots: Snapshots,
@@ -50,23 +50,23 @@ pub(super) struct Request {
     pub(super) work: Work,
     pub(super) deadline: Time,
     pub(super) stage: Stage,
-    /// An earlier try may have succeeded: then nobody may say that nothing was done.
+    /// True if an earlier attempt may have succeeded. The response must then not claim that the request had no effect.
     pub(super) may_be_done: bool,
 }
 
 impl Request {
-    /// Whether it may be carried out twice without harm.
+    /// Returns true if the request is a write with a session, which makes retries safe.
     pub(super) fn has_session(&self) -> bool {
         matches!(&self.work, Work::Write(request) if request.has_session())
     }
 
-    /// Whether it may change something.
+    /// Returns true if the request may change the store or the cluster.
     pub(super) const fn is_write(&self) -> bool {
         matches!(self.work, Work::Write(_) | Work::Administer(_))
     }
 }
 
-/// What is to be done for a request that cannot be answered at once.
+/// The action of a request that cannot be answered immediately.
 #[derive(Debug)]
 pub(super) enum Work {
     Write(EncodedRequest),
@@ -75,23 +75,23 @@ pub(super) enum Work {
     OpenView,
 }
 
-/// How far a request has come.
+/// The processing stage of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// Waits for a leader of a term after this one, if it names one.
+    /// Waiting for a leader. If `after` is set, the leader must have a later term than `after`.
     Waiting { after: Option<Term> },
-    /// Raft works on it; it has no place in the log.
+    /// Submitted to Raft, but not appended to the log.
     InRaft,
-    /// It has a place in the log.
+    /// Appended to the log.
     Proposed,
-    /// Handed to the leader of that term.
+    /// Forwarded to the leader of this term.
     Forwarded(Term),
 }
 
-/// Who wants an answer.
+/// The source of a request, which receives the response.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Origin {
-    /// This machine itself.
+    /// The machine created the request itself, and needs no response.
     Own,
     Local(RequestId),
     Peer {
@@ -101,7 +101,7 @@ pub(super) enum Origin {
     },
 }
 
-/// Which members have told the leader of which term that they are [ready](super::ready).
+/// The members that have reported to the leader of `term` that they are ready for the upgrade (see the `cluster_init` module).
 #[derive(Debug, Default)]
 pub(super) struct Ready {
     pub(super) term: Term,
@@ -110,8 +110,8 @@ pub(super) struct Ready {
 }
 
 impl RaftKv {
-    /// A node with the log that `raft` recovered and the state after what its snapshot replaces; it grows as entries are
-    /// committed. Use [`Recovery`](super::recovery::Recovery).
+    /// Creates a node from a recovered Raft log and the state of its snapshot. Later entries are applied as they are committed. Called by
+    /// [`Recovery`](super::recovery::Recovery).
     pub(super) fn new(raft: Raft, state: State, snapshots: Snapshots) -> Self {
         Self {
             forwards: ForwardsSeen::since(raft.hard_state().current_term),
@@ -130,47 +130,44 @@ impl RaftKv {
         }
     }
 
-    /// The same node, which remembers no more clients than so many, for a simulation in which there are few. All nodes of a
-    /// cluster must say the same, each time they start.
+    /// Limits the number of client sessions that the node remembers, for simulations with few clients. All nodes of a cluster must use the
+    /// same limit at every start.
     #[must_use]
     pub fn remembering(mut self, clients: usize) -> Self {
         self.state.limit_clients(clients);
         self
     }
 
-    /// The Raft node.
     pub const fn raft(&self) -> &Raft {
         &self.raft
     }
 
-    /// The replicated state, as far as it has been applied.
+    /// Returns the state that results from the entries applied so far.
     pub const fn state(&self) -> &State {
         &self.state
     }
 
-    /// The store of that state.
     pub const fn store(&self) -> &Store {
         self.state.store()
     }
 
-    /// The latest changes of the store. Those after [`Event::Changed`](super::Event::Changed) may not be durable.
+    /// Returns the recent changes of the store. Changes newer than the last [`Event::Changed`](super::Event::Changed) may not be durable.
     pub const fn changes(&self) -> &Changes {
         &self.changes
     }
 
-    /// What happened since the start.
     pub const fn counters(&self) -> Counters {
         self.counters
     }
 
-    /// Requests in hand.
+    /// Returns the number of pending local requests.
     pub fn requests_in_hand(&self) -> usize {
         self.requests.len()
     }
 
-    /// This node's store as it is, for a query that sees only what was there at the version `announced` by
-    /// [`Event::Changed`](super::Event::Changed): the answer need not wait for the disk. Nothing, when something that the query
-    /// asks for has changed since, or may have.
+    /// Runs a query on the local store without waiting for the disk. `announced` is the version of the last
+    /// [`Event::Changed`](super::Event::Changed), up to which the store is durable. Returns `None` if the queried data may have changed
+    /// since that version.
     pub fn read_durable(&self, query: &Query, announced: u64) -> Option<Answer> {
         let since = self.changes.after(announced).ok();
         let has_changed = match query {

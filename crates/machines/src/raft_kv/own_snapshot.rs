@@ -1,4 +1,4 @@
-//! This node's own snapshot, from its state into its log.
+//! Writes a snapshot of this node's state to its log.
 
 use super::message::{Answer, Event, RequestError, RequestId, Timer};
 use super::node::RaftKv;
@@ -22,7 +22,7 @@ impl RaftKv {
         out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
     }
 
-    /// Somebody wants one now.
+    /// Handles a request for a snapshot. If a local snapshot is already in progress, the request waits for that snapshot.
     pub(super) fn ask_snapshot(&mut self, now: Time, id: RequestId, out: &mut Effects<Self>) {
         match &mut self.snapshots.own {
             Some(own) => own.waiting.push(id),
@@ -52,7 +52,7 @@ impl RaftKv {
         }
     }
 
-    /// The leader sends one that is newer.
+    /// Aborts the local snapshot, because the leader is sending a newer one.
     pub(super) fn give_up_own(&mut self, out: &mut Effects<Self>) {
         if let Some(own) = self.snapshots.own.take() {
             self.state.close_view(own.view);

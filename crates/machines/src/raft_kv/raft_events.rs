@@ -1,4 +1,4 @@
-//! What Raft does and tells, carried over: the state is changed by what is committed, and requests are answered.
+//! Handles Raft's effects and events: applies committed entries to the state, and responds to requests.
 
 use super::message::{Answer, Event, Forwarding, Message, RequestError, Timer};
 use super::node::{Origin, RaftKv, Request, Stage, Work};
@@ -7,17 +7,17 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effect, Effects, Input, Protocol, Time};
 use crate::raft::{self, Entry, Payload, Position, Raft, Refusal, RoleName, Ticket};
 
-/// What is to be done once all effects of a step of Raft have been carried over.
+/// Work that is deferred until all effects of one Raft step have been handled.
 #[derive(Default)]
 struct Next {
     init_cluster: bool,
     submit: bool,
-    /// Parts of snapshots that are wanted, and by whom.
+    /// Snapshot chunks to send, as pairs of follower and chunk number.
     chunks: Vec<(NodeId, u64)>,
 }
 
 impl RaftKv {
-    /// Steps Raft, and carries its effects over in their order.
+    /// Steps Raft, and translates its effects into this machine's effects in the same order.
     pub(super) fn step_raft(&mut self, now: Time, input: Input<Raft>, out: &mut Effects<Self>) {
         let mut effects = std::mem::take(&mut self.raft_effects);
         self.raft.step(now, input, &mut effects);
@@ -72,8 +72,8 @@ impl RaftKv {
         {
             request.stage = Stage::Proposed;
         }
-        // A proposal of an earlier leadership that had this index was cut from this log. It may live on in
-        // another one and be committed yet: its origin is left without an answer.
+        // If an older proposal had this index, it was truncated from this log. Another node may still have that proposal and commit it, so
+        // its outcome is unknown.
         if let Some((_, Origin::Local(id))) = self.proposed.insert(position.index, (position, origin)) {
             self.outcome_unknown(id, out);
         }
@@ -89,14 +89,14 @@ impl RaftKv {
         }
     }
 
-    /// Carries out what is committed. True when this node, as the leader, is to [initialise](Self::init_cluster) the cluster.
+    /// Applies committed entries. Returns true if this node is the leader and should [initialise](Self::init_cluster) the cluster.
     pub(super) fn apply(&mut self, entries: Vec<Entry>, out: &mut Effects<Self>) -> bool {
         let (before, mut init, mut tell) = (self.store().version(), false, false);
         for entry in entries {
             tell |= Self::is_time_to_tell(entry.position.index.0, matches!(entry.payload, Payload::Noop));
             let outcome = match entry.payload {
                 Payload::Noop => {
-                    // A leader's first entry: all earlier ones have been applied, and none of them gave the cluster its id.
+                    // At a leader's no-op, all earlier entries have been applied, so the leader knows whether the cluster is initialised.
                     let is_ours = entry.position.term == self.raft.hard_state().current_term;
                     init |= is_ours && self.raft.role() == RoleName::Leader && self.is_to_init_cluster();
                     None
@@ -104,8 +104,8 @@ impl RaftKv {
                 Payload::Configuration(_) => None,
                 Payload::Command(bytes) => {
                     let size = bytes.len();
-                    // Leaders decode before they propose: what cannot be decoded here was written by a newer
-                    // netbelt, and skipping it would make this state differ from the others.
+                    // Leaders validate commands before they propose them, so an undecodable command must come from a newer netbelt. Panic,
+                    // because skipping the command would make this node's state diverge.
                     let request = SessionRequest::decode(bytes);
                     let request = request.unwrap_or_else(|e| panic!("cannot apply {:?}: {e}", entry.position));
                     let (outcome, change) = self.state.apply(request);
@@ -125,7 +125,7 @@ impl RaftKv {
                 (true, None, Origin::Peer { node, id, term }) => {
                     out.send(node, Message::Forwarded { id, term, result: Forwarding::Done });
                 }
-                // Another leader's entry has the place: ours is lost, for certain.
+                // Another leader's entry was committed at this index, so the proposal is definitely lost.
                 (_, _, origin) => self.on_lost(origin, out),
             }
         }
@@ -159,10 +159,10 @@ impl RaftKv {
         }
     }
 
-    /// Not done, and never will be: may be tried anew when the role next changes.
+    /// Handles a request that will never take effect. A local request is queued for a retry; a forwarded request gets `NotLeader`.
     pub(super) fn on_lost(&mut self, origin: Origin, out: &mut Effects<Self>) {
         match origin {
-            Origin::Own => {} // the next leader initialises the cluster
+            Origin::Own => {} // The next leader will initialise the cluster.
             Origin::Local(id) => {
                 if let Some(request) = self.requests.get_mut(&id) {
                     request.stage = Stage::Waiting { after: None };

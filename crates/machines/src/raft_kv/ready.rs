@@ -1,9 +1,10 @@
-//! When a cluster begins to keep the names of clients that it forgets.
+//! Initialises the cluster, and upgrades old clusters so that they keep the names of clients whose sessions were evicted.
 //!
-//! A new cluster does so from its first command on. One that an older netbelt initialised begins when its leader has
-//! heard from every member that it knows how: the others would end at the command that says so. Until then all nodes, old
-//! and new, do what the old ones do. A follower says it by forwarding that very command, which an old leader cannot decode
-//! and ignores.
+//! A new cluster keeps these names from its first command on. A cluster that an older netbelt initialised needs an upgrade command, which
+//! would crash any member that still runs the older version. So the leader proposes the command only after every member has reported that
+//! it is ready. Until then, all nodes behave like the older version.
+//!
+//! A follower reports that it is ready by forwarding the upgrade command itself. An old leader cannot decode the command and ignores it.
 
 use super::message::{Message, RequestId};
 use super::node::{Origin, RaftKv, Ready};
@@ -12,11 +13,11 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 use crate::raft::{RoleName, Term};
 
-/// A follower says it again after so many entries, lest it was lost.
+/// A follower repeats its readiness report after this number of entries, in case the report was lost.
 const AGAIN: u64 = 256;
 
 impl RaftKv {
-    /// Whether a follower that applies this entry is to tell that it is ready: once for each leader, and now and then.
+    /// Returns true if a follower should report its readiness after applying this entry: once per new leader, and then periodically.
     pub(super) const fn is_time_to_tell(index: u64, is_noop: bool) -> bool {
         is_noop || index.is_multiple_of(AGAIN)
     }
@@ -29,7 +30,7 @@ impl RaftKv {
         }
     }
 
-    /// A follower says that it is ready.
+    /// Records that a follower is ready for the upgrade. Proposes the upgrade once all members are ready.
     pub(super) fn on_ready(&mut self, now: Time, node: NodeId, term: Term, out: &mut Effects<Self>) {
         if term == self.raft.hard_state().current_term && self.raft.role() == RoleName::Leader && self.is_behind() {
             self.ready_in(term).members.insert(node);
@@ -39,7 +40,7 @@ impl RaftKv {
         }
     }
 
-    /// Whether this leader is to give the cluster its id, or to have it keep forgotten names.
+    /// Returns true if this leader should propose `InitCluster`, either to assign the cluster id or to upgrade an old cluster.
     pub(super) fn is_to_init_cluster(&mut self) -> bool {
         self.ready_in(self.raft.hard_state().current_term);
         self.state.cluster().is_none() || (self.is_behind() && self.all_are_ready())
@@ -51,11 +52,11 @@ impl RaftKv {
     }
 
     fn init_request(&self) -> SessionRequest {
-        let cluster = self.raft.config().boot_nonce; // a random number that nobody else has
+        let cluster = self.raft.config().boot_nonce; // The nonce is random, so it serves as a unique cluster id.
         SessionRequest::once(Operation::InitCluster { cluster, keep_forgotten: true })
     }
 
-    /// Whether an older netbelt has initialised the cluster.
+    /// Returns true if an older netbelt initialised the cluster and the cluster has not been upgraded.
     fn is_behind(&self) -> bool {
         self.state.cluster().is_some() && !self.state.sessions().keeps_forgotten()
     }

@@ -1,4 +1,4 @@
-//! A node from its records.
+//! Recovers a node from its records.
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -11,57 +11,57 @@ use crate::kv::snapshot::SnapshotError;
 use crate::kv::state::State;
 use crate::raft::{self, Config, ConfigError, Raft, Record, Recovered};
 
-/// A node from its records, oldest first.
+/// Rebuilds a node by replaying its records, oldest first.
 ///
-/// Of the snapshots among them it keeps the parts of one only: there is rarely a second one that is whole, since the log then
-/// begins with that, but often one that was being written when the node ended.
+/// Only one snapshot is kept in memory, by default the first. A second complete snapshot is rare, because older records are deleted when a
+/// snapshot completes. An incomplete second snapshot is common: the node may have stopped while writing it.
 #[derive(Debug)]
 pub struct Recovery {
     raft: raft::Recovery,
     state: State,
-    /// The number of the snapshot whose parts are kept, from 1, and how many have begun.
+    /// Sequence number of the snapshot to restore, starting at 1.
     kept: usize,
     begun: usize,
     parts: Vec<Bytes>,
-    /// Bytes of the snapshot that is kept.
+    /// Size of the snapshot to restore.
     bytes: u64,
-    /// The number of the latest snapshot that is whole.
+    /// Sequence number of the latest complete snapshot.
     whole: Option<usize>,
 }
 
-/// Records that make no node.
+/// The reason why a node cannot be recovered from its records.
 #[derive(Debug, Error)]
 pub enum RecoverError {
-    /// Raft does not take them.
+    /// Raft rejected the records or the settings.
     #[error("{0}")]
     Raft(#[from] ConfigError),
-    /// A snapshot among them is not understood.
+    /// A snapshot in the records cannot be decoded.
     #[error("the snapshot in the log: {0}")]
     Snapshot(#[from] SnapshotError),
 }
 
 impl Recovery {
-    /// Before the first record, in a cluster that began with the members `initial`. Keeps the parts of the first snapshot.
+    /// Starts a recovery that restores the first snapshot in the records. `initial` holds the founding members of the cluster.
     pub fn new(initial: raft::Configuration) -> Self {
         let raft = raft::Recovery::new(initial);
         Self { raft, state: State::default(), kept: 1, begun: 0, parts: Vec::new(), bytes: 0, whole: None }
     }
 
-    /// The same, for the parts of the snapshot that [`Recovery::lacks`].
+    /// Starts a second pass, which restores the snapshot whose number [`Recovery::lacks`] returned.
     pub fn keeping(initial: raft::Configuration, snapshot: usize) -> Self {
         Self { kept: snapshot, ..Self::new(initial) }
     }
 
-    /// The next record.
+    /// Replays the next record.
     ///
     /// # Errors
-    /// When it is of a snapshot of another format, or none. The recovery is of no use after that.
+    /// Fails if the record completes a snapshot that is damaged or has an unknown format. The recovery cannot continue after an error.
     pub fn push(&mut self, record: Record) -> Result<(), SnapshotError> {
         match self.raft.push(record) {
             Recovered::Nothing => {}
             Recovered::Begun => {
                 self.begun += 1;
-                self.parts.clear(); // of one that did not get whole
+                self.parts.clear(); // Discard the chunks of an incomplete snapshot.
             }
             Recovered::Chunk(data) => {
                 if self.begun == self.kept {
@@ -81,19 +81,19 @@ impl Recovery {
         Ok(())
     }
 
-    /// After the last record: the number of the snapshot that the node needs, if its parts were not kept. Then all records
-    /// are to be read once more.
+    /// Returns the number of the latest complete snapshot if this pass did not restore it. The caller must then replay all records again
+    /// with `keeping`. Call this after the last record.
     pub fn lacks(&self) -> Option<usize> {
         self.whole.filter(|whole| *whole != self.kept)
     }
 
-    /// The node, which writes a snapshot every so many applied bytes.
+    /// Returns the recovered node, which writes a snapshot after at least `snapshot_every` applied bytes.
     ///
     /// # Panics
-    /// When it [lacks](Recovery::lacks) a snapshot.
+    /// Panics if [`Recovery::lacks`] returns a snapshot number.
     ///
     /// # Errors
-    /// When the records are not those of a whole log, or `config` cannot work.
+    /// Fails if the records do not form a complete log, or if `config` is invalid.
     pub fn finish(self, config: Config, snapshot_every: u64) -> Result<RaftKv, RecoverError> {
         assert_eq!(self.lacks(), None, "the state is another snapshot");
         let raft = Raft::recovered(config, self.raft)?;
@@ -103,11 +103,11 @@ impl Recovery {
 }
 
 impl RaftKv {
-    /// What the state is once all entries of the log up to `through` have been carried out, committed or not: for those who
-    /// have lost whoever could tell. The node is not to be used any more.
+    /// Applies all entries up to `through`, even uncommitted ones, and returns the resulting state. This rescues the data of a cluster that
+    /// has lost its majority and so cannot determine which entries are committed.
     ///
     /// # Errors
-    /// When an entry is not understood.
+    /// Fails if an entry cannot be decoded.
     pub fn into_state(self, through: raft::Index) -> Result<State, DecodeError> {
         let Self { raft, mut state, .. } = self;
         for entry in raft.log().between(raft.last_applied(), through.max(raft.last_applied())) {
@@ -118,10 +118,10 @@ impl RaftKv {
         Ok(state)
     }
 
-    /// A node from all its records at once.
+    /// Recovers a node from all its records, with a second pass if necessary.
     ///
     /// # Errors
-    /// Those of [`Recovery`].
+    /// Fails for the same reasons as the methods of [`Recovery`].
     pub fn recover(
         config: Config,
         snapshot_every: u64,

@@ -1,4 +1,4 @@
-//! The requests of this node's application: taken, handed to Raft or to the leader, answered in time.
+//! Handles local requests: accepts them, passes them to Raft or to the leader, and responds by their deadline.
 
 use super::message::{Administration, Answer, Ask, Command, Event, Message, RequestError, RequestId};
 use super::node::{Origin, RaftKv, Request, Stage, Work};
@@ -8,7 +8,7 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Time};
 use crate::raft::{self, Refusal, Term};
 
-/// A request on its way in.
+/// Accepting and submitting requests.
 impl RaftKv {
     pub(super) fn on_request(&mut self, now: Time, command: Command, out: &mut Effects<Self>) {
         let Command { id, ask, timeout } = command;
@@ -47,13 +47,13 @@ impl RaftKv {
         self.submit(now, id, out);
     }
 
-    /// What Raft still has in hand counts, too, although whoever asked for it may have gone.
+    /// Returns true if too many requests are pending. Requests that have timed out still count while they are pending in Raft.
     pub(super) fn is_overloaded(&self) -> bool {
         self.requests.len().max(self.tickets.len() + self.proposed.len()) >= MAX_REQUESTS
     }
 
-    /// Behind a disk that stands still, or a majority whose disks do, writes would pile up without end: whoever asks is answered when
-    /// his time is up, and asks for the next one.
+    /// Returns false if the node is overloaded, its disk has stalled, or too many bytes are uncommitted. Without the last two checks,
+    /// writes would pile up behind a stalled disk, because clients time out and then send new writes.
     pub(super) fn takes_writes(&self, now: Time) -> bool {
         !self.is_overloaded()
             && !self.raft.disk_stands_still(now)
@@ -67,7 +67,7 @@ impl RaftKv {
         }
     }
 
-    /// Takes a waiting request one step further, if the leader it waits for is known.
+    /// Passes a waiting request to Raft or forwards it to the leader. Does nothing if no suitable leader is known.
     pub(super) fn submit(&mut self, now: Time, id: RequestId, out: &mut Effects<Self>) {
         let term = self.raft.hard_state().current_term;
         let Some(leader) = self.raft.leader() else { return };
@@ -123,9 +123,9 @@ impl RaftKv {
     }
 }
 
-/// A request on its way out.
+/// Completing, retrying and timing out requests.
 impl RaftKv {
-    /// Answers the requests whose time is up, tries those that wait, and closes the views that nobody reads any more.
+    /// Fails expired requests, retries waiting requests, and closes expired backup views.
     pub(super) fn on_deadline(&mut self, now: Time, out: &mut Effects<Self>) {
         let requests = self.requests.iter().map(|(id, request)| (*id, request.deadline));
         for id in self.deadlines.take_due(now, requests, out) {
@@ -139,23 +139,23 @@ impl RaftKv {
         self.deadlines.rearm(now, requests.chain(self.snapshots.backups.values().copied()), out);
     }
 
-    /// Its time is up.
+    /// Fails a request whose deadline has passed.
     pub(super) fn give_up(&mut self, id: RequestId, out: &mut Effects<Self>) {
         let Some(request) = self.requests.get(&id) else { return };
         let error = match request.stage {
             Stage::Waiting { .. } => RequestError::NoLeader,
-            // A proposal that is still in Raft's hands may get its place in the log any moment.
+            // Only a read fails with `TooLate`, because Raft may still append a queued write to the log.
             Stage::InRaft if !request.is_write() => RequestError::TooLate,
             Stage::InRaft | Stage::Proposed | Stage::Forwarded(_) => RequestError::OutcomeUnknown,
         };
         self.refuse(id, error, out);
     }
 
-    /// The leader that was given a write is gone. Whether it has replicated the write, nobody here can tell.
-    /// What was proposed here while this node led will tell by itself, but only once the new leader commits.
+    /// Resolves or retries the requests that were given to an earlier leader, whose outcome this node cannot know. Writes without a session
+    /// that this node proposed itself stay pending, because the new leader's commits will reveal their outcome.
     pub(super) fn give_up_forwarded(&mut self, term: Term, leader: Option<NodeId>, out: &mut Effects<Self>) {
         if leader.is_none() {
-            return; // it may come back, and answer
+            return; // The old leader may still come back and respond.
         }
         let is_other = leader != Some(self.raft.config().id);
         let lost = |request: &Request| match request.stage {
@@ -166,7 +166,7 @@ impl RaftKv {
         let ids: Vec<_> = self.requests.iter().filter(|(_, request)| lost(request)).map(|(id, _)| *id).collect();
         for id in ids {
             match (&self.requests[&id].work, leader) {
-                // A leader that was asked to go has gone. Whoever leads now was wanted, or nobody in particular was.
+                // The leader has changed. The transfer succeeded if it named the new leader, or named no successor.
                 (Work::Administer(Administration::Transfer(to)), Some(leader)) => {
                     let taken_over = to.is_none_or(|to| to == leader);
                     let refused = RequestError::Refused(Refusal::NotTakenOver);
@@ -177,7 +177,7 @@ impl RaftKv {
         }
     }
 
-    /// Nobody can tell whether a write was done, or will be. With a session, it may be tried again.
+    /// Handles a write whose outcome is unknown. Retries the write if it has a session, and fails it otherwise.
     pub(super) fn outcome_unknown(&mut self, id: RequestId, out: &mut Effects<Self>) {
         match self.requests.get_mut(&id) {
             Some(request) if request.has_session() => {
@@ -189,12 +189,13 @@ impl RaftKv {
         }
     }
 
-    /// Raft tells of losses in the middle of its effects, when a leader may already be known.
+    /// Schedules a retry of the waiting requests. Raft may report a lost request when the new leader is already known, so the retry cannot
+    /// wait for the next role change.
     pub(super) fn look_again_soon(&mut self, out: &mut Effects<Self>) {
         self.deadlines.ring_soon(out);
     }
 
-    /// Answers that nothing was done, unless an earlier try may have succeeded.
+    /// Fails the request with `error`, or with `OutcomeUnknown` if an earlier attempt may have succeeded.
     pub(super) fn refuse(&mut self, id: RequestId, error: RequestError, out: &mut Effects<Self>) {
         let may_be_done = self.requests.get(&id).is_some_and(|request| request.may_be_done);
         self.answer(id, Err(if may_be_done { RequestError::OutcomeUnknown } else { error }), out);
@@ -203,7 +204,7 @@ impl RaftKv {
     pub(super) fn answer(&mut self, id: RequestId, answer: Result<Answer, RequestError>, out: &mut Effects<Self>) {
         let Some(request) = self.requests.remove(&id) else { return };
         let is_forgotten = matches!(&answer, Ok(Answer::Written(Outcome::Forgotten | Outcome::NameForgotten)));
-        // It did not come in time to be remembered, and an earlier try may have.
+        // The cluster has forgotten this session request, so it cannot determine whether an earlier attempt succeeded.
         let answer = if is_forgotten && request.may_be_done { Err(RequestError::OutcomeUnknown) } else { answer };
         if answer.as_ref().is_err_and(|error| error.rests_on_nothing()) {
             out.emit_at_once(Event::Answered { id, answer });

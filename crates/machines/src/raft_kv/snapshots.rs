@@ -1,8 +1,9 @@
-//! The snapshots of a node: its own, those it sends and receives, and backups.
+//! The state of a node's snapshots: local snapshots, snapshots that it sends or receives, and backups.
 //!
-//! All are read off [views](crate::kv::view) of the state, a chunk at a time between other inputs, so that writes go on.
-//! A node writes one of its own when so many bytes have been applied since the last: a number that is given, but at least
-//! half of what the last snapshot had, so that a large state is not written over and over for a few changes.
+//! Snapshots are read from [views](crate::kv::view) of the state, one chunk at a time, so that writes can continue in between.
+//!
+//! A node writes a local snapshot after it has applied a configured number of bytes. The threshold is at least half the size of the
+//! previous snapshot, so that a large state is not rewritten for only a few changes.
 
 use std::collections::BTreeMap;
 
@@ -17,49 +18,49 @@ use crate::node_id::NodeId;
 use crate::protocol::Time;
 use crate::raft::{InstallSnapshot, Term};
 
-/// What a node has in hand of snapshots.
+/// The snapshots in progress, and the counters that trigger the next local snapshot.
 #[derive(Debug)]
 pub(super) struct Snapshots {
-    /// Bytes applied between two of its own.
+    /// Minimum number of bytes to apply between two local snapshots.
     pub(super) every: u64,
     pub(super) applied: u64,
-    /// Bytes of the latest one.
+    /// Size of the latest snapshot.
     pub(super) latest: u64,
     pub(super) own: Option<Own>,
-    /// Those on their way to followers.
+    /// Snapshots that are being sent to followers.
     pub(super) installs: BTreeMap<NodeId, Install>,
-    /// The one on its way from the leader.
+    /// The snapshot that is being received from the leader.
     pub(super) incoming: Option<Incoming>,
-    /// In which term one was refused last.
+    /// The last term in which this node rejected a snapshot from the leader.
     pub(super) refused: Option<Term>,
-    /// Views that backups read, and when they are closed unless they are read again.
+    /// The open backup views, each with the time at which it expires unless it is read again.
     pub(super) backups: BTreeMap<ViewId, Time>,
 }
 
-/// A snapshot being written into the log.
+/// A local snapshot that is being written to the log.
 #[derive(Debug)]
 pub(super) struct Own {
     pub(super) view: ViewId,
     pub(super) bytes: u64,
-    /// Who asked for it.
+    /// Requests that wait for this snapshot to complete.
     pub(super) waiting: Vec<RequestId>,
 }
 
 #[derive(Debug)]
 pub(super) struct Install {
     pub(super) view: ViewId,
-    /// The part to be offered next, and its data, read ahead to know which part is the last.
+    /// Number of the next chunk to send. `data` holds that chunk, which is read ahead to detect the end of the snapshot.
     pub(super) number: u64,
     pub(super) data: Option<Bytes>,
 }
 
-/// What came of the leader's snapshot.
+/// The part of the leader's snapshot that has been received so far.
 #[derive(Debug, Default)]
 pub(super) struct Incoming {
     pub(super) parts: u64,
     pub(super) bytes: u64,
     pub(super) restorer: Restorer,
-    /// What its last part made of it.
+    /// The restored state, available after the final chunk.
     pub(super) state: Option<State>,
 }
 
@@ -89,7 +90,7 @@ impl Snapshots {
         }
     }
 
-    /// A command of `size` bytes has been applied.
+    /// Counts an applied command of `size` bytes towards the next snapshot.
     pub(super) const fn applied(&mut self, size: usize) {
         self.applied += size as u64;
     }

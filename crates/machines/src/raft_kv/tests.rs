@@ -13,7 +13,7 @@ use crate::raft::{Ballot, Body, Config, Entry, HardState, Index, Payload, Positi
 
 const LIFE: u64 = 77;
 
-/// Node n1 of three, elected by n2 in term 2; term 1 was in an earlier life.
+/// Returns n1 as the leader of term 2 in a cluster of three. The node was restarted in term 1.
 fn leader() -> RaftKv {
     let hard_state = HardState { current_term: Term(1), voted_for: None };
     let config = Config::new(NodeId::numbered(1), LIFE, (1..=3).map(NodeId::numbered));
@@ -57,10 +57,10 @@ fn entries(node: &mut RaftKv) -> usize {
     node.raft().log().len()
 }
 
-/// Seed 974 of the simulation: the first copy was taken; the second came after the leader had stepped down, was
-/// refused, and the client was told that nothing had been done. The write took effect later.
+/// The duplicate arrives after the leader has stepped down. A rejection would report a failure to the client, although the first copy can
+/// still be committed (simulation seed 974).
 #[test]
-fn a_repeated_forward_is_not_refused_when_the_first_copy_was_taken() {
+fn duplicate_of_accepted_forward_is_ignored_not_rejected() {
     let mut node = leader();
     hear(&mut node, forward(7, 2));
     assert_eq!(entries(&mut node), 2, "the leader's own and the forwarded one");
@@ -74,15 +74,15 @@ fn a_repeated_forward_is_not_refused_when_the_first_copy_was_taken() {
 }
 
 #[test]
-fn a_forward_of_an_earlier_life_is_not_refused_because_nobody_knows() {
+fn forward_for_term_before_restart_is_ignored_not_rejected() {
     let mut node = leader();
     assert!(hear(&mut node, forward(7, 1)).is_empty());
     assert_eq!(hear(&mut node, forward(7, 9)), refusal(7, 9));
 }
 
-/// A cluster of one was told that its entry is committed before it was told where it had been put.
+/// A sole voter commits immediately, so Raft must report `Proposed` before `Committed`.
 #[test]
-fn alone_a_node_answers_a_write() {
+fn single_node_cluster_responds_to_write() {
     let config = Config::new(NodeId::numbered(1), 0, [NodeId::numbered(1)]);
     let mut node = RaftKv::recover(config, u64::MAX, []).unwrap();
     step(&mut node, Input::Started);
@@ -96,9 +96,9 @@ fn alone_a_node_answers_a_write() {
     assert!(answered && node.requests_in_hand() == 0);
 }
 
-/// A leader that gets no answer from the others in time is a leader all the same.
+/// The error must not be `NoLeader`, because the node is still the leader.
 #[test]
-fn a_read_that_no_majority_confirms_in_time_is_not_told_that_there_is_no_leader() {
+fn unconfirmed_read_fails_with_too_late_error() {
     let mut node = leader();
     let ask = Ask::Read(Query::Version);
     step(&mut node, Input::Requested(Command { id: RequestId(1), ask, timeout: Duration::from_millis(1) }));
@@ -110,9 +110,9 @@ fn a_read_that_no_majority_confirms_in_time_is_not_told_that_there_is_no_leader(
     assert_eq!(answers.collect::<Vec<_>>(), [Err(RequestError::TooLate)]);
 }
 
-/// A crash after the end of a snapshot, and before the log began with it.
+/// Two complete snapshots remain if the node crashes after the second one ends, but before the older records are deleted.
 #[test]
-fn of_two_whole_snapshots_in_the_log_the_second_is_the_state() {
+fn recovery_uses_later_of_two_complete_snapshots() {
     let mut node = leader();
     let mut records = vec![Record::HardState(node.raft().hard_state())];
     let mut persist = |node: &mut RaftKv, input| {
@@ -141,7 +141,7 @@ fn of_two_whole_snapshots_in_the_log_the_second_is_the_state() {
 }
 
 #[test]
-fn a_forwarded_command_that_cannot_be_decoded_reaches_no_log() {
+fn undecodable_forwarded_command_is_not_appended() {
     let mut node = leader();
     let rubbish = Message::Forward { id: RequestId(1), term: Term(2), request: Bytes::from_static(b"rubbish") };
     assert!(hear(&mut node, rubbish).is_empty());
@@ -149,7 +149,7 @@ fn a_forwarded_command_that_cannot_be_decoded_reaches_no_log() {
 }
 
 #[test]
-fn forwards_that_are_forgotten_count_as_taken() {
+fn evicted_forward_ids_still_count_as_seen() {
     let mut seen = ForwardsSeen::since(Term(0));
     let node = NodeId::numbered(2);
     for id in 0..=MAX_REQUESTS as u64 {
@@ -160,7 +160,7 @@ fn forwards_that_are_forgotten_count_as_taken() {
     assert!(!seen.may_have_taken(Term(2), node, RequestId(5)), "a new term begins anew");
 }
 
-/// Lets n2 acknowledge all that n1 has.
+/// Delivers an acknowledgement from n2 for the node's whole log.
 fn acknowledge(node: &mut RaftKv, term: u64) -> Vec<Message> {
     let index = node.raft().log().last().index;
     let body = Body::Appended { round: raft::Round::default(), outcome: raft::AppendOutcome::Matched(index) };
@@ -168,7 +168,7 @@ fn acknowledge(node: &mut RaftKv, term: u64) -> Vec<Message> {
 }
 
 #[test]
-fn the_first_leader_founds_the_cluster_and_later_ones_leave_its_id_alone() {
+fn cluster_id_is_set_by_first_leader_and_never_changes() {
     let mut node = leader();
     assert_eq!(node.state().cluster(), None);
     acknowledge(&mut node, 2);
@@ -182,9 +182,9 @@ fn the_first_leader_founds_the_cluster_and_later_ones_leave_its_id_alone() {
     assert_eq!(outcome, Outcome::ClusterInitialized { cluster: LIFE });
 }
 
-/// A new leader among nodes of an older netbelt, which would end at the command that begins it.
+/// The upgrade command would crash any member that still runs an older netbelt.
 #[test]
-fn a_cluster_of_an_older_netbelt_keeps_forgotten_names_once_every_member_knows_how() {
+fn old_cluster_is_upgraded_once_all_members_are_ready() {
     let mut node = leader();
     node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }));
     acknowledge(&mut node, 2);
@@ -205,9 +205,9 @@ fn a_cluster_of_an_older_netbelt_keeps_forgotten_names_once_every_member_knows_h
     assert_eq!(node.state().cluster(), Some(5));
 }
 
-/// What a newer netbelt may say with it is its own affair.
+/// The leader checks only the first bytes, so that a newer netbelt can change the rest of the report.
 #[test]
-fn who_is_ready_is_told_by_how_the_request_begins() {
+fn readiness_report_is_recognised_by_its_prefix() {
     let mut node = leader();
     node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }));
     acknowledge(&mut node, 2);
@@ -222,7 +222,7 @@ fn who_is_ready_is_told_by_how_the_request_begins() {
 }
 
 #[test]
-fn a_follower_in_a_cluster_of_an_older_netbelt_tells_its_leader_that_it_is_ready() {
+fn follower_in_old_cluster_reports_upgrade_readiness() {
     for (keep_forgotten, told) in [(false, 1), (true, 0)] {
         let mut node = leader();
         node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten }));
@@ -244,9 +244,9 @@ fn heartbeat(term: u64) -> Message {
     Message::Raft(raft::Message { term: Term(term), body: Body::Append(append) })
 }
 
-/// A peer that answered something else than it was asked brought down whoever waited.
+/// A response of the wrong kind from a faulty peer must not crash the caller that waits for the result.
 #[test]
-fn an_answer_of_another_kind_than_what_was_forwarded_is_passed_over() {
+fn response_of_wrong_kind_to_forwarded_request_is_ignored() {
     let set = Forwarding::Applied(Outcome::Set { version: 1 });
     let deleted = Forwarding::Applied(Outcome::Deleted { existed: true });
     let named = SessionId { client: Bytes::from_static(b"c"), sequence: 1 };
@@ -276,7 +276,7 @@ fn an_answer_of_another_kind_than_what_was_forwarded_is_passed_over() {
 }
 
 #[test]
-fn a_write_whose_leader_is_gone_is_tried_with_the_next_one_if_it_has_a_session() {
+fn write_is_retried_with_new_leader_only_if_it_has_session() {
     let session = SessionId { client: Bytes::from_static(b"c"), sequence: 1 };
     let expected = [(Some(session), Some(4)), (None, None)];
     for (session, sent_again_in) in expected {
@@ -310,7 +310,7 @@ fn a_write_whose_leader_is_gone_is_tried_with_the_next_one_if_it_has_a_session()
     }
 }
 
-/// A follower that hears the parts of a snapshot, and what it makes durable.
+/// A follower that receives snapshot chunks, with the records that it has persisted.
 struct Straggler {
     node: RaftKv,
     records: Vec<Record>,
@@ -324,7 +324,7 @@ impl Straggler {
         Self { node, records: Vec::new(), refused: Vec::new() }
     }
 
-    /// Whether it answered.
+    /// Delivers one snapshot chunk. Returns true if the follower responded.
     fn install(&mut self, term: u64, number: u64, data: &Bytes, done: bool) -> bool {
         let last = Position { term: Term(1), index: Index(9) };
         let configuration = raft::Configuration::of_voters((1..=3).map(NodeId::numbered));
@@ -337,13 +337,13 @@ impl Straggler {
         !did.sent.is_empty()
     }
 
-    /// What a restart makes of it.
+    /// Returns the node that recovery builds from the persisted records.
     fn restarted(&self) -> RaftKv {
         RaftKv::recover(self.node.raft().config().clone(), u64::MAX, self.records.iter().cloned()).unwrap()
     }
 }
 
-/// The parts of a state that takes several.
+/// Returns the chunks of a snapshot that is large enough to need at least three.
 fn parts() -> Vec<Bytes> {
     let mut state = State::default();
     for number in 0..20 {
@@ -356,9 +356,8 @@ fn parts() -> Vec<Bytes> {
     parts
 }
 
-/// A part that could not be read ended the node.
 #[test]
-fn a_damaged_part_of_a_snapshot_is_refused_and_the_node_goes_on_as_it_was() {
+fn damaged_snapshot_chunk_is_rejected_and_state_is_unchanged() {
     let parts = parts();
     let last = parts.len() as u64 - 1;
     let whole = |straggler: &mut Straggler, term| {
@@ -380,7 +379,7 @@ fn a_damaged_part_of_a_snapshot_is_refused_and_the_node_goes_on_as_it_was() {
         assert_eq!(straggler.refused.len(), 1);
         assert!(!straggler.node.raft().is_taking_snapshot());
 
-        // The leader tries again and again, but nothing more reaches the log, and it is told once.
+        // The leader's retries add nothing to the log, and the rejection is reported only once.
         assert!(!straggler.install(2, bad_one, bad, done));
         assert!(!straggler.install(2, 0, &parts[0], false));
         let kept = straggler.records[before..].iter().filter(|record| !matches!(record, Record::HardState(_)));
@@ -389,7 +388,7 @@ fn a_damaged_part_of_a_snapshot_is_refused_and_the_node_goes_on_as_it_was() {
         assert_eq!((restarted.store().len(), restarted.raft().last_applied()), (0, Index(0)));
         assert_eq!((straggler.node.store().len(), straggler.node.raft().last_applied()), (0, Index(0)));
 
-        whole(&mut straggler, 3); // another leader's
+        whole(&mut straggler, 3); // A valid snapshot in a later term is accepted.
         let mut straggler =
             Straggler { node: restarted, records: straggler.records[..before].to_vec(), refused: Vec::new() };
         whole(&mut straggler, 3);

@@ -1,4 +1,4 @@
-//! The messages between key-value nodes as bytes: Raft's own as Raft writes them, and those of this room.
+//! The binary encoding of the messages between key-value nodes. Raft messages keep their own encoding.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -9,12 +9,11 @@ use crate::raft::wire::{node_id, refusal_byte, take_refusal};
 use crate::raft::{self, Change, Term};
 use crate::wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
 
-/// The number of what these nodes speak. It counts up when what a node says would not be understood, or be misunderstood, by one
-/// that runs an earlier netbelt.
+/// Version of the protocol between nodes. Increment it when an older netbelt would reject or misinterpret a message.
 pub const PROTOCOL: u32 = 2;
 
 mod tag {
-    //! The first byte of a message that is not Raft's.
+    //! The first byte of each message that is not a Raft message.
     pub(super) const FORWARD: u8 = 7;
     pub(super) const FORWARDED: u8 = 8;
     pub(super) const ADMINISTER: u8 = 12;

@@ -55,22 +55,22 @@ fn message() -> impl Strategy<Value = Message> {
 
 proptest! {
     #[test]
-    fn a_message_survives_its_encoding(message in message()) {
+    fn message_encoding_round_trips(message in message()) {
         prop_assert_eq!(Message::decode(encoded(&message)), Ok(message));
     }
 
     #[test]
-    fn arbitrary_bytes_are_refused_or_decoded_without_panic(bytes in bytes()) {
+    fn decoding_arbitrary_bytes_does_not_panic(bytes in bytes()) {
         if let Ok(message) = Message::decode(bytes.clone()) {
             prop_assert_eq!(encoded(&message), bytes.clone());
         }
     }
 
     #[test]
-    fn a_shortened_message_is_refused(message in message(), cut in any::<prop::sample::Index>()) {
+    fn truncated_message_is_rejected(message in message(), cut in any::<prop::sample::Index>()) {
         let whole = encoded(&message);
         let cut = cut.index(whole.len());
-        // A forwarded command is whatever is left, so its end cannot be told.
+        // The last field of these two messages has no length prefix, so truncation cannot be detected.
         if !matches!(message, Message::Forward { .. } | Message::Administer { .. }) {
             prop_assert!(Message::decode(whole.slice(..cut)).is_err());
         }
