@@ -33,7 +33,8 @@ impl RaftKv {
         let result = if !leads {
             Forwarding::NotLeader
         } else {
-            self.forwards.take(term, node, id); // Record the request even if it is rejected below, so that a duplicate cannot be accepted later.
+            // Record the request even if it is rejected below, so that a duplicate cannot be accepted later.
+            self.forwards.take(term, node, id);
             if self.takes_writes(now) {
                 return self.propose(now, Origin::Peer { node, id, term }, request, out);
             }
