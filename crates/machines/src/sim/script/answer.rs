@@ -1,70 +1,67 @@
-//! What commands come to.
+//! The results of script commands.
 
 use crate::sim::observe::Facts;
 use crate::sim::trace::Flight;
 
-/// A violation of what a protocol promises, or of a machine's own: the run is over.
+/// A violated property of the protocol, or a failed assertion in a machine. A violation ends the script.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Violation(pub String);
 
-/// What a command came to.
+/// The result of a script command.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer {
-    /// It is done.
+    /// The command succeeded.
     Done,
-    /// It is done, and this is to be told: the place of a proposal in the log, for one.
+    /// The command succeeded and has details to print, such as the log position of a proposal.
     Told(Facts),
-    /// So many messages were delivered, dropped, repeated or turned round.
+    /// Number of messages that the command delivered, dropped, duplicated or reordered.
     Moved(usize),
-    /// It is asked; the answer is among [`Script::take_late`](super::Script::take_late), now or later.
+    /// A request was submitted. [`Script::take_late`](super::Script::take_late) returns its response when the response has arrived.
     Asked,
-    /// It cannot be done now; the script goes on.
+    /// The command was rejected.
     Refused(Refusal),
-    /// Nodes, to be shown.
+    /// The node states to print.
     States(Vec<Facts>),
     /// Messages in flight, oldest first.
     Pending(Vec<Flight>),
-    /// Something else to be shown, a line each.
+    /// Other output to print, one line per element.
     Listed(Vec<Facts>),
-    /// Not all was as expected; this was not.
+    /// The fields of an `expect` command that did not match.
     Unmet(Vec<Unmet>),
 }
 
-/// Something that was not as expected.
+/// A field whose value differs from the expected value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unmet {
-    /// What.
     pub field: &'static str,
-    /// What it should be.
     pub expected: String,
-    /// What it is.
     pub found: String,
 }
 
-/// Why a command cannot be done.
+/// The reason why a command was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// There is no such node, or no cluster at all: the script is wrong.
+    /// The script is invalid, for example because it names a node that does not exist.
     #[error("{0}")]
     Mistake(String),
-    /// The node does not lead.
+    /// The node is not the leader.
     #[error("not leader")]
     NotLeader {
-        /// Who leads, as far as it knows.
+        /// The leader that the node knows, if any.
         leader: Option<usize>,
     },
-    /// The node has crashed, or the other way round.
+    /// The command is impossible in the current state, for example because the node is down or is already running.
     #[error("{0}")]
     NotNow(String),
 }
 
-/// What was asked earlier and is answered now.
+/// The response to an earlier request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Late {
-    /// Whether it was done.
+    /// True if the request succeeded.
     pub ok: bool,
-    /// The node that was asked, and its answer.
+    /// The number of the responding node and the details of the response.
     pub facts: Facts,
 }
 
@@ -73,17 +70,17 @@ pub struct Late {
 pub struct LostWrite {
     /// The write, the node that acknowledged it, and the nodes that kept it elsewhere.
     pub facts: Facts,
-    /// The same as a sentence.
+    /// A sentence that describes the lost write.
     pub text: String,
 }
 
 impl Answer {
-    /// What is asked of a node that has crashed.
+    /// Returns the rejection of a command for a node that is down.
     pub fn is_down(node: usize) -> Self {
         Self::not_now(format!("node {node} is down"))
     }
 
-    /// What cannot be done now.
+    /// Returns the rejection of a command that is impossible in the current state.
     pub const fn not_now(why: String) -> Self {
         Self::Refused(Refusal::NotNow(why))
     }

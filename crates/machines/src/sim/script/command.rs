@@ -1,4 +1,4 @@
-//! The lines of a script.
+//! Parses the commands of a script.
 
 use std::time::Duration;
 
@@ -6,64 +6,63 @@ use super::nodes::{Alarm, Field, Scripted};
 use super::words::{Link, MOST_NODES, Words};
 use crate::protocol::Protocol;
 
-/// One line, read.
+/// A parsed line of a script.
 pub enum Command<S: Scripted> {
-    /// A cluster of so many nodes.
+    /// Creates a cluster of `count` nodes.
     Nodes {
-        /// How many.
         count: usize,
-        /// What is unusual about all of them, or about one.
+        /// Node options, each with the number of its node, or with `None` if the option applies to all nodes.
         settings: Vec<(Option<usize>, S::Setting)>,
     },
-    /// A timer of a node runs out, now.
+    /// Expires a timer of a node immediately.
     Fire(usize, Alarm<<S::Machine as Protocol>::Timer>),
-    /// Virtual time passes, for all or for one.
+    /// Advances the clock of one node, or of all nodes.
     Elapse(Duration, Option<usize>),
-    /// The oldest messages of a link arrive; of one kind, or of all.
+    /// Delivers the given number of messages on a link, oldest first, optionally only messages of one type.
     Deliver(Link, Option<&'static str>, usize),
-    /// Messages arrive, oldest first, until none is in flight.
+    /// Delivers messages, oldest first, until no message is in flight.
     DeliverAll,
-    /// The oldest messages of a link are lost; of one kind, or of all.
+    /// Drops the given number of messages on a link, oldest first, optionally only messages of one type.
     Drop(Link, Option<&'static str>, usize),
-    /// All messages in flight are lost.
+    /// Drops all messages in flight.
     DropAll,
-    /// The oldest message of a link is sent a second time.
+    /// Duplicates the oldest message on a link.
     Dup(Link),
-    /// The messages of a link turn round: the newest arrives first.
+    /// Reverses the order of the messages on a link.
     Reorder(Link),
-    /// A link takes nothing.
+    /// Disconnects a link.
     Cut(Link),
-    /// A link works again.
+    /// Restores a disconnected link.
     Join(Link),
-    /// All links between these nodes and the others are cut.
+    /// Disconnects all links between the given nodes and the other nodes.
     Isolate(Vec<usize>),
-    /// All links work again.
+    /// Restores all links.
     Heal,
-    /// A node's disk makes nothing durable until `sync`.
+    /// Blocks all writes to a node's disk until the next `sync` command.
     HoldDisk(usize),
-    /// A held disk does its work.
+    /// Releases a held disk and completes its pending writes.
     Sync(usize),
-    /// A node stops, and loses what is not durable.
+    /// Crashes a node, which loses all state that is not durable.
     Crash(usize),
-    /// A node starts again from its disk, set up as before but for this.
+    /// Restarts a node from its disk. The given options override its previous settings.
     Restart(usize, Vec<S::Setting>),
-    /// A node loses its disk and starts as a new one.
+    /// Erases the disk of a node and restarts the node.
     Wipe(usize),
-    /// Shows one node or all.
+    /// Shows the state of one node, or of all nodes.
     State(Option<usize>),
     /// Shows the messages in flight.
     Pending,
-    /// What must be true of a node.
+    /// Checks that fields of a node have the given values.
     Expect(usize, Vec<(Field, String)>),
-    /// What only this protocol has.
+    /// A protocol-specific command.
     Own(S::Own),
 }
 
 impl<S: Scripted> Command<S> {
-    /// Reads a line; None when it is blank or a comment.
+    /// Parses a line. Returns `None` for a blank line or a comment.
     ///
     /// # Errors
-    /// Says what is wrong with it, and how it is written.
+    /// Returns a message that describes the mistake and shows the correct usage.
     pub fn parse(line: &str) -> Result<Option<Self>, String> {
         let comment = line.match_indices('#').find(|(at, _)| line[..*at].ends_with(char::is_whitespace) || *at == 0);
         let line = comment.map_or(line, |(at, _)| &line[..at]).trim();
@@ -101,7 +100,7 @@ impl<S: Scripted> Command<S> {
     }
 }
 
-/// How each command is written that every protocol has, but for [`Scripted::NODES`] and [`Scripted::FIRE`].
+/// Usage texts of the commands that all protocols share, except [`Scripted::NODES`] and [`Scripted::FIRE`].
 const USAGES: &[&str] = &[
     "elapse MS [N]",
     "deliver A B [TYPE] [COUNT] | deliver all",
@@ -139,7 +138,7 @@ fn no_command<S: Scripted>(name: &str) -> String {
     format!("unknown command '{name}'. The commands are {}", names.join(", "))
 }
 
-/// `3 prevote=off n2:maxappend=1`.
+/// Parses the arguments of the `nodes` command, such as `3 prevote=off n2:maxappend=1`.
 fn nodes<S: Scripted>(words: &mut Words<'_>) -> Result<Command<S>, String> {
     let count = words.count("a number of nodes from 1")?;
     if count > MOST_NODES {
@@ -163,10 +162,10 @@ fn nodes<S: Scripted>(words: &mut Words<'_>) -> Result<Command<S>, String> {
     Ok(Command::Nodes { count, settings })
 }
 
-/// The options that are left.
+/// Parses all remaining words as node options.
 ///
 /// # Errors
-/// Something there is no option.
+/// Fails if a word is not a valid option.
 pub fn settings<S: Scripted>(words: &mut Words<'_>) -> Result<Vec<S::Setting>, String> {
     let mut settings = Vec::new();
     while let Some(option) = words.optional(Words::word)? {
@@ -180,7 +179,7 @@ fn setting<S: Scripted>(words: &Words<'_>, option: &str) -> Result<S::Setting, S
     setting.ok_or_else(|| format!("unknown option '{option}'. The options are {} (usage: {})", S::OPTIONS, words.usage))
 }
 
-/// The next word, when it is a kind of message and no count.
+/// Consumes and returns the next word if it is a message type.
 fn kind<S: Scripted>(words: &mut Words<'_>) -> Option<&'static str> {
     let word = words.peek()?;
     let kind = S::MESSAGE_TYPES.iter().find(|kind| **kind == word)?;
@@ -199,7 +198,7 @@ fn alarm<S: Scripted>(words: &mut Words<'_>) -> Result<Alarm<<S::Machine as Prot
     S::alarm(word).ok_or_else(|| words.wrong(word, "a timer"))
 }
 
-/// `term=2 data=a b,c`: what begins no field is more of the value before.
+/// Parses the arguments of `expect`, such as `term=2 data=a b,c`. A word that starts no new field continues the previous text value.
 fn expectations<S: Scripted>(words: &mut Words<'_>) -> Result<Vec<(Field, String)>, String> {
     let mut fields: Vec<(Field, String)> = Vec::new();
     let known = |name: &str| S::FIELDS.iter().find(|field| field.name == name).copied();
@@ -226,14 +225,14 @@ mod tests {
     type Line = Command<RaftScript>;
 
     #[test]
-    fn blank_lines_and_comments_are_nothing() {
+    fn blank_lines_and_comments_are_skipped() {
         for line in ["", "   ", "# nodes 3", "  # fire"] {
             assert!(matches!(Line::parse(line), Ok(None)));
         }
     }
 
     #[test]
-    fn every_usage_has_a_command() {
+    fn every_usage_text_parses_as_command() {
         for usage in usages::<RaftScript>() {
             for form in usage.split(" | ") {
                 let line = form
@@ -260,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_keeps_its_spaces() {
+    fn proposal_text_keeps_inner_spaces() {
         let Ok(Some(Command::Own(proposal))) = Line::parse(" propose 2  set x#1  to 1  # a comment") else {
             panic!("it is one");
         };
@@ -269,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_are_known_by_number_or_name_and_a_value_keeps_its_spaces() {
+    fn parser_accepts_node_names_and_values_with_spaces() {
         let Ok(Some(Command::Expect(2, fields))) = Line::parse("expect n2 data=set x 1,y term=1") else {
             panic!("it is expected of n2");
         };
@@ -280,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_names_the_word_and_shows_how_it_is_written() {
+    fn parse_error_names_bad_word_and_shows_usage() {
         for (line, said) in [
             ("frie 1", "unknown command 'frie'"),
             ("fire 1 lunch", "'lunch' is not a timer (usage: fire N election|heartbeat)"),

@@ -1,14 +1,14 @@
-//! Bare nodes of any protocol that do what a script says, one command at a time, and nothing by chance.
+//! Runs the machines of any protocol under the control of a script, one command at a time and without random faults.
 //!
-//! Messages wait until they are delivered. A disk is done at once, unless it is held. Time stands still until it elapses,
-//! and each node has a clock of its own. What must hold is checked after each command.
+//! Messages stay in flight until the script delivers them. Disk writes complete immediately, unless the script holds the disk. Each node
+//! has its own clock, which advances only on command. The invariants are checked after each command.
 //!
-//! What can be seen of a node is what a machine shows that writes its disk synchronously and happens to be slow: with a
-//! held disk, it neither speaks nor decides on the strength of what is not durable.
+//! From the outside, a node behaves like a slow machine with synchronous disk writes. While its disk is held, the node shows no message or
+//! decision that depends on records that are not durable.
 //!
-//! - `words`: a line's words, `command`: the lines, `answer`: what they come to, `play`: from one to the other;
-//! - `nodes`: the trait [`Scripted`], by which a protocol joins in, its nodes, and what happens among them;
-//! - `network`: messages in flight, `recorder`: the trace.
+//! - `words` and `command` parse a line, `play` executes the command, and `answer` defines its result;
+//! - `nodes`: the trait [`Scripted`], which each protocol implements, and the simulated nodes;
+//! - `network`: the messages in flight; `recorder`: the trace.
 
 mod answer;
 mod command;

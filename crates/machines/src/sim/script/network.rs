@@ -1,4 +1,4 @@
-//! Messages in flight, in the order of sending, and what a script does with them.
+//! The network of a script: holds the messages in flight until the script delivers or drops them.
 
 use std::collections::BTreeSet;
 
@@ -7,16 +7,16 @@ use super::words::Link;
 use crate::sim::observe::Observable;
 use crate::sim::trace::{Flight, Loss, What};
 
-/// A message on its way.
+/// A message in flight.
 pub(super) struct Sent<P: Observable> {
     id: u64,
     pub(super) link: Link,
     pub(super) message: P::Message,
 }
 
-/// All of them, and the links that take nothing.
+/// The messages in flight and the disconnected links.
 pub(super) struct Network<P: Observable> {
-    /// In the order of sending.
+    /// Messages in the order in which they were sent.
     in_flight: Vec<Sent<P>>,
     cuts: BTreeSet<Link>,
     latest: u64,
@@ -42,24 +42,24 @@ impl<P: Observable> Network<P> {
         self.cuts.contains(&link)
     }
 
-    /// The links that are cut.
+    /// Returns the disconnected links.
     pub(super) const fn cuts(&self) -> &BTreeSet<Link> {
         &self.cuts
     }
 
-    /// The messages, oldest first.
+    /// Returns the messages in flight, oldest first.
     pub(super) fn in_flight(&self) -> &[Sent<P>] {
         &self.in_flight
     }
 
-    /// Takes the oldest message out, of one link or of all, of those that are meant.
+    /// Removes and returns the oldest message that matches `filter`. If `link` is given, considers only messages on that link.
     pub(super) fn take(&mut self, link: Option<Link>, is_meant: impl Fn(&P::Message) -> bool) -> Option<Sent<P>> {
         let mut sent = self.in_flight.iter();
         let place = sent.position(|sent| link.is_none_or(|link| sent.link == link) && is_meant(&sent.message))?;
         Some(self.in_flight.remove(place))
     }
 
-    /// Loses up to `most` messages, and says how many.
+    /// Drops up to `max` matching messages and returns their number.
     pub(super) fn lose(
         &mut self,
         link: Option<Link>,
@@ -71,14 +71,14 @@ impl<P: Observable> Network<P> {
         lost.map(|sent| recorder.note(|| What::Lost(sent.flight(), Loss::Dropped))).count()
     }
 
-    /// The copy of the oldest is sent now, behind everything else. How many there are.
+    /// Appends a copy of the oldest message on `link` to the queue. Returns the number of copies made: 0 or 1.
     pub(super) fn duplicate(&mut self, link: Link, recorder: &mut Recorder) -> usize {
         let Some(oldest) = self.in_flight.iter().find(|sent| sent.link == link) else { return 0 };
         self.send(link, oldest.message.clone(), recorder);
         1
     }
 
-    /// The messages of the link change places among themselves. How many do.
+    /// Reverses the order of the messages on `link` and returns their number.
     pub(super) fn reorder(&mut self, link: Link) -> usize {
         let places: Vec<_> =
             self.in_flight.iter().enumerate().filter(|(_, sent)| sent.link == link).map(|(place, _)| place).collect();

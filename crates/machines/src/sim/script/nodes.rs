@@ -1,4 +1,4 @@
-//! How a protocol joins in, its nodes, and what happens among them.
+//! The nodes of a script, and the trait that a protocol implements to support scripts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,98 +12,97 @@ use crate::protocol::{Input, Protocol, Time};
 use crate::sim::observe::{Facts, Look, Observable, changed};
 use crate::sim::trace::{Keep, Loss, Trace, What};
 
-/// Between two rounds of delivery while a script lets time run.
+/// Virtual time between two rounds of message delivery during a `run` command.
 const ROUND: Duration = Duration::from_millis(100);
 
-/// The name of a node.
+/// The type that identifies a node in protocol `S`.
 type PeerOf<S> = <<S as Scripted>::Machine as Protocol>::Peer;
-/// A timer of a node.
 type TimerOf<S> = <<S as Scripted>::Machine as Protocol>::Timer;
 
-/// What a protocol's scripts have of their own. A value of it remembers what concerns all nodes: a checker, for one, or what
-/// was asked and has no answer yet.
+/// The protocol-specific part of scripts. The implementing type holds the state that all nodes share, such as a checker or the pending
+/// requests.
 pub trait Scripted: Default {
-    /// The machine of each node.
+    /// The state machine that each node runs.
     type Machine: Observable;
-    /// Something about a node that can be set up in another way than usual.
+    /// One parsed node option, such as `prevote=off`.
     type Setting;
-    /// How a node is set up; in the beginning, as usual.
+    /// All options of a node.
     type Settings: Clone + Default;
-    /// What a node has beside its machine while it is up, and loses in a crash.
+    /// Volatile state that a running node has in addition to its machine. A crash discards this state.
     type Application;
-    /// A command that only this protocol has.
+    /// A script command that is specific to this protocol.
     type Own;
 
-    /// How `nodes` is written, with its options.
+    /// Usage text of the `nodes` command, with its options.
     const NODES: &'static str;
-    /// How `fire` is written, with the names that [`alarm`](Self::alarm) knows.
+    /// Usage text of the `fire` command, with the timer names that [`alarm`](Self::alarm) accepts.
     const FIRE: &'static str;
-    /// How its own commands are written.
+    /// Usage texts of the protocol-specific commands.
     const OWN: &'static [&'static str];
-    /// Its options, in words.
+    /// List of the node options, for error messages.
     const OPTIONS: &'static str;
-    /// What messages may be called: see [`is_called`](Self::is_called).
+    /// The message types that a script can name. See [`is_called`](Self::is_called).
     const MESSAGE_TYPES: &'static [&'static str];
-    /// What `expect` can ask of a node.
+    /// The fields of a node that the `expect` command can check.
     const FIELDS: &'static [Field];
 
-    /// The name of a node.
+    /// Converts a node number to a peer id.
     fn peer(number: usize) -> PeerOf<Self>;
 
-    /// Its number.
+    /// Converts a peer id to a node number.
     fn number(peer: PeerOf<Self>) -> usize;
 
-    /// Whether a message may be called so.
+    /// Returns true if `message` has the type that scripts call `name`.
     fn is_called(message: &<Self::Machine as Protocol>::Message, name: &str) -> bool {
         <Self::Machine as Observable>::label(message).kind == name
     }
 
-    /// The timer of that name which may be let run out.
+    /// Returns the timer that the `fire` command calls `name`.
     fn alarm(name: &str) -> Option<Alarm<TimerOf<Self>>>;
 
-    /// Reads `name=value`; None when there is no such option.
+    /// Parses the option `name=value`. Returns `None` if the option is unknown.
     fn setting(name: &str, value: &str) -> Option<Self::Setting>;
 
-    /// Sets a node up in that way.
+    /// Applies one option to the settings of a node.
     fn set(settings: &mut Self::Settings, setting: &Self::Setting);
 
-    /// Reads the words after `name`; None when it has no such command.
+    /// Parses the arguments of the protocol-specific command `name`. Returns `None` if the command is unknown.
     ///
     /// # Errors
-    /// Says what is wrong with them.
+    /// Returns a message if the arguments are invalid.
     fn command(name: &str, words: &mut Words<'_>) -> Result<Option<Self::Own>, String>;
 
-    /// The nodes that a command names, all of which must be there.
+    /// Returns the numbers of the nodes that must exist for the command to be valid.
     fn names(own: &Self::Own) -> Vec<usize>;
 
-    /// Whether a command only looks, and is no step.
+    /// Returns true if the command only displays state. Such a command does not start a new step in the trace.
     fn only_looks(_own: &Self::Own) -> bool {
         false
     }
 
-    /// What of a command its answer repeats.
+    /// Returns the arguments of the command that are echoed in its result.
     fn repeats(_own: &Self::Own) -> Facts {
         Facts::new()
     }
 
-    /// Does what a command of its own says.
+    /// Executes a protocol-specific command.
     ///
     /// # Errors
-    /// Says which promise is broken.
+    /// Returns a description of the violated property.
     fn obey(nodes: &mut Nodes<Self>, own: &Self::Own) -> Result<Answer, String>;
 
-    /// The machine of a node and what is beside it, as they are on its disk.
+    /// Rebuilds the machine and the application of a node from its disk.
     fn recover(nodes: &Nodes<Self>, node: usize) -> (Self::Machine, Self::Application);
 
-    /// What `state` shows of a node. Of one that is down, what its disk holds is shown.
+    /// Returns the output of the `state` command for a node. If the node is down, returns the state on its disk.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts;
 
-    /// A field that is none of `state`, or looks otherwise there.
+    /// Returns the value of an `expect` field that `state` omits or formats differently.
     fn field(_nodes: &Nodes<Self>, _node: usize, _name: &str) -> Option<String> {
         None
     }
 
-    /// What the application asks its machine by itself, whenever the machine has done something.
+    /// Returns the commands that the application sends to its machine. Called after each step of the machine.
     fn asks(
         _application: &mut Self::Application,
         _machine: &Self::Machine,
@@ -111,10 +110,10 @@ pub trait Scripted: Default {
         Vec::new()
     }
 
-    /// Hears what a machine tells its application.
+    /// Handles an event that a machine emits to its application.
     ///
     /// # Errors
-    /// Says which promise is broken.
+    /// Returns a description of the violated property.
     fn on_event(
         &mut self,
         node: usize,
@@ -123,23 +122,23 @@ pub trait Scripted: Default {
         event: <Self::Machine as Protocol>::Event,
     ) -> Result<(), String>;
 
-    /// Records have become durable on a node's disk.
+    /// Called when records have become durable on a node's disk.
     ///
     /// # Errors
-    /// Says which promise is broken.
+    /// Returns a description of the violated property.
     fn on_durable(&mut self, _node: usize, _records: &[<Self::Machine as Protocol>::Record]) -> Result<(), String> {
         Ok(())
     }
 
-    /// What else a trace tells of a node when its disk has everything; its log, for one, as [`Look`] has it.
+    /// Returns an extra [`Look`] for the trace, such as the node's log. Called when all records of the node are durable.
     fn look(&mut self, _node: usize, _machine: &Self::Machine) -> Option<Look> {
         None
     }
 
-    /// A node's disk has everything, so that what it believes may be known outside.
+    /// Called when all records of a node are durable, so that its state may be visible to other nodes and to clients.
     ///
     /// # Errors
-    /// Says which promise is broken.
+    /// Returns a description of the violated property.
     fn on_settled(
         &mut self,
         _node: usize,
@@ -149,13 +148,13 @@ pub trait Scripted: Default {
         Ok(())
     }
 
-    /// A node has crashed.
+    /// Called after a node has crashed.
     fn on_crashed(&mut self, _node: usize) {}
 
-    /// A node has lost its disk.
+    /// Called after a node has lost its disk.
     fn on_wiped(&mut self, _node: usize) {}
 
-    /// The answers to what was asked earlier, since they were last taken.
+    /// Removes and returns the responses to earlier requests that have arrived since the last call.
     fn take_late(&mut self) -> Vec<Late> {
         Vec::new()
     }
@@ -165,84 +164,81 @@ pub trait Scripted: Default {
         Vec::new()
     }
 
-    /// What must hold after each line.
+    /// Checks the invariants. Called after each line of the script.
     ///
     /// # Errors
-    /// Says what does not.
+    /// Returns a description of the violated invariant.
     fn check(nodes: &Nodes<Self>) -> Result<(), String>;
 }
 
-/// A timer that a script may let run out.
+/// A timer that a script can expire with the `fire` command.
 #[derive(Clone, Copy, Debug)]
 pub struct Alarm<T> {
-    /// The timer.
     pub timer: T,
-    /// Why it cannot run out when it is not set, after `node 1`.
+    /// Error text for firing the timer while it is not set. The text follows a prefix such as `node 1`.
     pub unset: &'static str,
 }
 
-/// What `expect` can ask of a node.
+/// A field of a node that the `expect` command can check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Field {
-    /// Its name, in `state` as well.
+    /// Name of the field in `expect` and in the output of `state`.
     pub name: &'static str,
-    /// Nodes are its value: `n2` is meant by `2`.
+    /// True if the value consists of node numbers, so that `n2` equals `2`.
     pub of_nodes: bool,
-    /// Its value may have spaces.
+    /// True if the value may contain spaces.
     pub is_text: bool,
 }
 
 impl Field {
-    /// A word or a number, or several with commas.
+    /// Creates a field whose value is a word, a number or a comma-separated list of them.
     pub const fn plain(name: &'static str) -> Self {
         Self { name, of_nodes: false, is_text: false }
     }
 
-    /// A node, or several with commas.
+    /// Creates a field whose value is a node or a comma-separated list of nodes.
     pub const fn of_nodes(name: &'static str) -> Self {
         Self { of_nodes: true, ..Self::plain(name) }
     }
 
-    /// A text, or several with commas.
+    /// Creates a field whose value may contain spaces.
     pub const fn text(name: &'static str) -> Self {
         Self { is_text: true, ..Self::plain(name) }
     }
 }
 
-/// A node.
+/// A simulated node in a script.
 pub struct Node<S: Scripted> {
-    /// How it is set up.
     pub settings: S::Settings,
-    /// What there is while it is up.
+    /// Volatile state of the node. `None` while the node is down.
     pub up: Option<Up<S>>,
-    /// What is durable.
+    /// The durable records.
     pub disk: Vec<<S::Machine as Protocol>::Record>,
-    /// Whether its disk makes nothing durable.
+    /// True while `hold-disk` blocks all writes to the disk.
     pub held: bool,
-    /// Its clock.
+    /// The node's own clock.
     pub now: Time,
-    /// Counts its boots.
+    /// Number of times that the node has started.
     pub boot: u64,
 }
 
-/// A node that is up.
+/// The volatile state of a running node.
 pub struct Up<S: Scripted> {
-    /// Its machine and its timers.
+    /// The node's machine and its timers.
     pub host: Host<S::Machine>,
-    /// What is beside it.
     pub application: S::Application,
-    /// What may be known of it outside: it changes when the disk has everything.
+    /// The node's visible state. Updated only when all its records are durable.
     shown: Vec<Look>,
 }
 
 /// All nodes of a script.
 pub struct Nodes<S: Scripted> {
     pub(super) nodes: BTreeMap<usize, Node<S>>,
-    /// What concerns all of them.
+    /// Protocol-specific state that all nodes share.
     pub own: S,
-    /// How a node is set up that is not told otherwise.
+    /// Default settings for nodes without options of their own.
     pub settings: S::Settings,
-    /// How many nodes there were in the beginning.
+    /// Initial number of nodes.
     pub began: usize,
     pub(super) network: Network<S::Machine>,
     pub(super) recorder: Recorder,
@@ -260,17 +256,17 @@ impl<S: Scripted> Nodes<S> {
         }
     }
 
-    /// The nodes there are.
+    /// Returns the numbers of all nodes.
     pub fn numbers(&self) -> Vec<usize> {
         self.nodes.keys().copied().collect()
     }
 
-    /// Whether there is a node of that number.
+    /// Returns true if a node with this number exists.
     pub fn has(&self, node: usize) -> bool {
         self.nodes.contains_key(&node)
     }
 
-    /// A node that is there.
+    /// Returns the node with this number. Panics if the node does not exist.
     pub fn node(&self, node: usize) -> &Node<S> {
         &self.nodes[&node]
     }
@@ -279,46 +275,45 @@ impl<S: Scripted> Nodes<S> {
         self.nodes.get_mut(&node).expect("numbers are checked")
     }
 
-    /// The host of a node and what is beside it, unless it is down.
+    /// Returns the volatile state of a node, or `None` if the node is down.
     pub fn up(&self, node: usize) -> Option<&Up<S>> {
         self.nodes[&node].up.as_ref()
     }
 
-    /// The same, to be changed.
     pub fn up_mut(&mut self, node: usize) -> Option<&mut Up<S>> {
         self.node_mut(node).up.as_mut()
     }
 
-    /// The machine of a node, unless it is down.
+    /// Returns the machine of a node, or `None` if the node is down.
     pub fn machine(&self, node: usize) -> Option<&S::Machine> {
         self.up(node).map(|up| up.host.machine())
     }
 
-    /// The machines that are up.
+    /// Returns the machines of all running nodes.
     pub fn machines(&self) -> impl Iterator<Item = &S::Machine> {
         self.nodes.values().filter_map(|node| node.up.as_ref()).map(|up| up.host.machine())
     }
 
-    /// The machines that are up and whose disks have everything.
+    /// Returns the machines of the running nodes whose records are all durable.
     pub fn settled(&self) -> impl Iterator<Item = &S::Machine> {
         let hosts = self.nodes.values().filter_map(|node| node.up.as_ref()).map(|up| &up.host);
         hosts.filter(|host| host.is_settled()).map(Host::machine)
     }
 
-    /// Another node, which starts.
+    /// Adds a node and starts it.
     ///
     /// # Errors
-    /// Says which promise is broken.
+    /// Returns a description of the violated property.
     pub fn insert(&mut self, node: usize, settings: S::Settings) -> Result<(), String> {
         let now = self.recorder.now;
         self.nodes.insert(node, Node { settings, up: None, disk: Vec::new(), held: false, now, boot: 0 });
         self.start(node)
     }
 
-    /// Steps a node that is up, and does all that follows from it at that node.
+    /// Passes an input to a running node and carries out all resulting effects on that node.
     ///
     /// # Errors
-    /// Says which promise is broken.
+    /// Returns a description of the violated property.
     pub fn step(&mut self, node: usize, input: Input<S::Machine>) -> Result<(), String> {
         let state = self.node_mut(node);
         let now = state.now;
@@ -328,7 +323,7 @@ impl<S: Scripted> Nodes<S> {
         self.settle(node)
     }
 
-    /// Cuts all links between these nodes and the others.
+    /// Disconnects all links between `nodes` and the other nodes.
     pub(super) fn isolate(&mut self, nodes: &[usize]) {
         for &node in nodes {
             for other in self.numbers().into_iter().filter(|other| !nodes.contains(other)) {
@@ -347,7 +342,7 @@ impl<S: Scripted> Nodes<S> {
         self.step(node, Input::Started)
     }
 
-    /// Does for a node what its driver does after each step, until there is nothing left.
+    /// Does the driver's work until the node is idle: fires due timers, writes records, sends messages and handles events.
     pub(super) fn settle(&mut self, node: usize) -> Result<(), String> {
         loop {
             let state = self.node_mut(node);
@@ -385,7 +380,7 @@ impl<S: Scripted> Nodes<S> {
         self.show(node)
     }
 
-    /// What a node with a busy disk believes is nobody's business yet.
+    /// Records the node's visible state in the trace and checks it. Does nothing while the node has records that are not durable.
     fn show(&mut self, node: usize) -> Result<(), String> {
         let Self { nodes, own, recorder, .. } = self;
         let up = nodes.get_mut(&node).and_then(|node| node.up.as_mut());
@@ -400,10 +395,10 @@ impl<S: Scripted> Nodes<S> {
         own.on_settled(node, machine, &mut up.application)
     }
 
-    /// Delivers up to `most` messages, of one link or of all, of one kind or of all, and says how many.
+    /// Delivers up to `max` messages, oldest first, and returns their number. `link` and `kind` optionally filter the messages.
     ///
     /// # Errors
-    /// Says which promise is broken.
+    /// Returns a description of the violated property.
     pub fn deliver(&mut self, link: Option<Link>, kind: Option<&str>, most: usize) -> Result<usize, String> {
         for delivered in 0..most {
             let is_meant = |message: &_| kind.is_none_or(|kind| S::is_called(message, kind));
@@ -431,7 +426,7 @@ impl<S: Scripted> Nodes<S> {
         Ok(Answer::Done)
     }
 
-    /// With the machine goes all that it had not made durable. The application starts again from nothing.
+    /// Crashes a node. The node loses its application state and all records that are not durable.
     pub(super) fn crash(&mut self, node: usize) -> Answer {
         if self.node_mut(node).up.take().is_none() {
             return Answer::is_down(node);
@@ -441,7 +436,7 @@ impl<S: Scripted> Nodes<S> {
         Answer::Done
     }
 
-    /// With its disk a node forgets what it promised and what it acknowledged, and nothing here keeps it from promising again.
+    /// Erases the disk of a node and restarts the node. The node forgets its votes and acknowledgements, so it can vote twice in a term.
     pub(super) fn wipe(&mut self, node: usize) -> Result<Answer, String> {
         if self.machine(node).is_some() {
             self.crash(node);
@@ -454,10 +449,10 @@ impl<S: Scripted> Nodes<S> {
         Ok(Answer::Done)
     }
 
-    /// Timers run out in order; at the same time, in the order of the nodes.
+    /// Advances the clocks of `nodes` by `time` and fires their timers in deadline order. On a tie, the lower node number goes first.
     ///
     /// # Errors
-    /// Says which promise is broken.
+    /// Returns a description of the violated property.
     pub fn elapse(&mut self, time: Duration, nodes: &[usize]) -> Result<Answer, String> {
         let mut left = time;
         loop {
@@ -482,10 +477,10 @@ impl<S: Scripted> Nodes<S> {
         }
     }
 
-    /// Time passes for all, and whatever is sent arrives.
+    /// Advances the clocks of all nodes by `time` and delivers all messages that the nodes send meanwhile.
     ///
     /// # Errors
-    /// Says which promise is broken.
+    /// Returns a description of the violated property.
     pub fn run(&mut self, time: Duration) -> Result<Answer, String> {
         let all = self.numbers();
         let mut left = time;
@@ -507,7 +502,7 @@ impl<S: Scripted> Nodes<S> {
             let found = S::field(self, node, field.name).unwrap_or_else(shown);
             let named =
                 |text: &str| text.split(',').map(|node| node.trim_start_matches('n')).collect::<Vec<_>>().join(",");
-            // `none` is nobody's name.
+            // `none` is not a node name, so its leading `n` must not be stripped.
             let same = found == *expected || field.of_nodes && expected != "none" && found == named(expected);
             (!same).then(|| Unmet { field: field.name, expected: expected.clone(), found })
         });
@@ -516,7 +511,7 @@ impl<S: Scripted> Nodes<S> {
     }
 }
 
-/// As `expect` writes it: lists with commas, `none` for nothing.
+/// Formats a value for `expect`: a list is comma-separated, and null is `none`.
 fn value(value: &serde_json::Value) -> String {
     match value {
         serde_json::Value::Null => "none".to_owned(),

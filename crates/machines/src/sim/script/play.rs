@@ -1,4 +1,4 @@
-//! Does what a script says, a command at a time.
+//! Executes a script, one command at a time.
 
 use super::answer::{Answer, Late, LostWrite, Refusal, Violation};
 use super::command::Command;
@@ -7,27 +7,27 @@ use super::nodes::{Nodes, Scripted};
 use crate::sim::scenario::outlive;
 use crate::sim::trace::{Keep, Moment, What};
 
-/// Correct nodes fall silent long before: while no timer runs out, each message is answered, and each answer brings somebody
-/// further.
+/// Limit on the deliveries of one `deliver all`; more count as a livelock. No timer fires during the command, so correct nodes stop sending
+/// long before this limit.
 const MOST_DELIVERIES: usize = 100_000;
 
-/// A cluster on a script's strings.
+/// A simulated cluster that a script controls.
 pub struct Script<S: Scripted> {
     nodes: Nodes<S>,
 }
 
 impl<S: Scripted> Script<S> {
-    /// A world without nodes: `nodes` makes them.
+    /// Creates an empty cluster. The `nodes` command adds the nodes.
     pub fn new(keep: Keep) -> Self {
         Self { nodes: Nodes::new(keep) }
     }
 
-    /// Does what a line says, and checks what must hold.
+    /// Executes one command and then checks the invariants.
     ///
     /// # Errors
-    /// When something does not.
+    /// Fails if a property of the protocol is violated.
     pub fn run(&mut self, line: usize, text: &str, command: &Command<S>) -> Result<Answer, Violation> {
-        // To look at the nodes is no step.
+        // A command that only displays or checks state does not start a new step.
         let only_looks = matches!(command, Command::State(_) | Command::Pending | Command::Expect(..))
             || matches!(command, Command::Own(own) if S::only_looks(own));
         if !only_looks {
@@ -37,7 +37,7 @@ impl<S: Scripted> Script<S> {
         outlive(|| self.obey(command)).and_then(|answer| S::check(&self.nodes).map(|()| answer)).map_err(Violation)
     }
 
-    /// What was asked earlier and has been answered since this was last asked.
+    /// Removes and returns the responses to earlier requests that have arrived since the last call.
     pub fn take_late(&mut self) -> Vec<Late> {
         self.nodes.own.take_late()
     }
@@ -47,22 +47,21 @@ impl<S: Scripted> Script<S> {
         S::lost_writes(&self.nodes)
     }
 
-    /// The moments since this was last asked, when they are kept.
+    /// Removes and returns the trace events recorded since the last call.
     pub fn take_moments(&mut self) -> Vec<Moment> {
         self.nodes.recorder.trace.take_moments()
     }
 
-    /// The highest number of a node.
+    /// Returns the highest node number.
     pub fn most_nodes(&self) -> usize {
         self.nodes.nodes.keys().max().copied().unwrap_or_default()
     }
 
-    /// How many messages are in flight.
+    /// Returns the number of messages in flight.
     pub fn in_flight(&self) -> usize {
         self.nodes.network.in_flight().len()
     }
 
-    /// All nodes, to look at.
     pub const fn nodes(&self) -> &Nodes<S> {
         &self.nodes
     }
@@ -152,7 +151,7 @@ impl<S: Scripted> Script<S> {
         }
     }
 
-    /// Every node that a command names must be there, and `nodes` comes first, once.
+    /// Checks that every node in the command exists, and that `nodes` is the first command and appears only once.
     fn check_numbers(&self, command: &Command<S>) -> Result<(), String> {
         let named = match *command {
             Command::Nodes { .. } if self.nodes.nodes.is_empty() => return Ok(()),

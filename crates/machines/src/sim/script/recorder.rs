@@ -1,16 +1,16 @@
-//! What happens in a script, for its trace.
+//! Records the trace of a script.
 
 use crate::protocol::Time;
 use crate::sim::trace::{Trace, What};
 
-/// A trace and its clock, which is that of a node that was never told to run ahead.
+/// A trace and its clock. The clock advances only when time elapses for all nodes.
 pub(super) struct Recorder {
     pub(super) trace: Trace,
     pub(super) now: Time,
 }
 
 impl Recorder {
-    /// Adds to the trace what happens now.
+    /// Adds an event to the trace at the current time.
     pub(super) fn note(&mut self, what: impl FnOnce() -> What) {
         self.trace.moment(self.now, what);
     }

@@ -1,23 +1,21 @@
-//! The words of a line.
+//! Parses the arguments of a script command.
 
 use std::time::Duration;
 
-/// The longest time that passes in one line.
+/// Maximum virtual time that one command may advance.
 pub(super) const LONGEST_ELAPSE: Duration = Duration::from_secs(3600);
 
-/// The most nodes a script may have.
+/// Maximum number of nodes in a script.
 pub const MOST_NODES: usize = 99;
 
-/// From one node to another.
+/// A one-way network link between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Link {
-    /// The sender.
     pub from: usize,
-    /// The receiver.
     pub to: usize,
 }
 
-/// The words after a command's name. What is wrong with them is said together with how the command is written.
+/// A parser for the arguments of a command. Its error messages include the usage text of the command.
 pub struct Words<'a> {
     pub(super) usage: &'static str,
     rest: &'a str,
@@ -28,50 +26,50 @@ impl<'a> Words<'a> {
         Self { usage, rest }
     }
 
-    /// Says that this is missing.
+    /// Returns the error message for the missing argument `what`.
     pub fn expected(&self, what: &str) -> String {
         format!("{what} is missing (usage: {})", self.usage)
     }
 
-    /// Says that this word is not what it must be: a name with its article.
+    /// Returns the error message for an invalid argument. `what` names the expected value with its article, such as "a timer".
     pub fn wrong(&self, word: &str, what: &str) -> String {
         format!("'{word}' is not {what} (usage: {})", self.usage)
     }
 
-    /// The next word, left where it is.
+    /// Returns the next word without consuming it.
     pub fn peek(&self) -> Option<&'a str> {
         self.rest.split_whitespace().next()
     }
 
-    /// The next word.
+    /// Consumes and returns the next word.
     ///
     /// # Errors
-    /// There is none.
+    /// Fails if no word is left.
     pub fn word(&mut self) -> Result<&'a str, String> {
         let word = self.peek().ok_or_else(|| self.expected("an argument"))?;
         self.rest = &self.rest.trim_start()[word.len()..];
         Ok(word)
     }
 
-    /// What `take` makes of the words that are left, if there are any.
+    /// Parses an optional argument with `take`. Returns `None` if no word is left.
     ///
     /// # Errors
-    /// Those of `take`.
+    /// Fails if `take` fails.
     pub fn optional<T>(&mut self, take: impl FnOnce(&mut Self) -> Result<T, String>) -> Result<Option<T>, String> {
         if self.peek().is_none() { Ok(None) } else { take(self).map(Some) }
     }
 
-    /// A node, and all the rest of the line with the spaces in it, which is called `what`.
+    /// Parses a node and then the rest of the line as text, including spaces. `what` names the text in error messages.
     ///
     /// # Errors
-    /// Says which is missing, or that there is no such node.
+    /// Fails if the text is missing or the node is invalid.
     pub fn node_and_text(&mut self, what: &str) -> Result<(usize, String), String> {
         let (node, text) = self.rest.trim_start().split_once(char::is_whitespace).ok_or_else(|| self.expected(what))?;
         self.rest = "";
         Ok((self.number(node)?, text.trim_start().to_owned()))
     }
 
-    /// Whether `all` is all there is; then it is taken.
+    /// Consumes the word `all` and returns true if it is the only remaining word.
     pub(super) fn is_all(&mut self) -> bool {
         let all = self.rest.trim() == "all";
         if all {
@@ -80,10 +78,10 @@ impl<'a> Words<'a> {
         all
     }
 
-    /// A node: `3`, or `n3`.
+    /// Parses a node, written as `3` or `n3`.
     ///
     /// # Errors
-    /// There is none, or it is no node.
+    /// Fails if the next word is missing or is not a node.
     pub fn node(&mut self) -> Result<usize, String> {
         let word = self.word()?;
         self.number(word)
@@ -116,10 +114,10 @@ impl<'a> Words<'a> {
         word.parse().ok().filter(|count| *count > 0).ok_or_else(|| self.wrong(word, what))
     }
 
-    /// A time of up to an hour: `1500`, or `1500ms`.
+    /// Parses a duration of up to one hour, written as `1500` or `1500ms`.
     ///
     /// # Errors
-    /// There is none, or it is no such time.
+    /// Fails if the next word is missing or is not such a duration.
     pub fn milliseconds(&mut self) -> Result<Duration, String> {
         let word = self.word()?;
         let number = word.strip_suffix("ms").unwrap_or(word).parse::<u64>().ok();
