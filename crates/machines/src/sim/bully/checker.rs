@@ -1,21 +1,21 @@
-//! What must hold with a quorum, over a whole run.
+//! Checks the safety properties of elections with a quorum over a whole run.
 
 use std::collections::BTreeMap;
 
 use crate::bully::{Id, Promise, Term};
 
-/// Remembers who led which term, and who promised what.
+/// Records the leader of each term and the votes (`Promise`) of each node.
 #[derive(Default)]
 pub(super) struct Checker {
     leaders: BTreeMap<Term, Id>,
-    /// What is durable.
+    /// The durable votes of each node, by term.
     promises: BTreeMap<Id, BTreeMap<Term, Id>>,
-    /// The latest promise of each node that rests on nothing a crash could take.
+    /// The latest vote of each node, recorded while all records of the node were durable.
     settled: BTreeMap<Id, Promise>,
 }
 
 impl Checker {
-    /// A node says that it leads.
+    /// Checks that no other node has been the leader of `term`.
     pub(super) fn on_leader(&mut self, node: Id, term: Term) -> Result<(), String> {
         match self.leaders.insert(term, node) {
             Some(other) if other != node => {
@@ -25,7 +25,7 @@ impl Checker {
         }
     }
 
-    /// A promise has become durable.
+    /// Records a durable vote and checks that the node has not voted for another candidate in that term.
     pub(super) fn on_durable(&mut self, node: Id, Promise { term, to }: Promise) -> Result<(), String> {
         match self.promises.entry(node).or_default().insert(term, to) {
             Some(other) if other != to => {
@@ -35,14 +35,14 @@ impl Checker {
         }
     }
 
-    /// What a node has promised may be known outside.
+    /// Records the current vote of a node whose records are all durable. The vote must survive a restart.
     pub(super) fn on_settled(&mut self, node: Id, promise: Option<Promise>) {
         if let Some(promise) = promise {
             self.settled.insert(node, promise);
         }
     }
 
-    /// A node has started from its disk.
+    /// Checks that a restarted node has not forgotten its latest vote.
     pub(super) fn on_start(&self, node: Id, promise: Option<Promise>) -> Result<(), String> {
         let term = |promise: Option<Promise>| promise.map_or(Term(0), |promise| promise.term);
         match self.settled.get(&node) {
@@ -54,13 +54,13 @@ impl Checker {
         }
     }
 
-    /// A node has lost its disk: it cannot know what it has promised.
+    /// Forgets the votes of a node that has lost its disk.
     pub(super) fn on_wiped(&mut self, node: Id) {
         self.promises.remove(&node);
         self.settled.remove(&node);
     }
 
-    /// The newest term that had a leader.
+    /// Returns the highest term that had a leader.
     pub(super) fn newest(&self) -> Term {
         self.leaders.keys().next_back().copied().unwrap_or_default()
     }

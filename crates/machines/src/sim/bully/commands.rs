@@ -1,7 +1,8 @@
-//! What a driver owes the command that runs while its node leads: to start it only while the lease lasts, to end it within the
-//! grace once leadership is lost, to tell the machine when it is over, and to resign when it ended before that. Beside it runs a
-//! guard, a process of its own: it knows until when the lease lasts, and ends the command when that is over although the elector
-//! is stopped, or dead.
+//! Simulates how a driver manages the command that runs while its node is the leader.
+//!
+//! The driver starts the command only while the lease is valid, and stops it within the grace period after losing leadership. The driver
+//! notifies the machine when the command has exited, and resigns if the command exited early. A separate guard process knows when the lease
+//! expires. The guard then stops the command, even if the elector is paused or has crashed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,68 +14,67 @@ use crate::protocol::Time;
 use crate::sim::faults::{Kind, draw_within};
 use crate::sim::world::World;
 
-/// A command may end by itself: then its node resigns.
+/// The fault in which a command exits by itself, so that its node resigns.
 pub(super) const RESIGN: Kind = Kind::Own("resign");
 
-/// How long it takes to start a process, on a busy machine.
+/// Maximum time to start a process on a busy computer.
 const START: Duration = Duration::from_millis(50);
-/// How long it takes until a process that was killed is gone.
+/// Maximum time until a killed process has exited.
 const GONE: Duration = Duration::from_millis(5);
-/// How soon an elector that is stopped is looked at again; and by when one that is not has stepped down for sure.
+/// Interval for polling a paused elector. Also the time in which a running elector must step down after its lease expires.
 const AGAIN: Duration = Duration::from_millis(10);
 
-/// The commands of all nodes.
+/// The simulated leader commands of all nodes.
 pub(super) struct Commands {
-    /// How long one may take to end.
+    /// Time that a command has to exit before it is killed.
     grace: Duration,
-    /// The longest life of one that ends by itself, if any does.
+    /// Maximum time until a command exits by itself. `None` if commands never exit by themselves.
     lives: Option<Duration>,
-    /// What must hold of them all.
     promise: Promise,
-    /// In the classic mode nobody waits for the last leader's command: a new leader starts its own so much later.
+    /// Delay before a new leader starts its command. Needed in classic mode, where no node waits for the previous command to exit.
     pause: Duration,
     posts: BTreeMap<Id, Post>,
     newest: Term,
-    /// How many were started.
+    /// Number of commands started so far.
     pub(super) started: u64,
     broken: Option<String>,
 }
 
-/// What must hold of the commands of all nodes.
+/// The property that is checked across the commands of all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Promise {
-    /// Leases bind: no two run at once, and tokens grow.
+    /// With leases: no two commands run at the same time, and fencing tokens increase.
     Fenced,
-    /// Nothing fails, in the classic mode: no two run at once.
+    /// In classic mode without faults: no two commands run at the same time.
     Alone,
-    /// Nothing.
+    /// No property is checked.
     Nothing,
 }
 
-/// The command of one node, and what is owed.
+/// The command of one node, and the pending actions of its driver.
 #[derive(Default)]
 struct Post {
-    /// The node leads this term, and its command is to start then.
+    /// The term in which the node is the leader, and the time at which its command must start.
     wanted: Option<(Term, Time)>,
     running: Option<Running>,
-    /// The command with this token is over, which the machine is to hear then.
+    /// The token of a command that has exited, and the time at which the machine must be notified.
     over: Option<(Term, Time)>,
-    /// By then an elector whose lease is over has stepped down, unless it is stopped.
+    /// Time by which an elector with an expired lease must have stepped down, unless it is paused.
     leaves_by: Option<Time>,
 }
 
 struct Running {
     token: Term,
-    /// Until when the guard lets it run, as far as it was told.
+    /// The lease expiry that the guard last received. The guard stops the command at this time.
     guard: Option<Time>,
-    /// When it ends by itself.
+    /// Time at which the command exits by itself.
     by_itself: Option<Time>,
-    /// It was told to end, and does then.
+    /// Time at which the command exits. Set when the command starts to shut down.
     ends: Option<Time>,
 }
 
 impl Running {
-    /// When something is to be done about it.
+    /// Returns the time at which the command exits or must be stopped.
     fn next_at(&self) -> Option<Time> {
         self.ends.or_else(|| [self.guard, self.by_itself].into_iter().flatten().min())
     }
@@ -88,7 +88,7 @@ impl Commands {
         Self { grace, lives, promise, pause, posts, newest: Term(0), started: 0, broken: None }
     }
 
-    /// When something is due.
+    /// Returns the time of the next pending action.
     pub(super) fn next_at(&self) -> Option<Time> {
         let of_post = |post: &Post| {
             let start = post.wanted.filter(|_| post.running.is_none()).map(|(_, at)| at);
@@ -98,7 +98,7 @@ impl Commands {
         self.posts.values().filter_map(of_post).min()
     }
 
-    /// A node has begun to lead: in the classic mode perhaps another term than its command was started with.
+    /// Schedules the command of a new leader. In classic mode, a command from another term may still run; this command is stopped first.
     pub(super) fn on_leader(&mut self, world: &mut World<Bully>, node: Id, term: Term) {
         let is_new = self.post(node).wanted.is_none() && self.post(node).running.is_none();
         let pause = if is_new { self.pause } else { Duration::ZERO };
@@ -108,7 +108,7 @@ impl Commands {
         self.end(world, node);
     }
 
-    /// A node leads no longer.
+    /// Stops the command of a node that has stepped down.
     pub(super) fn on_step_down(&mut self, world: &mut World<Bully>, node: Id, term: Term) {
         let post = self.post(node);
         (post.wanted, post.leaves_by) = (None, None);
@@ -118,14 +118,14 @@ impl Commands {
         self.end(world, node);
     }
 
-    /// With an elector that is killed its pipe to the guard is closed.
+    /// Stops the command of a crashed elector, as the guard does when its pipe from the elector closes.
     pub(super) fn on_crash(&mut self, world: &mut World<Bully>, node: Id) {
         let post = self.post(node);
         (post.wanted, post.over, post.leaves_by) = (None, None, None);
         self.end(world, node);
     }
 
-    /// Does what is due.
+    /// Performs the due actions of all nodes.
     pub(super) fn act(&mut self, world: &mut World<Bully>) {
         for node in self.posts.keys().copied().collect::<Vec<_>>() {
             self.check_leaving(world, node);
@@ -135,7 +135,7 @@ impl Commands {
         }
     }
 
-    /// No command ends by itself any more.
+    /// Prevents commands from exiting by themselves once the faults have ended.
     pub(super) fn on_healed(&mut self) {
         self.lives = None;
         for post in self.posts.values_mut() {
@@ -145,13 +145,13 @@ impl Commands {
         }
     }
 
-    /// The nodes whose command runs, and was not told to end.
+    /// Returns the nodes whose command is running and is not shutting down.
     pub(super) fn running(&self) -> Vec<Id> {
         let runs = |post: &Post| post.running.as_ref().is_some_and(|running| running.ends.is_none());
         self.posts.iter().filter(|(_, post)| runs(post)).map(|(node, _)| *node).collect()
     }
 
-    /// What did not hold, once.
+    /// Removes and returns the first recorded violation.
     pub(super) fn take_broken(&mut self) -> Option<String> {
         self.broken.take()
     }
@@ -160,7 +160,7 @@ impl Commands {
         self.posts.get_mut(&node).expect("a node")
     }
 
-    /// SIGTERM now, SIGKILL after the grace: a stubborn command lives as long as that.
+    /// Simulates SIGTERM, followed by SIGKILL after the grace period. Half of the commands ignore SIGTERM.
     fn end(&mut self, world: &mut World<Bully>, node: Id) {
         let is_stubborn = world.rng().next_u64().is_multiple_of(2);
         let grace = self.grace;
@@ -171,7 +171,8 @@ impl Commands {
         }
     }
 
-    /// The guard, which is told of each answer to the leader's heartbeats, and the command's own end.
+    /// Renews the guard's deadline from the lease and stops the command if the deadline has passed. Also detects that the command has
+    /// exited.
     fn watch(&mut self, world: &mut World<Bully>, node: Id) {
         let now = world.now();
         let until = world.machine(node).and_then(Bully::leads_until);
@@ -193,7 +194,7 @@ impl Commands {
         }
     }
 
-    /// Whoever leads until his lease is over leads no longer.
+    /// Records a violation if a running node is still the leader after its lease has expired.
     fn check_leaving(&mut self, world: &World<Bully>, node: Id) {
         let now = world.now();
         if self.post(node).leaves_by.take_if(|by| *by <= now).is_none() || world.is_asleep(node) {
@@ -206,8 +207,8 @@ impl Commands {
         }
     }
 
-    /// Tells the machine that its command is over. One that still leads resigns: its command has ended by itself, or by the
-    /// guard, while the elector was stopped.
+    /// Notifies the machine that its command has exited. A machine that is still the leader resigns first. This happens if the command
+    /// exited by itself, or if the guard stopped the command while the elector was paused.
     fn tell(&mut self, world: &mut World<Bully>, node: Id) {
         let now = world.now();
         let Some((token, _)) = self.post(node).over.filter(|(_, at)| *at <= now) else { return };
@@ -223,7 +224,7 @@ impl Commands {
         world.request(node, Command::Ended);
     }
 
-    /// Starts the command, if its node still leads.
+    /// Starts a due command if its node is still the leader.
     fn start(&mut self, world: &mut World<Bully>, node: Id) {
         let now = world.now();
         let post = self.post(node);

@@ -1,17 +1,19 @@
-//! Nodes that elect a leader, each with a command that runs while it leads.
+//! The bully scenario: nodes elect a leader, and the leader runs a command.
 //!
-//! | property, with a quorum | how |
+//! | property, with a quorum | check |
 //! |---|---|
-//! | one leader a term | over the whole run |
-//! | terms grow | from each leader to the next |
-//! | one promise a term | over all that ever became durable on a node |
-//! | durability | who starts again has not forgotten what it promised |
-//! | one command | no two run at once, in real time, whoever is stopped or dead; their tokens grow |
-//! | lease | who is not stopped does not lead beyond it |
+//! | one leader per term | checked over the whole run |
+//! | terms grow | no new leader has a lower term than an earlier leader |
+//! | one vote per term | checked over all votes that ever became durable on a node |
+//! | durability | a restarted node remembers its vote |
+//! | one command | no two commands overlap in time, even if electors pause or crash; fencing tokens increase |
+//! | lease | a leader that is not paused steps down when its lease expires |
 //!
-//! Without a quorum none of them holds in general, and the time with two leaders is counted. Where nothing fails, which is what
-//! the classic algorithm assumes, there is none, and no two commands run at once. Liveness holds in both modes: within [`RECOVERY`] of healing everybody follows
-//! one leader, the best by the rule unless nobody takes over, and its command runs.
+//! Without a quorum, these properties do not hold in general, and the run measures the time with two leaders. The classic algorithm assumes
+//! that nothing fails, so a run without faults must never have two leaders or two commands.
+//!
+//! Liveness holds in both modes. Within [`RECOVERY`] after the faults end, all nodes follow one leader, and its command runs. Unless
+//! leadership is sticky, this leader is the node that the rule prefers.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,19 +32,19 @@ use crate::sim::faults::{Kind, draw_within};
 use crate::sim::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::sim::world::{Occurrence, Spawn, World};
 
-/// Four times the longest time-out: how soon a healed cluster must agree.
+/// Time limit for agreeing on a leader after the faults end: four times the longest timeout.
 pub const RECOVERY: Duration = Duration::from_secs(6);
 
-/// What a run came to.
+/// Statistics of a run.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
-    /// Elections that a node has begun.
+    /// Number of elections started.
     pub elections: u64,
-    /// Leaderships.
+    /// Number of times that a node became the leader.
     pub leaders: u64,
-    /// Commands that were started.
+    /// Number of commands started.
     pub commands: u64,
-    /// Time in which two nodes or more took themselves for the leader, in milliseconds.
+    /// Total time with two or more leaders, in milliseconds.
     pub double_leader_ms: u64,
 }
 
@@ -65,20 +67,20 @@ impl fmt::Display for Figures {
     }
 }
 
-/// The scenario, as its seed has decided it.
+/// The bully scenario, with parameters drawn from the seed.
 pub struct Electors {
     peers: Vec<Id>,
     draws: Draws,
-    /// What all nodes are told.
+    /// Configuration that all nodes share.
     config: Config,
-    /// Whether there is nothing that the classic algorithm does not bear.
+    /// True if the run has no faults, as the classic algorithm assumes.
     is_quiet: bool,
     lives: Option<Duration>,
     checker: Checker,
     commands: Commands,
-    /// Who takes himself for the leader.
+    /// The nodes that currently act as the leader, with their terms.
     leading: BTreeMap<Id, Term>,
-    /// Since when there are two of them or more.
+    /// Start of the current period with two or more leaders.
     double_since: Option<Time>,
     double: Duration,
     figures: Figures,
@@ -129,7 +131,7 @@ impl Scenario for Electors {
         let rule = plan.choice("rule").and_then(|rule| rule.parse().ok()).unwrap_or(drawn);
         let config = Config { rule, quorum, sticky, heartbeat, timeout, grace, ..Config::new(peers[0], []) };
         let mut draws = Draws::new(rng, plan);
-        // Long enough to be taken for dead, and for another one to lead meanwhile.
+        // A partition can last long enough for the leader to time out and for another node to take over.
         draws.faults.cut_for = timeout / 10..=4 * timeout;
         let life = draw_within(rng, &(Duration::from_secs(1)..=Duration::from_secs(20)));
         let lives = (lives && plan.has(RESIGN)).then_some(life);

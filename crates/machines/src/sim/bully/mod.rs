@@ -1,9 +1,8 @@
-//! Bully elections in the simulated world.
+//! Simulation of bully elections.
 //!
-//! - [`electors`]: nodes that elect a leader as a scenario; `commands`: what their drivers owe the command that runs while a node
-//!   leads, and its guard; `checker`: what must always hold;
-//! - [`script`]: Bully's own part of scripts;
-//! - `observe`: machines and messages in words.
+//! - [`electors`]: the scenario; `commands`: the command that each leader runs, and its guard; `checker`: the safety properties;
+//! - [`script`]: the Bully-specific part of scripts;
+//! - `observe`: describes machines and messages for traces.
 
 mod checker;
 mod commands;

@@ -1,11 +1,11 @@
-//! What instruments see of Bully.
+//! Describes Bully machines and messages for traces.
 
 use serde_json::json;
 
 use crate::bully::{Body, Bully, Id, Message};
 use crate::sim::observe::{Label, Look, Observable, facts};
 
-/// What a script may call a message: the names of the textbooks for those that they have.
+/// The message types that a script can name. The classic messages have their textbook names.
 pub(super) const MESSAGE_TYPES: &[&str] =
     &["election", "answer", "willing", "claim", "promise", "coordinator", "following", "alive", "released"];
 

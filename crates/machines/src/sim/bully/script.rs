@@ -1,7 +1,7 @@
-//! Bare nodes of a bully election that do what a script says.
+//! Script support for bully elections.
 //!
-//! With a quorum, what must hold is checked after each line: one leader a term, one promise a term, over the whole script. Without
-//! one, a script may `expect` two leaders.
+//! With a quorum, the script checks after each line that every term has at most one leader and at most one vote per node. Without a quorum,
+//! a script may `expect` two leaders.
 
 use serde_json::json;
 
@@ -12,24 +12,24 @@ use crate::protocol::Input;
 use crate::sim::observe::{Facts, facts};
 use crate::sim::script::{Alarm, Answer, Field, Nodes, Refusal, Scripted, Words};
 
-/// Bully's part of a script.
+/// The Bully-specific state of a script.
 #[derive(Default)]
 pub struct BullyScript {
     checker: Checker,
 }
 
-/// Something about a node that can be set up in another way than usual.
+/// A node option in a script.
 #[derive(Clone, Copy)]
 pub enum Setting {
-    /// Which id is the better one.
+    /// Selects whether the highest or the lowest id wins.
     Rule(Rule),
-    /// Whether a leader needs a majority of promises.
+    /// True if a leader needs the votes of a majority.
     Quorum(bool),
-    /// Whether a better node that comes back does not take over.
+    /// True if the current leader stays when a node with a preferred id returns.
     Sticky(bool),
 }
 
-/// How a node is set up.
+/// All options of a node.
 #[derive(Clone, Copy, Default)]
 pub struct Settings {
     rule: Rule,
@@ -37,11 +37,11 @@ pub struct Settings {
     sticky: bool,
 }
 
-/// The lines that only Bully has.
+/// The script commands that are specific to Bully.
 pub enum Own {
-    /// A leader is asked to let another node lead.
+    /// Makes a leader resign.
     Resign(usize),
-    /// The command that ran because a node led is over.
+    /// Notifies a former leader that its command has exited.
     Ended(usize),
 }
 
@@ -147,8 +147,8 @@ impl Scripted for BullyScript {
         (machine.expect("the usual times work"), ())
     }
 
-    /// `leads_until_ms` is on the node's own clock, null when it does not lead or needs no bound; `durable`, the term promised on
-    /// its disk, only of one whose disk is held and has not got everything.
+    /// `leads_until_ms` is the lease expiry on the node's own clock, or null if the node is not the leader or needs no lease. `durable` is
+    /// the term on the node's disk. It appears only while a held disk has pending writes.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts {
         let asleep;
         let up = nodes.up(node);
