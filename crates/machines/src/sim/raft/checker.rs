@@ -1,31 +1,32 @@
-//! What must hold over a whole run, whoever drives it: clusters drawn from a seed, or a script.
+//! Checks Raft's safety properties over a whole run. Random scenarios and scripts both use this checker.
 
 use std::collections::BTreeMap;
 
 use crate::node_id::NodeId;
 use crate::raft::{Entry, Index, Position, Raft, Record, RoleName, Term};
 
-/// Remembers a whole run, so that each new fact is checked against everything that ever was.
+/// Records the history of a run and checks each new event against that history.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
     pub(super) leaders: BTreeMap<Term, NodeId>,
-    /// Each entry that was ever durable anywhere, with the position before it.
+    /// Every entry that was ever durable on any node, with the position of its predecessor.
     entries: BTreeMap<Position, (Entry, Position)>,
     disks: BTreeMap<NodeId, Disk>,
-    /// Each committed entry, with a term in which it was committed at the latest.
+    /// Every committed entry, with an upper bound on the term in which the entry was committed.
     pub(super) committed: BTreeMap<Index, (Entry, Term)>,
-    /// How far each node's commit index has been compared with `committed` since its latest boot.
+    /// For each node, the index up to which its log has been compared with `committed` since its last start.
     compared: BTreeMap<NodeId, Index>,
 }
 
-/// The log on a node's disk, as positions, and the one that a snapshot on its way will replace it with.
+/// The model of the log on a node's disk.
 #[derive(Debug, Default)]
 struct Disk {
     log: Places,
+    /// The log that replaces `log` when the snapshot in progress is complete.
     begun: Option<Places>,
 }
 
-/// Positions that follow each other, after a base.
+/// The positions of consecutive log entries that follow `base`.
 #[derive(Debug, Default)]
 struct Places {
     base: Position,
@@ -33,14 +34,14 @@ struct Places {
 }
 
 impl Checker {
-    /// A node was elected; its machine may have gone on since.
+    /// Checks election safety and leader completeness for a new leader. `raft` may already be in a later term.
     pub(super) fn on_leader(&mut self, node: NodeId, term: Term, raft: Option<&Raft>) -> Result<(), String> {
         let first = *self.leaders.entry(term).or_insert(node);
         if first != node {
             return Err(format!("election safety: {first} and {node} were both elected in {term:?}"));
         }
         let Some(raft) = raft.filter(|raft| raft.hard_state().current_term == term) else { return Ok(()) };
-        // What was committed in an earlier term; a leader that hears of its election late may have been overtaken.
+        // Only entries committed in earlier terms are required, because a newer leader may have committed more before this node won.
         match self.committed.values().rev().find(|(_, by)| *by < term) {
             Some((entry, _)) if !has(raft, entry.position) => Err(format!(
                 "leader completeness: {node} leads {term:?} without the committed entry {:?}",
@@ -50,7 +51,7 @@ impl Checker {
         }
     }
 
-    /// Records became durable on a node's disk.
+    /// Applies durable records to the model of the node's disk, and checks log matching and snapshots.
     pub(super) fn on_durable(&mut self, node: NodeId, records: &[Record]) -> Result<(), String> {
         for record in records {
             let disk = self.disks.entry(node).or_default();
@@ -98,7 +99,7 @@ impl Checker {
         Ok(())
     }
 
-    /// A node whose disk has everything may know of more that is committed.
+    /// Checks the entries that a node has committed since the last call. All records of the node must be durable.
     pub(super) fn on_commit(&mut self, node: NodeId, raft: &Raft) -> Result<(), String> {
         let (base, through) = (raft.log().base(), raft.commit_index());
         let from = self.compared.insert(node, through).unwrap_or_default();
@@ -130,8 +131,8 @@ impl Checker {
         Ok(())
     }
 
-    /// What a leader takes for committed is on the disks of a majority (Raft, Figure 2: respond to RPCs after updating
-    /// stable storage). The members may have changed once since it was.
+    /// Checks that an entry that a leader has committed is on the disks of a majority (Raft, Figure 2: respond to RPCs after updating
+    /// stable storage). The membership may have changed once since the commit, so a majority of either configuration is enough.
     fn check_durable(&self, node: NodeId, raft: &Raft, entry: Position) -> Result<(), String> {
         if raft.role() != RoleName::Leader {
             return Ok(());
@@ -143,19 +144,19 @@ impl Checker {
         Err(format!("durability: {node} has committed {entry:?}, but only the disks of {disks:?} have it"))
     }
 
-    /// A node lost its disk, and with it what it knew.
+    /// Forgets the log and the commit index of a node that has lost its disk.
     pub(super) fn on_wiped(&mut self, node: NodeId) {
         self.disks.remove(&node);
         self.on_restart(node);
     }
 
-    /// A node stopped or started: it knows nothing of what is committed.
+    /// Forgets the commit index of a node that has crashed or restarted, because the index may go back.
     pub(super) fn on_restart(&mut self, node: NodeId) {
         self.compared.remove(&node);
     }
 }
 
-/// Whether the log has an entry, or had it before a snapshot took its place.
+/// Returns true if the log contains the entry, or if a snapshot covers its index.
 fn has(raft: &Raft, position: Position) -> bool {
     position.index < raft.log().base().index || raft.log().contains(position)
 }
@@ -168,12 +169,12 @@ impl Places {
         }
     }
 
-    /// What a snapshot replaced counts as there.
+    /// Returns true if the log contains the entry, or if a snapshot covers its index.
     fn has(&self, position: Position) -> bool {
         position.index < self.base.index || self.at(position.index) == Some(position)
     }
 
-    /// Replaces what stood at the first entry's place and beyond. False when there is a gap before it.
+    /// Truncates the log at the index of the first entry and appends `entries`. Returns false if they would leave a gap.
     fn append(&mut self, entries: &[Entry]) -> bool {
         let Some(first) = entries.first() else { return true };
         let Some(place) = first.position.index.0.checked_sub(self.base.index.0 + 1) else { return false };
@@ -206,7 +207,7 @@ mod tests {
         Entry { position: at(term, index), payload: Payload::Command(text.into()) }
     }
 
-    /// A node alone, which leads and has committed its first entry; and the records that this takes.
+    /// Returns the leader of a single-node cluster that has committed its first entry, and the records that the leader wrote.
     fn alone() -> (Raft, Vec<Record>) {
         let mut raft = Raft::recover(Config::new(n(1), 0, [n(1)]), []).unwrap();
         let mut effects = Effects::new();
@@ -230,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn two_leaders_of_a_term_are_found_however_long_ago_the_first_one_led() {
+    fn second_leader_of_old_term_is_detected() {
         let mut checker = Checker::default();
         for (node, term) in [(1, 1), (2, 2), (1, 1), (1, 3)] {
             assert_eq!(checker.on_leader(n(node), Term(term), None), Ok(()));
@@ -239,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_names_another_payload_or_another_past_is_found() {
+    fn entry_with_different_payload_or_predecessor_is_detected() {
         let append = |entries: &[Entry]| [Record::Append(entries.to_vec())];
         let mut checker = Checker::default();
         assert_eq!(checker.on_durable(n(1), &append(&[entry(1, 1, "a"), entry(2, 2, "b")])), Ok(()));
@@ -249,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_committed_before_a_majority_of_disks_has_it_is_found() {
+    fn commit_without_durable_majority_is_detected() {
         let (raft, records) = alone();
         violates(Checker::default().on_commit(n(1), &raft), "durability");
         let mut checker = Checker::default();
@@ -258,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_index_that_goes_back_is_found_and_a_restart_is_none() {
+    fn commit_index_may_decrease_only_after_restart() {
         let (raft, records) = alone();
         let empty = Raft::recover(Config::new(n(1), 0, [n(1)]), []).unwrap();
         let mut checker = Checker::default();
@@ -270,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_of_something_else_than_was_committed_is_found() {
+    fn snapshot_conflicting_with_committed_entry_is_detected() {
         let (raft, records) = alone();
         let mut checker = Checker::default();
         assert_eq!(checker.on_durable(n(1), &records), Ok(()));

@@ -1,4 +1,4 @@
-//! Clients of a simulated cluster, and all that they saw.
+//! The clients of a simulated Raft cluster, and the history of their operations.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,30 +15,29 @@ use crate::sim::faults::{draw_within, pick};
 use crate::sim::history::Span;
 use crate::sim::world::World;
 
-/// The longest that a client without a session waits.
+/// Request timeout of a client without a session.
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The longest that a client with a session waits before it asks another node: shorter than many elections.
+/// Maximum time before a client with a session retries on another node. Many elections take longer than this.
 const SESSION_TIMEOUT: Duration = Duration::from_millis(400);
 const KEYS: u64 = 3;
 
-/// All clients.
 pub(super) struct Clients {
     clients: Vec<Client>,
-    /// Each client's request in hand.
+    /// The pending requests, at most one per client.
     asked: BTreeMap<RequestId, Asked>,
     history: BTreeMap<Bytes, Vec<Span<KvOperation>>>,
-    /// What was last read of a key, for compare-and-set.
+    /// The last value read from each key, used as the expected value of compare-and-set.
     last_read: BTreeMap<Bytes, Option<Bytes>>,
     retried: usize,
 }
 
-/// A client asks, waits for the answer, rests a little, and asks again.
+/// A simulated client, which sends one request at a time with a short delay between requests.
 struct Client {
     next_at: Time,
     busy: Option<RequestId>,
-    /// What it will ask again, of any node: the outcome is unknown, and it has a session.
+    /// A write with a session and an unknown outcome. The client retries this write on a random node.
     again: Option<Asked>,
-    /// The names it has had: the last of them is that of its session.
+    /// All names that the client has used. The last name identifies its current session.
     names: Vec<String>,
 }
 
@@ -54,7 +53,7 @@ struct Asked {
     key: Bytes,
     called: u64,
     session: Option<SessionId>,
-    /// How often it was asked before.
+    /// Number of earlier attempts.
     tries: u64,
     operation: KvOperation,
 }
@@ -70,12 +69,12 @@ impl Clients {
         }
     }
 
-    /// When one of them asks next.
+    /// Returns the time at which the next idle client sends a request.
     pub(super) fn next_at(&self) -> Option<Time> {
         self.clients.iter().filter(|client| client.busy.is_none()).map(|client| client.next_at).min()
     }
 
-    /// How many requests were answered with a result, and of how many the outcome stayed open.
+    /// Returns the number of requests with a result and the number of requests with an unknown outcome.
     pub(super) fn answered_and_open(&self) -> (usize, usize) {
         let (all, open) = self
             .history
@@ -85,17 +84,17 @@ impl Clients {
         (all - open, open)
     }
 
-    /// How many writes were answered after they had been sent again.
+    /// Returns the number of writes that returned a result after a retry.
     pub(super) const fn retried(&self) -> usize {
         self.retried
     }
 
-    /// Whether there is an order that explains all that they saw.
+    /// Checks that the history of every key is linearizable.
     pub(super) fn check_history(&self) -> Result<(), String> {
         self.history.iter().try_for_each(|(key, spans)| check(key, spans))
     }
 
-    /// What a node was asked that crashed is never answered.
+    /// Treats the outcome of all pending requests to the crashed node as unknown.
     pub(super) fn on_crash(&mut self, world: &World<RaftKv>, node: NodeId) {
         let lost: Vec<_> = self.asked.iter().filter(|(_, a)| a.node == node).map(|(id, _)| *id).collect();
         for id in lost {
@@ -103,7 +102,7 @@ impl Clients {
         }
     }
 
-    /// All that are free ask.
+    /// Sends a request from every idle client whose delay has passed.
     pub(super) fn ask(&mut self, world: &mut World<RaftKv>, next_request: &mut u64) {
         let now = world.now();
         for client in 0..self.clients.len() {
@@ -119,7 +118,7 @@ impl Clients {
                 continue;
             }
             let key = Bytes::from(format!("k{}", rng.next_u64() % KEYS));
-            let value = Bytes::from(format!("v{}", *next_request)); // unique
+            let value = Bytes::from(format!("v{}", *next_request)); // every written value is unique
             let has_session = rng.next_u64().is_multiple_of(2);
             let (set, write) = (Some(value), |value, expected| KvOperation::Write(Write { value, expected }, None));
             let operation = match rng.next_u64() % 10 {
@@ -140,7 +139,7 @@ impl Clients {
         self.clients[client].names.last().expect("it has one").clone().into()
     }
 
-    /// The cluster has forgotten the name of a client, which takes another one: every other says since when.
+    /// Gives a client a new name after the cluster has evicted its session. Every second name has a `;since=VERSION` suffix.
     fn rename(&mut self, world: &World<RaftKv>, client: usize) {
         let number = self.clients[client].names.len();
         let version = world.machines().map(|machine| machine.store().version()).next().unwrap_or_default();
@@ -172,7 +171,7 @@ impl Clients {
         }
     }
 
-    /// A client with a session asks another node; one without can only give up.
+    /// Handles a request with an unknown outcome. A write with a session is retried; any other request is abandoned.
     fn outcome_unknown(&mut self, world: &World<RaftKv>, id: RequestId) {
         match self.asked.get(&id) {
             Some(asked) if asked.session.is_some() => {
@@ -199,7 +198,7 @@ impl Clients {
                 let (client, is_sure) = (asked.client, asked.tries == 0);
                 self.rename(world, client);
                 if is_sure {
-                    self.asked.remove(&id); // its number is fresh: it was not done, and leaves no mark on the history
+                    self.asked.remove(&id); // a rejected first attempt had no effect, so the history omits it
                     self.clients[client].busy = None;
                 } else {
                     self.finish(world, id, None);
@@ -215,10 +214,10 @@ impl Clients {
                 return Ok(());
             }
             (KvOperation::Write(..), Err(RequestError::NoLeader | RequestError::Overloaded)) if asked.tries > 0 => {
-                self.outcome_unknown(world, id); // nothing was done this time
+                self.outcome_unknown(world, id); // this attempt had no effect, but an earlier attempt may have had one
                 return Ok(());
             }
-            // Certainly not done: it leaves no mark on the history.
+            // The request certainly had no effect, so the history omits it.
             (_, Err(RequestError::NoLeader | RequestError::TooLate | RequestError::Overloaded)) => {
                 let asked = self.asked.remove(&id).expect("it was there");
                 self.clients[asked.client].busy = None;
@@ -232,7 +231,7 @@ impl Clients {
         Ok(())
     }
 
-    /// Puts a request into the history, with what the client saw of it.
+    /// Completes a request and adds it to the history. `seen` is the result that the client received, or `None` if the outcome is unknown.
     fn finish(&mut self, world: &World<RaftKv>, id: RequestId, seen: Option<KvOperation>) {
         let Some(asked) = self.asked.remove(&id) else { return };
         self.clients[asked.client].busy = None;
@@ -247,12 +246,12 @@ impl Clients {
         let returned = seen.is_some().then(|| world.now().since_epoch().as_micros() as u64);
         let operation = seen.unwrap_or(asked.operation);
         if matches!(operation, KvOperation::Get(None)) {
-            return; // a read without an answer says nothing
+            return; // a read without a result does not constrain the history
         }
         self.history.entry(asked.key).or_default().push(Span { called: asked.called, returned, operation });
     }
 
-    /// Clients stop asking; what they wait for stays open.
+    /// Stops all clients. Their pending writes enter the history with an unknown outcome.
     pub(super) fn abandon(&mut self, world: &World<RaftKv>) {
         for id in self.asked.keys().copied().collect::<Vec<_>>() {
             self.finish(world, id, None);

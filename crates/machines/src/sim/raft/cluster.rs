@@ -1,15 +1,15 @@
-//! A simulated Raft key-value cluster with clients, checked all the time.
+//! The Raft scenario: a simulated key-value cluster with clients, whose properties are checked throughout the run.
 //!
-//! | property | how |
+//! | property | check |
 //! |---|---|
-//! | election safety | one leader a term, over the whole run |
-//! | log matching | an entry's position names its payload and its predecessor, over everything ever made durable |
+//! | election safety | at most one leader per term, over the whole run |
+//! | log matching | durable entries with the same term and index have the same payload and predecessor |
 //! | leader completeness | a new leader has every entry committed so far |
 //! | state-machine safety | all nodes commit the same entry at an index, over the whole run |
-//! | durability | nothing committed changes; leader completeness after crashes |
-//! | linearizability | the clients' history, a key at a time ([`history`](crate::sim::history)) |
-//! | exactly-once | the same: a write with a session that is sent again and again is one operation |
-//! | liveness | after healing, every node serves a write within [`RECOVERY`] |
+//! | durability | committed entries never change, and leader completeness holds after crashes |
+//! | linearizability | the client history of each key is linearizable ([`history`](crate::sim::history)) |
+//! | exactly-once | in that history, all retries of a write with a session count as one operation |
+//! | liveness | after the faults end, every node serves a write within [`RECOVERY`] |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -34,27 +34,27 @@ use crate::sim::faults::{Kind, TICK, draw_rate, percent};
 use crate::sim::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::sim::world::{Occurrence, Spawn, World};
 
-/// Ten times the longest election timeout: how soon a healed cluster must serve everybody.
+/// Time limit for every node to serve a write after the faults end: ten times the longest election timeout.
 pub const RECOVERY: Duration = Duration::from_secs(3);
 
 const CLIENTS: usize = 4;
-/// Every few dozen writes.
+/// Snapshot threshold. This value causes a snapshot every few dozen writes.
 const SNAPSHOT_EVERY: u64 = 2000;
-/// How often a healed cluster is looked at for nodes that are no members.
+/// Interval at which nodes that are not members are shut down after the faults end.
 const TIDY: Duration = Duration::from_millis(50);
 
-/// What a run came to.
+/// Statistics of a run.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
-    /// Terms that had a leader.
+    /// Number of terms that had a leader.
     pub leaders: usize,
-    /// Entries committed.
+    /// Number of committed entries.
     pub committed: u64,
-    /// Requests that were answered with a result.
+    /// Number of requests that returned a result.
     pub answered: usize,
-    /// Requests whose outcome stayed open.
+    /// Number of requests with an unknown outcome.
     pub open: usize,
-    /// Writes that were answered after they had been sent again.
+    /// Number of writes that returned a result after a retry.
     #[serde(skip)]
     pub retried: usize,
 }
@@ -76,28 +76,27 @@ impl fmt::Display for Figures {
     }
 }
 
-/// The scenario, as its seed has decided it.
+/// The Raft scenario, with parameters drawn from the seed.
 pub struct Cluster {
     peers: Vec<NodeId>,
     draws: Draws,
-    /// Whether elections are tried out first. What it prevents must be safe without it; the same goes for the next.
+    /// True if pre-vote is enabled. Some runs disable pre-vote or check-quorum, because Raft must be safe without them.
     pre_vote: bool,
-    /// Whether leaders without a majority step down, and nobody votes while he hears a leader.
+    /// True if a leader without a majority steps down, and nodes in contact with a leader reject vote requests.
     check_quorum: bool,
-    /// In some runs it has little spread: elections are mostly contested.
+    /// Range of election timeouts. Some runs use a narrow range, so that most elections have several candidates.
     election_timeout: RangeInclusive<Duration>,
-    /// How often the operator asks for another member, for one less, for another leader, or for a snapshot.
+    /// Rate of operator requests (membership changes, leader transfers and snapshots), in millionths per tick.
     members: u32,
-    /// Clients whose writes are remembered, if there are more of them: then a name is forgotten while a write is tried again
-    /// under it.
+    /// Optional limit on the client sessions that the store remembers. The limit is so low that sessions are evicted during retries.
     remembered: Option<usize>,
     checker: Checker,
     clients: Clients,
     operator: Operator,
     next_request: u64,
-    /// A write for each node that must be served after healing.
+    /// The pending test writes, one per node, that must succeed after the faults end.
     probes: BTreeMap<RequestId, NodeId>,
-    /// After healing: when nodes that are no members are switched off next.
+    /// Time of the next shutdown of nodes that are not members. `None` until the faults end.
     tidy_at: Option<Time>,
 }
 
@@ -157,10 +156,10 @@ impl Scenario for Cluster {
 
     fn spawn(&self) -> Spawn<RaftKv> {
         let config = raft::Config {
-            batch_delay: Duration::from_millis(1), // as the real driver has it
+            batch_delay: Duration::from_millis(1), // same as in the real driver
             note_commit: Duration::from_millis(20),
             election_timeout: self.election_timeout.clone(),
-            // Small limits, so that the little that happens here reaches them.
+            // The limits are small, so that the light load of the simulation reaches them.
             max_append_bytes: 400,
             window: Window { appends: 4, bytes: 1000 },
             retained_bytes: 200,
@@ -174,7 +173,7 @@ impl Scenario for Cluster {
         Box::new(move |id, boot_nonce, records| {
             let mut config = raft::Config { id, boot_nonce, ..config.clone() };
             if !config.initial.contains(id) {
-                config.initial = raft::Configuration::default(); // it came later
+                config.initial = raft::Configuration::default(); // the node joined after the cluster was founded
             }
             let node = RaftKv::recover(config, SNAPSHOT_EVERY, records);
             let node = node.expect("the configuration and its records are valid");
@@ -215,7 +214,7 @@ impl Scenario for Cluster {
             }
             Occurrence::Emitted { node, event: Event::RoleChanged { role, term, .. } } => {
                 if role == RoleName::Leader {
-                    // By the time it is told, the machine may have stepped down again.
+                    // The machine may already have stepped down when this event is handled.
                     self.checker.on_leader(node, term, world.machine(node).map(RaftKv::raft))?;
                 }
                 invariants::election_safety(world.machines().map(RaftKv::raft))
@@ -254,7 +253,7 @@ impl Scenario for Cluster {
         format!("these nodes have not served a write: {waiting:?}")
     }
 
-    /// The whole logs and stores: the checks that look at everything.
+    /// Runs the expensive checks, which compare the complete logs and stores and check the client history.
     fn check_end(&self, world: &World<RaftKv>) -> Result<(), String> {
         for a in world.machines() {
             for b in world.machines() {
@@ -291,8 +290,7 @@ impl Scenario for Cluster {
 }
 
 impl Cluster {
-    /// Nodes that are no members, of which nobody told the operator in the turmoil, are switched off as soon as that is
-    /// certain.
+    /// Shuts down the nodes that are certainly not members. Faults may have kept the operator from learning that a node was removed.
     fn tidy(&mut self, world: &mut World<RaftKv>) {
         for node in operator::outsiders(world) {
             world.retire(node);
@@ -302,7 +300,8 @@ impl Cluster {
         self.tidy_at = Some(world.now() + TIDY);
     }
 
-    /// What a node has committed is what every other one has. Before its disk is done, a leader counts on itself too soon.
+    /// Checks that the node's committed entries match those of all other nodes. Skips a node with pending disk writes, because a leader
+    /// counts its own copy before that copy is durable.
     fn check_commit(&mut self, world: &World<RaftKv>, node: NodeId) -> Result<(), String> {
         world.settled_machine(node).map_or(Ok(()), |machine| self.checker.on_commit(node, machine.raft()))
     }
@@ -319,7 +318,7 @@ impl Cluster {
         }
         if self.probes.remove(&id).is_some() {
             if !matches!(answer, Ok(Answer::Written(_))) {
-                self.probe(world, node); // as a client would: the healed cluster may still have been electing
+                self.probe(world, node); // retry like a client, because an election may still have been running
             }
             return Ok(());
         }

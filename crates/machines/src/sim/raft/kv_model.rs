@@ -1,4 +1,4 @@
-//! The store as its clients see it: what each operation does to the state of one key, and which answers explain it.
+//! A sequential model of one key of the store, for the linearizability check.
 
 use std::collections::BTreeSet;
 
@@ -7,19 +7,19 @@ use bytes::Bytes;
 use crate::kv::command::{Condition, Operation, Outcome};
 use crate::sim::history::{self, Span, Verdict};
 
-/// What a client asked about one key, and what it was told.
+/// A client operation on one key, with its result if the client received one.
 #[derive(Clone, Debug)]
 pub(super) enum KvOperation {
     Write(Write, Option<Told>),
     Get(Option<Option<Bytes>>),
 }
 
-/// A write as the clients here make it: no condition is on a version.
+/// A write by a simulated client. These clients never use conditions on versions.
 #[derive(Clone, Debug)]
 pub(super) struct Write {
-    /// The value that it sets; None deletes the key.
+    /// The value to set. `None` deletes the key.
     pub(super) value: Option<Bytes>,
-    /// The state in which it takes effect, if not in any.
+    /// The value that the key must have, or `Some(None)` if the key must be absent. `None` for an unconditional write.
     pub(super) expected: Option<Option<Bytes>>,
 }
 
@@ -37,20 +37,20 @@ impl Write {
     }
 }
 
-/// What a client was told of a write that was taken.
+/// The result that a client received for a write.
 #[derive(Clone, Debug)]
 pub(super) enum Told {
     Set,
-    /// Whether it existed is left out: see `without_unseen_writes`.
+    /// The model ignores whether the key existed, because `without_unseen_writes` removes some writes from the history.
     Deleted,
-    /// Its condition did not hold in this state.
+    /// The condition failed. Contains the value that the key had.
     Refused(Option<Bytes>),
-    /// Its condition did not hold in a state that is not told.
+    /// The condition failed in an earlier attempt, and the value that the key had is unknown.
     RefusedEarlier,
 }
 
 impl Told {
-    /// None when the write was refused on arrival, or is none of a client's.
+    /// Converts an outcome. Returns `None` if the store rejected the session, or if the outcome does not belong to a client write.
     pub(super) fn new(outcome: &Outcome) -> Option<Self> {
         match outcome {
             Outcome::Set { .. } => Some(Self::Set),
@@ -66,7 +66,7 @@ impl Told {
     }
 }
 
-/// Whether what clients saw of a key is linearizable.
+/// Checks that the client history of `key` is linearizable.
 pub(super) fn check(key: &Bytes, spans: &[Span<KvOperation>]) -> Result<(), String> {
     match history::check(&without_unseen_writes(spans), None, 30_000) {
         Verdict::Linearizable => Ok(()),
@@ -87,9 +87,8 @@ pub(super) fn check(key: &Bytes, spans: &[Span<KvOperation>]) -> Result<(), Stri
     }
 }
 
-/// The history without the writes that got no answer and whose value nobody ever saw. An order that explains the
-/// rest exists with them if and only if it exists without: nothing but an overwriting operation can come between
-/// such a write and the next overwriting one. It saves the search from trying them at every place.
+/// Returns the history without the unanswered writes whose value no client ever saw, so that the search need not try them at every
+/// position. This does not change the verdict, because no operation can have observed the value of such a write before it was overwritten.
 fn without_unseen_writes(spans: &[Span<KvOperation>]) -> Vec<Span<KvOperation>> {
     let mut seen = BTreeSet::new();
     for span in spans {
@@ -106,14 +105,14 @@ fn without_unseen_writes(spans: &[Span<KvOperation>]) -> Vec<Span<KvOperation>> 
     }
     let matters = |span: &&Span<KvOperation>| match &span.operation {
         KvOperation::Write(Write { value: Some(value), .. }, None) => seen.contains(value),
-        // It failed in a state that nobody tells, which may be that of a write left out here; and it changed nothing.
+        // This write changed nothing. The unknown value that failed its condition may come from a write that is removed here.
         KvOperation::Write(_, Some(Told::RefusedEarlier)) => false,
         KvOperation::Write(..) | KvOperation::Get(_) => true,
     };
     spans.iter().filter(matters).cloned().collect()
 }
 
-/// The state of one key is its value. Values are unique, so versions would add nothing.
+/// The state of a key is its value. The model needs no versions, because every written value is unique.
 impl history::Operation<Option<Bytes>> for KvOperation {
     fn apply(&self, state: &Option<Bytes>) -> Option<Option<Bytes>> {
         match self {

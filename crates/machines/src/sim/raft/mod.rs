@@ -1,10 +1,10 @@
-//! Raft in the simulated world.
+//! Simulation of Raft.
 //!
-//! - [`cluster`]: a key-value cluster as a scenario, with its `clients`, its `operator`, and `checker` and `kv_model`, which know
-//!   what must always hold;
-//! - [`wipes`]: the same where nodes lose their disks, and what keeps them from beginning anew;
-//! - [`script`]: Raft's own part of scripts;
-//! - [`observe`]: machines and messages in words.
+//! - [`cluster`]: the scenario of a key-value cluster, with its `clients` and its `operator`;
+//! - `checker` and `kv_model`: check Raft's safety properties and linearizability;
+//! - [`wipes`]: checks that nodes that lose their disks cannot start a second cluster;
+//! - [`script`]: the Raft-specific part of scripts;
+//! - [`observe`]: describes machines and messages for traces.
 
 mod checker;
 mod clients;

@@ -1,4 +1,4 @@
-//! What instruments see of Raft.
+//! Describes Raft machines and messages for traces.
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -10,21 +10,18 @@ use crate::raft::{
 use crate::raft_kv::{self, Forwarding, RaftKv};
 use crate::sim::observe::{Facts, Label, Look, Observable, facts};
 
-/// An entry of the log, to be shown.
+/// The description of a log entry in traces and script output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct EntryLabel {
-    /// Its index.
     pub index: u64,
-    /// Its term.
     pub term: u64,
-    /// The command as text, or the members, learners with a question mark.
+    /// The command as text, or the list of members. A learner is marked with a question mark.
     pub data: Option<String>,
-    /// `command`, `noop`, `configuration`.
+    /// One of `command`, `noop` and `configuration`.
     pub kind: &'static str,
 }
 
 impl EntryLabel {
-    /// Shows an entry.
     pub fn new(entry: &Entry) -> Self {
         let (kind, data) = match &entry.payload {
             Payload::Noop => ("noop", None),
@@ -39,7 +36,7 @@ impl EntryLabel {
     }
 }
 
-/// What a script may call a message: its type, or `heartbeat`.
+/// The message types that a script can name.
 pub const MESSAGE_TYPES: &[&str] = &[
     "pre_vote",
     "pre_vote_reply",
@@ -55,7 +52,7 @@ pub const MESSAGE_TYPES: &[&str] = &[
     "timeout_now",
 ];
 
-/// Whether a script may call a message so: an append without entries is a `heartbeat`, too.
+/// Returns true if `message` has the type that scripts call `name`. An append without entries also matches `heartbeat`.
 pub(super) fn is_called(message: &raft::Message, name: &str) -> bool {
     match &message.body {
         Body::Append(append) if name == "heartbeat" => append.entries.is_empty(),
@@ -63,8 +60,7 @@ pub(super) fn is_called(message: &raft::Message, name: &str) -> bool {
     }
 }
 
-/// `follower`, `candidate` or `leader`, and what else may be seen of a role: whether a candidate only asks for pre-votes so
-/// far, whom it follows, how many nodes vote as far as it knows.
+/// Returns the facts of the `role` look: the state, the term, the leader, the number of voters, and a flag during a pre-vote.
 fn role(raft: &Raft, number: impl Fn(NodeId) -> usize) -> Facts {
     let mut role = facts([
         ("state", json!(raft.role().as_str())),

@@ -1,4 +1,4 @@
-//! Whoever runs a simulated cluster: adds nodes, removes them, hands over leadership, takes snapshots.
+//! A simulated operator, which adds and removes nodes, transfers leadership and requests snapshots.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,18 +12,18 @@ use crate::raft_kv::{Administration, Answer, Ask, Command, RaftKv, RequestError,
 use crate::sim::faults::{Kind, TICK, draw_within, pick};
 use crate::sim::world::World;
 
-/// No run has more nodes, those that came and went included.
+/// Maximum number of nodes in a run, including removed nodes.
 const MOST_NODES: usize = 15;
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// The faults that it makes.
+/// The fault kind under which operator requests are counted.
 pub(super) const MEMBERS: Kind = Kind::Own("members");
 
-/// Asks for one thing after another.
+/// Sends administrative requests at random intervals.
 pub(super) struct Operator {
-    /// When it asks next; None when it does not.
+    /// Time of the next request. `None` if the operator is stopped.
     next_at: Option<Time>,
-    /// The mean time between what it asks.
+    /// Mean time between two requests.
     pace: Duration,
     asked: BTreeMap<RequestId, Option<NodeId>>,
     nodes: usize,
@@ -31,24 +31,23 @@ pub(super) struct Operator {
 }
 
 impl Operator {
-    /// One that asks so often, in millionths a tick.
+    /// Creates an operator. `rate` is the probability of a request per tick, in millionths.
     pub(super) fn new(nodes: usize, rate: u32) -> Self {
         let pace = TICK.checked_div(rate).map_or(Duration::ZERO, |pace| pace * 1_000_000);
         let next_at = (rate > 0).then_some(Time::ZERO + pace);
         Self { next_at, pace, asked: BTreeMap::new(), nodes, began_with: nodes }
     }
 
-    /// When it asks next.
+    /// Returns the time of the next request.
     pub(super) const fn next_at(&self) -> Option<Time> {
         self.next_at
     }
 
-    /// It asks no more.
     pub(super) fn rest(&mut self) {
         self.next_at = None;
     }
 
-    /// Asks, when it is time.
+    /// Sends a random request if one is due.
     pub(super) fn ask(&mut self, world: &mut World<RaftKv>, next_request: &mut u64) {
         let now = world.now();
         if self.next_at.is_none_or(|at| at > now) {
@@ -59,7 +58,7 @@ impl Operator {
         let at = pick(world.rng(), &peers);
         let member = pick(world.rng(), &peers);
         let (ask, removed) = match world.rng().next_u64() % 6 {
-            // The cluster neither dwindles nor grows without end.
+            // Nodes are removed only while the cluster is above its initial size, and added only up to `MAX_NODES`.
             0 | 1 if peers.len() > self.began_with => {
                 (Ask::Administer(Administration::Change(Change::Remove { node: member })), Some(member))
             }
@@ -80,7 +79,7 @@ impl Operator {
         }
     }
 
-    /// Whether the answer is to it. A node that is removed for certain is switched off.
+    /// Returns true if `id` is a request of the operator. Shuts a node down if the response confirms its removal.
     pub(super) fn on_answer(
         &mut self,
         id: RequestId,
@@ -95,11 +94,11 @@ impl Operator {
     }
 }
 
-/// The nodes that are not, or no longer, members of a cluster whose leader has committed its members.
+/// Returns the nodes that are not in the leader's configuration. Returns an empty list unless that configuration is committed.
 pub(super) fn outsiders(world: &World<RaftKv>) -> Vec<NodeId> {
     let leaders = world.machines().map(RaftKv::raft).filter(|raft| raft.role() == RoleName::Leader);
     let Some(leader) = leaders.max_by_key(|raft| raft.hard_state().current_term) else { return Vec::new() };
-    // Until it has committed an entry of its own term, it may be a leader of the past.
+    // A leader that has not committed an entry of its own term may be stale.
     let commit = leader.log().position(leader.commit_index());
     let is_known = commit.is_some_and(|position| position.term == leader.hard_state().current_term)
         && leader.log().configuration_position().index <= leader.commit_index();

@@ -1,11 +1,11 @@
-//! Clusters whose nodes lose their disks: whether a write that was acknowledged is ever missing while there is one who was
-//! there when it was made.
+//! Simulates clusters whose nodes lose their disks. Checks that no acknowledged write is lost while at least one node keeps its disk.
 //!
-//! The nodes found their cluster by the rules of [`founding`]: what a handshake does over a socket happens here in one moment,
-//! with a crash of either side before the answer now and then, and a link stays cut until both have begun and taken each other.
-//! One node of the cluster, drawn from the seed, never loses its disk; any of the others may, once that one has begun, and it is
-//! down or up meanwhile. A client writes and reads all the time. After that everything heals: every node whose disk is whole has
-//! begun by then, and when they are a majority they serve.
+//! The nodes found their cluster by the rules of [`founding`]. Each handshake takes one step, and sometimes one side crashes before the
+//! response. A link stays disconnected until both nodes have finished founding and have accepted each other.
+//!
+//! One random node, the survivor, never loses its disk. After the survivor has finished founding, any other node may lose its disk, while
+//! the survivor is up or down. A client writes and reads throughout the run. When the faults have ended, every node with an intact disk
+//! must finish founding. If these nodes are a majority, each of them must serve a write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,30 +25,30 @@ use crate::sim::faults::{Faults, draw_within, pick};
 use crate::sim::trace::Keep;
 use crate::sim::world::{Occurrence, World};
 
-/// How often nodes dial each other, and the client asks.
+/// Interval between rounds of handshakes and client requests.
 const TICK: Duration = Duration::from_millis(20);
 const FAULTS_FOR: Duration = Duration::from_secs(12);
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// What a run came to.
+/// The result of a successful run.
 #[derive(Clone, Copy, Debug)]
 pub struct Report {
-    /// Writes that were acknowledged.
+    /// Number of acknowledged writes.
     pub acknowledged: usize,
-    /// Disks that were lost.
+    /// Number of nodes that lost their disk.
     pub wiped: usize,
-    /// Whether too few were left for a majority.
+    /// True if the nodes with an intact disk are not a majority.
     pub is_lost: bool,
 }
 
-/// What a node's disk has beside its log, and what its process has heard.
+/// The founding state of a node. All fields except `vouched` model the contents of its data directory.
 #[derive(Default)]
 struct Directory {
     incarnation: u64,
     has_begun: bool,
     is_wiped: bool,
     met: BTreeMap<NodeId, u64>,
-    /// In memory: who vouched, and as whom.
+    /// The peers that have vouched for this node, with their incarnations. A crash clears this map.
     vouched: BTreeMap<NodeId, u64>,
 }
 
@@ -59,10 +59,10 @@ struct Run {
     directories: BTreeMap<NodeId, Directory>,
     incarnations: u64,
     requests: u64,
-    /// What the client waits for: a key, and whether it is written.
+    /// The client's pending request: its id, its key, and true for a write.
     asked: Option<(RequestId, Bytes, bool)>,
     acknowledged: Vec<Bytes>,
-    /// After healing: the nodes that have served a write.
+    /// The nodes that have served a write since the faults ended.
     served: BTreeSet<NodeId>,
     probes: BTreeMap<RequestId, NodeId>,
 }
@@ -70,7 +70,7 @@ struct Run {
 /// Runs one seed.
 ///
 /// # Errors
-/// What did not hold.
+/// Returns a description of the violated property.
 pub fn run(seed: u64) -> Result<Report, String> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let nodes: Vec<_> = (1..=if seed.is_multiple_of(3) { 5 } else { 3 }).map(NodeId::numbered).collect();
@@ -109,7 +109,7 @@ impl Run {
         });
         let survivor = pick(&mut self.rng, &nodes);
         let mut wipes = BTreeMap::new();
-        // Most are lost at about the same time, which is when it is dangerous.
+        // The disks are wiped within one second of each other, because that is the dangerous case.
         let at = draw_within(&mut self.rng, &(FAULTS_FOR / 4..=FAULTS_FOR / 2));
         for node in nodes.iter().filter(|node| **node != survivor) {
             if !self.rng.next_u64().is_multiple_of(3) {
@@ -125,7 +125,7 @@ impl Run {
                 continue;
             }
             if goes_down && wipes.values().any(|at| *at <= now) {
-                self.world.crash(survivor); // until one of its restarts that were scheduled, or healing
+                self.world.crash(survivor); // stays down until a scheduled restart or the end of the faults
             }
             for node in wipes.extract_if(.., |_, at| *at <= now).map(|(node, _)| node).collect::<Vec<_>>() {
                 self.world.wipe(node);
@@ -140,7 +140,7 @@ impl Run {
     fn heal(&mut self) -> Result<Report, String> {
         self.world.heal();
         for node in self.nodes.clone() {
-            self.cut_off(node); // healing joins links that were never made
+            self.cut_off(node); // `heal` also restores the links that still need a handshake
         }
         let end = self.world.now() + RECOVERY;
         while self.world.now() < end {
@@ -167,14 +167,14 @@ impl Run {
         Ok(Report { acknowledged: self.acknowledged.len(), wiped, is_lost })
     }
 
-    /// A node has a new, empty directory, and links to nobody.
+    /// Gives a node a new, empty data directory and disconnects it from all peers.
     fn empty(&mut self, node: NodeId) {
         self.incarnations += 1;
         self.directories.insert(node, Directory { incarnation: self.incarnations, ..Directory::default() });
         self.cut_off(node);
     }
 
-    /// Until the next handshakes.
+    /// Disconnects all links of `node` until later handshakes restore them.
     fn cut_off(&mut self, node: NodeId) {
         for other in self.nodes.iter().filter(|other| **other != node) {
             self.world.cut(node, *other);
@@ -246,7 +246,7 @@ impl Run {
         }
     }
 
-    /// A node hears what another says of itself. Whether it takes it for the one of that name.
+    /// Handles the introduction that `node` receives from `from`. Returns true if `node` accepts the sender as that peer.
     fn hears(&mut self, node: NodeId, from: NodeId, said: Introduction) -> bool {
         let directory = self.directories.get_mut(&node).expect("a node");
         let takes = founding::takes(directory.has_begun, directory.met.get(&from).copied(), false, &said);
@@ -297,7 +297,7 @@ impl Run {
             Ok(Answer::Value(None)) => {
                 return Err(format!("durability: {key:?} was acknowledged, but is missing at {:?}", self.world.now()));
             }
-            _ => {} // it is there, or nobody can tell
+            _ => {} // the read found the key, or the request failed and proves nothing
         }
         Ok(())
     }

@@ -1,27 +1,27 @@
-//! The lines that only Raft has.
+//! Parses the script commands that are specific to Raft.
 
 use super::node::{RaftScript, Setting};
 use crate::sim::script::{Words, settings};
 
-/// One of them, read.
+/// A parsed Raft-specific script command.
 pub enum Own {
-    /// A node is asked to replicate a command.
+    /// Proposes a command on a node.
     Propose(usize, String),
-    /// A node is asked for a linearizable read.
+    /// Requests a linearizable read from a node.
     Read(usize),
-    /// A node takes a snapshot and forgets the log it replaces.
+    /// Makes a node take a snapshot and compact its log.
     Snapshot(usize),
-    /// A leader hands its leadership over.
+    /// Transfers leadership from the first node to the second.
     Transfer(usize, usize),
-    /// The leader is asked to add a node, set up like the others but for this.
+    /// Requests the leader to add a node. The given options override the default settings for the new node.
     Add(usize, Vec<Setting>),
-    /// The leader is asked to remove a node.
+    /// Requests the leader to remove a node.
     Remove(usize),
-    /// Shows what a leader knows of the others.
+    /// Shows the replication progress of each follower of a leader.
     Progress(usize),
 }
 
-/// How they are written.
+/// Usage texts of the Raft-specific commands.
 pub(super) const USAGES: &[&str] =
     &["propose N TEXT", "read N", "snapshot N", "transfer N M", "add N [OPTION=..]", "remove N", "progress N"];
 

@@ -1,12 +1,12 @@
-//! A cluster of bare Raft nodes that does what a script says.
+//! Script support for Raft, without the key-value store.
 //!
-//! The application of each node is the list of commands it has applied. The invariants are checked after each command
-//! ([`invariants`], and a checker that remembers the whole run). With a held disk, a node does not commit on the strength of
-//! what is not durable.
+//! The application state of each node is the list of its applied commands. After each script command, the [`invariants`] and the history of
+//! the whole run are checked. While its disk is held, a node does not commit based on records that are not durable.
 //!
-//! - here: how Raft joins in with [`script`](crate::sim::script);
-//! - `node`: how a node is set up, and its application; `command`: Raft's own lines, `play`: what they do;
-//! - `view`: what can be seen of nodes.
+//! - this module: implements the interface of [`script`](crate::sim::script) for Raft;
+//! - `node`: the options and the application state of a node;
+//! - `command` parses the Raft-specific commands, and `play` executes them;
+//! - `view`: formats the state of nodes.
 
 use serde_json::json;
 
@@ -182,11 +182,11 @@ impl Scripted for RaftScript {
         self.checker.on_durable(NodeId::numbered(node), records)
     }
 
-    /// What is new in the log.
+    /// Returns the changes of the node's log since the last call, or `None` if the log is unchanged.
     fn look(&mut self, node: usize, raft: &Raft) -> Option<Look> {
         let log = raft.log();
         let (first, last) = (log.first_index(), log.last().index);
-        // Equal terms at an index mean equal logs up to there (Raft §5.3, Log Matching).
+        // If two logs have the same term at an index, they are identical up to that index (Raft §5.3, Log Matching).
         let (had_first, had) = self.shown_logs.entry(node).or_insert((1, Vec::new()));
         let same = |index: &u64| {
             let place = index.checked_sub(*had_first).and_then(|place| had.get(place as usize));

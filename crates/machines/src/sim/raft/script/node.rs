@@ -1,4 +1,4 @@
-//! How a node of a script is set up, its application, and what concerns all nodes.
+//! The options and the application state of a Raft node in a script, and the state that all nodes share.
 
 use std::collections::BTreeMap;
 
@@ -9,26 +9,26 @@ use crate::raft::{self, Config, Index, Raft, Recovered, Recovery, Ticket};
 use crate::sim::raft::checker::Checker;
 use crate::sim::script::Node;
 
-/// Raft's part of a script.
+/// The Raft-specific state of a script.
 #[derive(Default)]
 pub struct RaftScript {
     pub(super) checker: Checker,
     pub(super) latest_ticket: u64,
-    /// The reads that were answered and nobody has taken yet.
+    /// Read results that `take_late` has not returned yet.
     pub(super) answers: Vec<ReadAnswer>,
-    /// What each node's latest read came to.
+    /// The result of the latest read on each node.
     pub(super) latest_reads: BTreeMap<usize, ReadAnswer>,
     pub(super) refused: BTreeMap<Ticket, raft::Refusal>,
-    /// What of each log may be known outside: the first index, and the term of each entry. Only in a trace.
+    /// Each node's log as the trace last showed it: the first index and the term of each entry. Used only for traces.
     pub(super) shown_logs: BTreeMap<usize, (u64, Vec<u64>)>,
 }
 
-/// A read that was answered.
+/// The result of a read.
 #[derive(Clone)]
 pub(super) struct ReadAnswer {
-    /// The node that was asked.
+    /// The node that served the read.
     pub(super) node: usize,
-    /// What it has applied, and up to which index; None when it gave the read up.
+    /// The last applied index and the applied commands. `None` if the node abandoned the read.
     pub(super) found: Option<(u64, Vec<String>)>,
 }
 
@@ -39,14 +39,14 @@ impl RaftScript {
     }
 }
 
-/// Something about a node that can be set up in another way than usual.
+/// A node option in a script.
 #[derive(Clone, Copy)]
 pub enum Setting {
-    /// Whether elections are tried out first (thesis §9.6).
+    /// True if elections start with a pre-vote (Raft thesis §9.6).
     PreVote(bool),
-    /// Whether leaders without a majority step down, and nobody votes while he hears a leader (thesis §4.2.3, §6.2).
+    /// True if a leader without a majority steps down, and nodes in contact with a leader reject vote requests (Raft thesis §4.2.3, §6.2).
     CheckQuorum(bool),
-    /// Bytes after which an append is full; with 1, each carries one entry.
+    /// Size limit of an append in bytes. With a limit of 1, each append carries one entry.
     MaxAppend(usize),
 }
 
@@ -66,7 +66,7 @@ impl Setting {
     }
 }
 
-/// How a node is set up.
+/// All options of a node.
 #[derive(Clone, Copy)]
 pub struct Settings {
     pre_vote: bool,
@@ -90,16 +90,16 @@ impl Settings {
     }
 }
 
-/// What a node has beside its machine.
+/// The application state of a node.
 #[derive(Default)]
 pub struct Application {
-    /// What may be known outside to be committed: it changes when the disk has everything.
+    /// The externally visible commit index. Updated only when all records of the node are durable.
     pub(super) commit: Index,
     pub(super) applied: Index,
     pub(super) data: Vec<String>,
-    /// Parts of a snapshot that come from the leader.
+    /// The snapshot chunks received from the leader so far.
     pub(super) incoming: Vec<Bytes>,
-    /// Parts of a snapshot that followers want.
+    /// The snapshot chunks that followers need, as pairs of follower and chunk number.
     pub(super) wanted: Vec<(NodeId, u64)>,
     pub(super) asked: BTreeMap<Ticket, Asked>,
 }
@@ -109,7 +109,7 @@ pub(super) enum Asked {
     Read,
 }
 
-/// The machine and its application as they are on the disk.
+/// Rebuilds the machine and the application of a node from its disk.
 pub(super) fn recover(state: &Node<RaftScript>, node: usize, began: usize) -> (Raft, Application) {
     let config = config(state, node, began);
     let mut recovery = Recovery::new(config.initial.clone());
@@ -127,7 +127,7 @@ pub(super) fn recover(state: &Node<RaftScript>, node: usize, began: usize) -> (R
     (raft, Application { commit, applied, data, ..Application::default() })
 }
 
-/// A node that joins later knows of no members.
+/// Returns the Raft configuration of a node. A node that is added later starts with an empty member list.
 fn config(state: &Node<RaftScript>, node: usize, began: usize) -> Config {
     let Settings { pre_vote, check_quorum, max_append } = state.settings;
     let voters = (1..=began).filter(|_| node <= began).map(NodeId::numbered);
@@ -136,13 +136,13 @@ fn config(state: &Node<RaftScript>, node: usize, began: usize) -> Config {
         pre_vote,
         check_quorum,
         max_append_bytes: max_append.unwrap_or(usual.max_append_bytes),
-        retained_bytes: 0,    // a snapshot shortens the log at once
-        apply_batch: 1 << 32, // a line is followed by all it leads to
+        retained_bytes: 0,    // a snapshot compacts the log immediately
+        apply_batch: 1 << 32, // apply all committed entries within one script line
         ..usual
     }
 }
 
-/// A snapshot of the application: its list.
+/// Encodes the list of applied commands as a snapshot.
 pub(super) fn encode(data: &[String]) -> Bytes {
     serde_json::to_vec(data).expect("texts are JSON").into()
 }
@@ -151,7 +151,7 @@ pub(super) fn decode(parts: &[Bytes]) -> Vec<String> {
     serde_json::from_slice(&parts.concat()).expect("the parts are those that were made")
 }
 
-/// The N of `nN`.
+/// Returns the number in a node name, such as 3 for `n3`.
 pub(super) fn number(node: NodeId) -> usize {
     node.as_str().strip_prefix('n').and_then(|number| number.parse().ok()).expect("simulated nodes are numbered")
 }

@@ -1,4 +1,4 @@
-//! Does what the lines say that only Raft has.
+//! Executes the script commands that are specific to Raft.
 
 use bytes::Bytes;
 use serde_json::json;
@@ -10,7 +10,7 @@ use crate::raft::{self, Change, Position, RoleName, Ticket};
 use crate::sim::observe::{Facts, facts};
 use crate::sim::script::{Answer, Nodes, Refusal, Scripted};
 
-/// The place in the leader's log is known at once, even when its disk is held.
+/// Proposes `text` on a leader. Returns the log position of the new entry immediately, even if the leader's disk is held.
 pub(super) fn propose(nodes: &mut Nodes<RaftScript>, node: usize, text: &str) -> Result<Answer, String> {
     let Some(raft) = nodes.machine(node) else { return Ok(Answer::is_down(node)) };
     if raft.role() != RoleName::Leader {
@@ -34,7 +34,7 @@ pub(super) fn read(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Answer,
 
 pub(super) fn snapshot(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Answer, String> {
     let Some(up) = nodes.up(node) else { return Ok(Answer::is_down(node)) };
-    // What was applied is told when the disk has everything: until then the application is behind the machine.
+    // The application receives committed entries only when all records are durable. Until then, its state lags behind the machine.
     if !up.host.is_settled() {
         return Ok(Answer::not_now(format!("the disk of node {node} is held")));
     }
@@ -54,7 +54,7 @@ pub(super) fn transfer(nodes: &mut Nodes<RaftScript>, node: usize, to: usize) ->
     Ok(nodes.own.refused.remove(&ticket).map_or(Answer::Done, |why| Answer::not_now(why.to_string())))
 }
 
-/// A new node starts without knowing of anybody; the leader finds it.
+/// Requests the leader to add `node`. If the leader accepts, starts the node with an empty member list; the leader then contacts it.
 pub(super) fn add(nodes: &mut Nodes<RaftScript>, node: usize, settings: &[Setting]) -> Result<Answer, String> {
     let answer = change(nodes, Change::Add { node: NodeId::numbered(node), addr: String::new() })?;
     if matches!(answer, Answer::Told(_)) && !nodes.has(node) {
@@ -69,7 +69,7 @@ pub(super) fn remove(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Answe
     change(nodes, Change::Remove { node: NodeId::numbered(node) })
 }
 
-/// Asks the leader of the latest term.
+/// Sends a membership change to the leader with the highest term.
 fn change(nodes: &mut Nodes<RaftScript>, change: Change) -> Result<Answer, String> {
     let leaders = nodes.numbers().into_iter().filter_map(|node| {
         let raft = nodes.machine(node).filter(|raft| raft.role() == RoleName::Leader)?;

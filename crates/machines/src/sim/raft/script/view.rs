@@ -1,4 +1,4 @@
-//! What can be seen of the nodes of a script.
+//! Formats the state of Raft nodes for script output.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +12,8 @@ use crate::sim::observe::{Facts, facts};
 use crate::sim::raft::observe::EntryLabel;
 use crate::sim::script::{Answer, Field, Late, Nodes, Refusal};
 
-/// What `expect` can ask of a node: beside what `state` shows, the `terms` of the entries in its log, and what its latest
-/// `read` came to.
+/// The fields that `expect` can check. Two are not in the output of `state`: `terms` lists the terms of the log entries, and `read` is the
+/// result of the latest read.
 pub(super) const FIELDS: &[Field] = &[
     Field::plain("up"),
     Field::plain("state"),
@@ -33,8 +33,8 @@ pub(super) const FIELDS: &[Field] = &[
     Field::text("read"),
 ];
 
-/// A node; `pre_vote` only of one that asks for pre-votes, and `durable`, the end of the log on its disk, only of one whose
-/// disk is held and has not got everything.
+/// Returns the output of the `state` command for a node. `pre_vote` appears only during a pre-vote. `durable` is the last log index on the
+/// disk, and appears only while a held disk has pending writes.
 pub(super) fn state(nodes: &Nodes<RaftScript>, node: usize) -> Facts {
     let stored = || recover(nodes.node(node), node, nodes.began);
     let asleep;
@@ -75,7 +75,7 @@ pub(super) fn state(nodes: &Nodes<RaftScript>, node: usize) -> Facts {
     state
 }
 
-/// The fields that `state` does not have, or not always.
+/// Returns the value of an `expect` field that can be missing from the output of `state`.
 pub(super) fn field(nodes: &Nodes<RaftScript>, node: usize, name: &str) -> Option<String> {
     let state = || state(nodes, node);
     match name {
@@ -94,8 +94,8 @@ pub(super) fn field(nodes: &Nodes<RaftScript>, node: usize, name: &str) -> Optio
     }
 }
 
-/// What a leader knows of the others. Their flow is `probe` while it is not known where the logs agree, then `replicate`, or
-/// `snapshot`.
+/// Lists the replication progress of each follower of a leader. `flow` is `probe` until the leader knows where the logs match, and then
+/// `replicate` or `snapshot`.
 pub(super) fn progress(nodes: &Nodes<RaftScript>, node: usize) -> Answer {
     let Some(raft) = nodes.machine(node) else { return Answer::is_down(node) };
     let Some(progress) = raft.progress().filter(|_| raft.role() == RoleName::Leader) else {
@@ -119,7 +119,7 @@ pub(super) fn progress(nodes: &Nodes<RaftScript>, node: usize) -> Answer {
     Answer::Listed(known.collect())
 }
 
-/// A read that was answered: all that was applied, and up to which index.
+/// Formats the result of a read: the applied commands and the last applied index.
 pub(super) fn late(answer: ReadAnswer) -> Late {
     let id = ("id", json!(answer.node));
     match answer.found {
