@@ -1,4 +1,4 @@
-//! What a small network goes through after its faults: it grows, each node restarts once, and finally all items expire.
+//! The phase after the faults in a small network: new nodes join, and then each node restarts once.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -14,18 +14,18 @@ use crate::kademlia::{Endpoint, Family, Id, StoredItem};
 use crate::protocol::Time;
 use crate::sim::world::World;
 
-/// The pause after a restart, and after the last newcomer. The nodes hand their items over within this time.
+/// Time to wait after a restart and after the last join. The nodes hand their items over within this time.
 const SETTLE: Duration = Duration::from_secs(20);
 
-/// What a node finds on its disk at its next start: its id and its items.
+/// The saved id and items that each node loads at its next start.
 pub(super) type Disks = Rc<RefCell<BTreeMap<Endpoint, (Option<Id>, Vec<StoredItem>)>>>;
 
-/// The growth and the restarts of a network.
+/// The schedule of joins and restarts that follows the faults.
 pub(super) struct Aftermath {
     pub(super) newcomers: Vec<Endpoint>,
     /// True if the nodes keep their ids and their items across the restart, as with `dht-node --state`.
     has_state: bool,
-    /// The pause between two newcomers.
+    /// Time between two joins, and between two restarts with saved state.
     pause: Duration,
     pub(super) disks: Disks,
     steps: VecDeque<Step>,
@@ -38,9 +38,9 @@ enum Step {
 }
 
 impl Aftermath {
-    /// Draws the changes of a network with these nodes. `address` returns the address of a newcomer.
+    /// Draws a random schedule for a network of `nodes`. `address` returns the address of a new node.
     pub(super) fn draw(rng: &mut ChaCha8Rng, nodes: &[Endpoint], address: impl Fn(u8) -> Endpoint) -> Self {
-        // These changes take most of the time of a run, so only every third run has them.
+        // Joins and restarts take most of the time of a run, so only every third run has them.
         let count = if rng.next_u64().is_multiple_of(3) { 4 + (rng.next_u64() % 21) as u8 } else { 0 };
         let newcomers: Vec<_> = (0..count).map(address).collect();
         let joins = newcomers.iter().copied().map(Step::Join).chain([Step::Settle]);
@@ -50,7 +50,7 @@ impl Aftermath {
         Self { newcomers, has_state, pause, disks: Disks::default(), steps }
     }
 
-    /// Carries out the next change. Returns the time of the following one, or `None` if no change was left.
+    /// Performs the next join or restart. Returns the time of the following step, or `None` if the schedule was already finished.
     pub(super) fn step(&mut self, world: &mut World<Witness>) -> Option<Time> {
         let pause = match self.steps.pop_front()? {
             Step::Join(node) => {

@@ -1,4 +1,4 @@
-//! How long things last in a large network: round trips and sessions.
+//! Random distributions of round-trip times and session lengths in a large network.
 
 use std::f64::consts::TAU;
 use std::time::Duration;
@@ -6,41 +6,40 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
-/// Round trips between pairs of nodes: log-normal, as they are measured between homes.
+/// A log-normal distribution of round-trip times, as measured between home connections.
 #[derive(Clone, Copy, Debug)]
 pub struct RoundTrips {
-    /// Half of them are quicker.
     pub median: Duration,
-    /// The standard deviation of their natural logarithm: 0 makes all the same, and 0.6 every twentieth 2.7 times the median.
+    /// Standard deviation of the natural logarithm of the times. With 0, all times are equal. With 0.6, the 95th percentile is 2.7 times
+    /// the median.
     pub spread: f64,
 }
 
 impl RoundTrips {
-    /// The one of a pair of nodes: always the same, whoever of them asks.
+    /// Returns the round-trip time between two nodes. The time is constant and is the same in both directions.
     pub fn between(&self, a: u32, b: u32) -> Duration {
         if self.spread == 0.0 {
             return self.median;
         }
         let pair = u64::from(a.min(b)) << 32 | u64::from(a.max(b));
         let (first, second) = (mixed(pair), mixed(!pair));
-        // Box and Muller 1958: two uniform numbers make a normal one.
+        // Convert two uniform numbers to a normally distributed number (Box and Muller 1958).
         let normal = (-2.0 * fraction(first).ln()).sqrt() * (TAU * fraction(second)).cos();
         self.median.mul_f64((self.spread * normal).exp())
     }
 }
 
-/// How long nodes stay: Weibull.
+/// A Weibull distribution of session lengths. A session is the time that a node stays in the network.
 #[derive(Clone, Copy, Debug)]
 pub struct Sessions {
-    /// What they come to on average.
     pub mean: Duration,
-    /// 1 is exponential, so that age tells nothing. Below it who has been there for long stays for long: 0.4 to 0.6 in BitTorrent
-    /// (Stutzbach and Rejaie 2006).
+    /// Weibull shape parameter. With 1, the distribution is exponential. Below 1, older nodes tend to stay longer. BitTorrent has a shape
+    /// of 0.4 to 0.6 (Stutzbach and Rejaie 2006).
     pub shape: f64,
 }
 
 impl Sessions {
-    /// One of them, from its beginning.
+    /// Draws the full length of a session.
     pub fn draw(&self, rng: &mut ChaCha8Rng) -> Duration {
         let scale = self.mean.as_secs_f64() / gamma(1.0 + 1.0 / self.shape);
         let seconds = scale * (-fraction(rng.next_u64()).ln()).powf(1.0 / self.shape);
@@ -48,7 +47,7 @@ impl Sessions {
     }
 }
 
-/// Bits that look like chance (the finalizer of SplitMix64, Steele et al. 2014).
+/// Mixes `bits` into a pseudo-random value (the finalizer of SplitMix64, Steele et al. 2014).
 const fn mixed(bits: u64) -> u64 {
     let bits = bits.wrapping_add(0x9E37_79B9_7F4A_7C15);
     let bits = (bits ^ (bits >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -56,12 +55,13 @@ const fn mixed(bits: u64) -> u64 {
     bits ^ (bits >> 31)
 }
 
-/// A number above 0, and not above 1.
+/// Maps random bits to a number that is above 0 and at most 1.
 fn fraction(bits: u64) -> f64 {
     ((bits >> 11) + 1) as f64 / (1_u64 << 53) as f64
 }
 
-/// The gamma function above 1, to a millionth (Abramowitz and Stegun 6.1.37, ten steps up, where Stirling's series is exact enough).
+/// Computes the gamma function for `x` above 1, accurate to a millionth. Evaluates Stirling's series (Abramowitz and Stegun 6.1.37) at `x +
+/// 10`, where the series is accurate enough, and then divides by the ten extra factors.
 fn gamma(x: f64) -> f64 {
     let far = x + 10.0;
     let steps: f64 = (0..10).map(|step| x + f64::from(step)).product();
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn round_trips_have_their_median_and_their_spread() {
+    fn round_trips_match_configured_median_and_spread() {
         let trips = RoundTrips { median: Duration::from_millis(100), spread: 0.6 };
         let mut drawn: Vec<_> = (1..10_000).map(|other| trips.between(other, 0)).collect();
         assert_eq!(drawn[6], trips.between(0, 7));
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn sessions_have_their_mean_whatever_their_shape() {
+    fn session_lengths_match_configured_mean_for_any_shape() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         for shape in [0.5, 1.0, 2.0] {
             let sessions = Sessions { mean: Duration::from_secs(3600), shape };

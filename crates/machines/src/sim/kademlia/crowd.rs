@@ -1,7 +1,8 @@
-//! Nodes that lie together: they crowd the place of what somebody looks for, so that it is neither stored nor found (Wang et al. 2008).
+//! Simulates colluding attackers that surround a target id, so that its item can be neither stored nor found (Wang et al. 2008).
 //!
-//! Each joins as everybody does, and answers as everybody does, but for what the crowd is after. Asked for that, it names others of
-//! the crowd, by ids right beside the target; asked under such an id, they do the same, take whatever is to be stored, and have nothing.
+//! An attacker joins and responds like an honest node, except for queries about a target. To such a query, it responds with other attackers
+//! under false ids that are very close to the target. When queried under a false id, an attacker responds in the same way, accepts every
+//! store request and never returns an item.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +11,17 @@ use bytes::Bytes;
 use super::address::Node;
 use crate::kademlia::{Body, Contact, Endpoint, Id, Message, Method, Query, Reply};
 
-/// How many false nodes an answer names: as many as a true one does.
+/// Number of false contacts in a response. An honest response has the same number of contacts.
 const NAMED: usize = 8;
-/// The crowd's port for its first target; those of the others follow.
+/// The port that attackers use for the first target. Each further target uses the next port.
 const FIRST_PORT: u16 = 10_000;
-/// A crowd is after so many targets at the most: each has a port.
+/// Maximum number of targets. The limit exists because each target needs its own port.
 pub const MOST_TARGETS: usize = 50_000;
 
-/// The liars, and what they are after.
+/// The colluding attackers and their targets.
 #[derive(Debug, Default)]
 pub struct Crowd {
-    /// In order.
+    /// The attackers with their real contacts, sorted by node index.
     liars: Vec<(Node, Contact)>,
     targets: Vec<Id>,
     places: BTreeMap<Id, u16>,
@@ -28,10 +29,10 @@ pub struct Crowd {
 }
 
 impl Crowd {
-    /// Nodes, each with its true id and address, lie about these targets from now on.
+    /// Turns the nodes in `liars`, given with their real contacts, into attackers of `targets`.
     ///
     /// # Panics
-    /// There are not more than [`MOST_TARGETS`].
+    /// Panics if there are more than [`MOST_TARGETS`] targets.
     pub fn conspire(&mut self, mut liars: Vec<(Node, Contact)>, targets: Vec<Id>) {
         assert!(targets.len() <= MOST_TARGETS, "each target has a port");
         liars.sort_unstable();
@@ -39,7 +40,7 @@ impl Crowd {
         (self.liars, self.targets) = (liars, targets);
     }
 
-    /// Whether this node is one of them.
+    /// Returns true if `node` is an attacker.
     pub fn has(&self, node: Node) -> bool {
         self.find(node).is_some()
     }
@@ -49,11 +50,12 @@ impl Crowd {
         Some(self.liars[place].1)
     }
 
-    /// What a node answers that was asked at `at`, if it lies.
+    /// Returns the false response of `node` to a query that arrived at address `at`. Returns `None` if the node does not lie about this
+    /// query.
     pub(super) fn answer(&mut self, node: Node, at: Endpoint, from: Endpoint, message: &Message) -> Option<Message> {
         let Body::Query(Query { method, .. }) = &message.body else { return None };
         let liar = self.find(node)?;
-        let own = at.port().checked_sub(FIRST_PORT); // it was asked under a false id
+        let own = at.port().checked_sub(FIRST_PORT); // `Some` if the query was sent to a false id
         let asked = method.target();
         let place = asked.and_then(|target| self.places.get(&target).copied()).or(own)?;
         let stores = matches!(method, Method::Put { .. } | Method::HandOver { .. } | Method::AnnouncePeer { .. });
@@ -70,7 +72,7 @@ impl Crowd {
         })
     }
 
-    /// The next of the crowd, by its id beside this target.
+    /// Returns the next attacker in round-robin order, with a false id close to the target with index `target_index`.
     fn name(&mut self, place: u16) -> Contact {
         self.lies += 1;
         let (liar, known) = self.liars[self.lies % self.liars.len()];
@@ -78,7 +80,7 @@ impl Crowd {
     }
 }
 
-/// An id that no honest node could come closer with.
+/// Returns a false id for `liar` that is closer to `target` than the id of any honest node.
 fn beside(target: Id, liar: Node) -> Id {
     let mut id = target;
     for (byte, other) in id.0[Id::LEN - 4..].iter_mut().zip((liar + 1).to_be_bytes()) {

@@ -1,28 +1,27 @@
-//! What a large network comes to in numbers.
+//! Statistics of a large simulated network.
 
 use serde::{Serialize, Serializer};
 
-/// Something that was measured many times.
+/// A series of measurements of one quantity.
 #[derive(Clone, Debug, Default)]
 pub struct Sample(Vec<f64>);
 
 impl Sample {
-    /// Once more.
     pub fn add(&mut self, value: f64) {
         self.0.push(value);
     }
 
-    /// How often it was measured.
+    /// Returns the number of measurements.
     pub const fn count(&self) -> usize {
         self.0.len()
     }
 
-    /// What it comes to on average; nothing without any.
+    /// Returns the mean, or `None` if the sample is empty.
     pub fn mean(&self) -> Option<f64> {
         (!self.0.is_empty()).then(|| self.0.iter().sum::<f64>() / self.0.len() as f64)
     }
 
-    /// So many of a hundred are not above it (the nearest rank).
+    /// Returns the given percentile by the nearest-rank method, or `None` if the sample is empty.
     pub fn percentile(&self, percent: usize) -> Option<f64> {
         let mut sorted = self.0.clone();
         sorted.sort_unstable_by(f64::total_cmp);
@@ -31,7 +30,7 @@ impl Sample {
     }
 }
 
-/// As its mean and percentiles.
+/// Serialises the mean and the 50th, 95th and 99th percentiles.
 impl Serialize for Sample {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let rounded = |value: Option<f64>| value.map(|value| (value * 1000.0).round() / 1000.0);
@@ -41,40 +40,40 @@ impl Serialize for Sample {
     }
 }
 
-/// What a large network comes to.
+/// The measurements of a large network.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Figures {
-    /// Nodes in a node's table.
+    /// Number of contacts in each node's routing table.
     pub table: Sample,
-    /// Datagrams that a node sends a second while nobody asks for anything, if that was measured.
+    /// Datagrams that a node sends per second while the network is idle. `None` if not measured.
     pub idle_messages: Option<f64>,
-    /// Their bytes.
+    /// Bytes that a node sends per second while the network is idle. `None` if not measured.
     pub idle_bytes: Option<f64>,
-    /// How many nodes have taken a thing that was to be stored.
+    /// Number of nodes that accepted each stored item.
     pub copies: Sample,
-    /// Searches for things of which a living node has a copy.
+    /// Number of searches for items that a reachable node still has.
     pub gets: usize,
-    /// How many of them have found it.
+    /// Number of the searches in `gets` that found their item.
     pub found: usize,
-    /// Things of which nobody has a copy who is still there.
+    /// Number of items that no reachable node has.
     pub gone: usize,
-    /// When a get had its value, in milliseconds.
+    /// Time until a get received its value, in milliseconds.
     pub value_ms: Sample,
-    /// The same in median round trips.
+    /// Time until a get received its value, in multiples of the median round-trip time.
     pub value_trips: Sample,
-    /// Lookups of the closest nodes: which question, one after the other, was the first to the closest one alive.
+    /// Number of sequential queries that a lookup needed to reach the closest live node.
     pub hops: Sample,
-    /// How many have not asked it at all.
+    /// Number of lookups that never queried the closest live node.
     pub missed: usize,
-    /// Questions and answers of a lookup.
+    /// Number of queries and responses per lookup.
     pub messages: Sample,
-    /// Bytes of them.
+    /// Bytes of queries and responses per lookup.
     pub bytes: Sample,
-    /// How long a lookup took until the closest had all answered, in milliseconds.
+    /// Time until all of the closest nodes had responded to a lookup, in milliseconds.
     pub lookup_ms: Sample,
-    /// How many of the closest eight alive a lookup has found.
+    /// Number of the eight closest live nodes that a lookup found.
     pub closest: Sample,
-    /// How many of its eight nodes are among those where the thing was stored.
+    /// Number of the eight nodes in a lookup result that had received a copy of the item.
     pub overlap: Sample,
 }
 
@@ -83,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_of_what_was_measured() {
+    fn percentiles_use_nearest_rank() {
         let mut sample = Sample::default();
         assert_eq!((sample.mean(), sample.percentile(50)), (None, None));
         for value in [4.0, 1.0, 3.0, 2.0] {

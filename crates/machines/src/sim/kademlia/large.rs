@@ -1,4 +1,4 @@
-//! What a large network is put through: all join, some come and go, things are stored, many stop at once, and things are looked for.
+//! Measures a large network: nodes join and churn, items are stored, many nodes fail at once, and then the items are looked up.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -15,62 +15,61 @@ use super::swarm::{Sent, Swarm};
 use crate::kademlia::{Command, Contact, Event, Family, Found, Hop, Id, Item, RequestId, Search, Store};
 use crate::protocol::Time;
 
-/// How many others a newcomer is told of.
+/// Number of bootstrap addresses that a new node gets.
 const TOLD_OF: usize = 3;
-/// Between two that join: ten thousand take five minutes.
+/// Time between two joins. Ten thousand nodes need five minutes to join.
 const JOIN_PAUSE: Duration = Duration::from_millis(30);
-/// After the last has joined: its table is full by then.
+/// Time to wait after the last join, so that the last node can fill its routing table.
 const SETTLE: Duration = Duration::from_secs(60);
-/// Between two requests.
 const PAUSE: Duration = Duration::from_millis(10);
-/// After so long a request ends with what it has.
+/// Request timeout. A request that times out returns its partial result.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// How many nodes keep a thing.
+/// Number of nodes that store each item.
 const COPIES: usize = 8;
 
-/// What a network is like, and what it is put through.
+/// The parameters of a large network and of its measurement.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// Decides everything.
+    /// Seed for all random choices.
     pub seed: u64,
-    /// How many nodes there are.
+    /// Number of nodes.
     pub nodes: usize,
-    /// How many things are stored, and then looked for.
+    /// Number of items that are stored and then looked up.
     pub lookups: usize,
-    /// Which part of the nodes stops at once, between the two.
+    /// Fraction of the nodes that stop after the items are stored and before the lookups.
     pub dead: f64,
-    /// Which part goes on asking then, and answers nobody.
+    /// Fraction of the nodes that stop responding before the lookups but keep sending queries.
     pub silent: f64,
-    /// Which part crowds the places of what is stored, from the beginning of that.
+    /// Fraction of the nodes that attack the items. The attack starts before the items are stored.
     pub liars: f64,
-    /// How long an answer takes.
+    /// Distribution of the round-trip times.
     pub trips: RoundTrips,
-    /// How long nodes stay, and for how long that goes on before anything is stored. For each that leaves another one joins.
+    /// Distribution of session lengths, and the duration of churn before the items are stored. A new node replaces each node that leaves.
     pub churn: Option<(Sessions, Duration)>,
-    /// For how long nobody asks anything then, to see what the network costs by itself.
+    /// Duration of an idle period before the items are stored, which measures the maintenance traffic.
     pub idle: Duration,
 }
 
-/// A network that stands.
+/// A large network that is ready to be measured.
 pub struct Network {
     setup: Setup,
     swarm: Swarm,
-    /// Who is there, with their ids; gone are only those that have left.
+    /// All nodes that have not left, with their ids. Includes the nodes that do not respond.
     present: Vec<(Id, Node)>,
     leaving: BinaryHeap<Reverse<(Time, Node)>>,
     figures: Figures,
 }
 
-/// Something that is stored, and then looked for.
+/// A test item and the nodes that store it.
 struct Thing {
     item: Item,
     holders: Vec<Node>,
 }
 
-/// What has come of a search.
+/// The result of a search.
 struct Outcome {
     thing: usize,
-    /// Who has searched.
+    /// The node that ran the search.
     node: Node,
     took: Duration,
     hops: Vec<Hop>,
@@ -78,7 +77,7 @@ struct Outcome {
 }
 
 impl Network {
-    /// Has all nodes join, one after the other, through some that have; then nodes come and go, if they do.
+    /// Builds the network. The nodes join one at a time through earlier nodes, and then the optional churn period runs.
     pub fn stand(setup: Setup) -> Self {
         let swarm = Swarm::new(setup.seed, setup.trips);
         let mut network = Self {
@@ -99,7 +98,7 @@ impl Network {
         network
     }
 
-    /// Stores things, stops nodes, and looks for the things. Gives the questions of the first lookup, too.
+    /// Stores the items, stops some nodes and looks the items up. Returns the statistics and the queries of the first lookup.
     pub fn measure(mut self) -> (Figures, Vec<Hop>) {
         for machine in self.present.iter().filter_map(|(_, node)| self.swarm.machine(*node)) {
             self.figures.table.add(machine.contacts().count() as f64);
@@ -142,7 +141,7 @@ impl Network {
         }
     }
 
-    /// Somebody who is there, and answers.
+    /// Returns a random node that responds to queries.
     fn anybody(&mut self) -> Node {
         loop {
             let (_, node) = self.present[below(self.swarm.rng(), self.present.len())];
@@ -152,7 +151,7 @@ impl Network {
         }
     }
 
-    /// Somebody who is there, answers, and does not lie.
+    /// Returns a random honest node that responds to queries.
     fn somebody(&mut self) -> Node {
         loop {
             let node = self.anybody();
@@ -162,13 +161,13 @@ impl Network {
         }
     }
 
-    /// Lets time pass; nodes leave and others join.
+    /// Runs the simulation, including churn, for `duration`.
     fn pass(&mut self, lasts: Duration) {
         let end = self.swarm.now() + lasts;
         while self.next(end) {}
     }
 
-    /// Lets the next thing happen, if it does before `end`.
+    /// Processes the next event or replaces the next node that leaves. Returns false if nothing is due by `end`.
     fn next(&mut self, end: Time) -> bool {
         let leaves = self.leaving.peek().map(|Reverse((at, _))| *at).filter(|at| *at <= end);
         if self.swarm.advance(leaves.unwrap_or(end)) {
@@ -184,14 +183,14 @@ impl Network {
         true
     }
 
-    /// Some begin to lie about all that will be stored.
+    /// Turns random nodes into attackers of all test items.
     fn conspire(&mut self, things: &[Thing]) {
         let count = (self.setup.liars * self.present.len() as f64) as usize;
         let liars = self.some(count).into_iter().map(|(id, node)| (node, Contact { id, at: endpoint(node) })).collect();
         self.swarm.crowd.conspire(liars, things.iter().map(|thing| thing.item.target()).collect());
     }
 
-    /// Some stop at once, and others answer no more.
+    /// Stops the configured fraction of nodes, and makes another fraction unresponsive.
     fn strike(&mut self) {
         let all = self.present.len() as f64;
         let (dead, silent) = ((self.setup.dead * all) as usize, (self.setup.silent * all) as usize);
@@ -203,7 +202,7 @@ impl Network {
         self.present.retain(|(_, node)| swarm.machine(*node).is_some());
     }
 
-    /// So many of those that are there, each once.
+    /// Returns `count` distinct random nodes.
     fn some(&mut self, count: usize) -> Vec<(Id, Node)> {
         let mut all = self.present.clone();
         for place in 0..count {
@@ -214,7 +213,7 @@ impl Network {
         all
     }
 
-    /// Those closest to a target that are there and answer `node`, closest first.
+    /// Returns the responsive, honest nodes that are closest to `target`, closest first. Excludes `node`.
     fn closest(&self, target: Id, node: Node) -> Vec<Node> {
         let mut all: Vec<_> = self
             .present
@@ -230,7 +229,7 @@ impl Network {
         all.into_iter().map(|(_, node)| node).collect()
     }
 
-    /// Stores each thing, as a search has found where.
+    /// Stores each item on the nodes that a search finds for it, and records which nodes have a copy.
     fn store(&mut self, things: &mut [Thing]) {
         let targets: Vec<_> = things.iter().map(|thing| thing.item.target()).collect();
         let search = |target| Search::Places { target, count: COPIES };
@@ -255,7 +254,7 @@ impl Network {
         }
     }
 
-    /// Looks for each thing, until the first copy is there.
+    /// Searches for each item until the first copy arrives, and records the success rate and the latency.
     fn get(&mut self, things: &[Thing]) {
         let search = |thing: &Thing| Search::Item { target: thing.item.target(), salt: Bytes::new(), first: true };
         let outcomes = self.search(things.iter().map(search));
@@ -274,7 +273,7 @@ impl Network {
         }
     }
 
-    /// Looks for the nodes closest to each thing. Gives the questions of the first lookup.
+    /// Looks up the closest nodes of each item and records statistics. Returns the queries of the first lookup.
     fn look_up(&mut self, things: &[Thing]) -> Vec<Hop> {
         let mut first_lookup = None;
         self.swarm.watched = things.iter().map(|thing| (thing.item.target(), 0)).collect();
@@ -299,7 +298,7 @@ impl Network {
         first_lookup.unwrap_or_default()
     }
 
-    /// Has somebody search, then somebody else, with a pause between two. Gives what has come of each, in that order but for those
+    /// Starts each search on a random honest node, one per `REQUEST_INTERVAL`. Returns the results in the same order, without the searches
     /// whose node has left.
     fn search(&mut self, searches: impl Iterator<Item = Search>) -> Vec<Outcome> {
         let mut asked = BTreeMap::new();
@@ -345,7 +344,7 @@ impl Network {
     }
 }
 
-/// A number below `bound`.
+/// Returns a random number below `bound`.
 fn below(rng: &mut ChaCha8Rng, bound: usize) -> usize {
     (rng.next_u64() % bound as u64) as usize
 }

@@ -1,9 +1,9 @@
-//! Kademlia in virtual time: ten thousand nodes for figures, and small networks full of faults for what must always hold.
+//! Simulation of Kademlia. Large networks of ten thousand nodes measure performance, and small networks with faults check correctness.
 //!
-//! - `large`: what a large network is put through, with `figures`; over `swarm`, a world of its own, with `address`, `chance` and
-//!   `crowd` (nodes that lie together);
-//! - `nodes`: the scenario of small ones, with `witness` (a node under watch), `aftermath` (growth and restarts) and `observe`;
-//! - `script`: a script's lines.
+//! - `large`: measures a large network and collects `figures`. It runs on `swarm`, a lightweight simulator that uses `address`, `chance`
+//!   (random distributions) and `crowd` (colluding attackers);
+//! - `nodes`: the scenario for small networks, with `witness` (checks of one node), `aftermath` (growth and restarts) and `observe`;
+//! - `script`: the DHT-specific part of scripts.
 
 pub mod address;
 mod aftermath;

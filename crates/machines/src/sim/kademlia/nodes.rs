@@ -1,14 +1,14 @@
-//! A small network with faults, read-only nodes and liars, and clients that put, get and announce.
+//! The DHT scenario: a small network with faults, read-only nodes and lying nodes, whose clients put, get and announce.
 //!
-//! | property | how |
+//! | property | check |
 //! |---|---|
-//! | nobody is told what was never put | every value and every peer that a search finds |
-//! | a search names only nodes that are there | who was down all the while cannot have answered |
-//! | every search ends | those of before the healing, too |
-//! | what a living node has is found | after healing, where it is among the eight closest, and no older version of it |
-//! | items survive growth and restarts | in every third run, 4 to 24 nodes then join and each node restarts once (`aftermath`); the closest nodes have the same items |
-//! | items expire | two hours after the last put, no node has an item, although nodes have handed the items over |
-//! | tables hold only who has answered, limits and budgets hold, read-only nodes neither answer nor are asked | at every step: [`Witness`] |
+//! | no forged results | every value and every peer that a search finds was stored by a client |
+//! | no dead nodes in results | a search never returns a node that was down during the whole search |
+//! | every search ends | this includes the searches that started during the faults |
+//! | stored items are found | after the faults, a search finds the newest version that one of the eight closest nodes has |
+//! | items survive growth and restarts | in every third run, 4 to 24 nodes then join and each node restarts once (`aftermath`); the closest nodes must still have the items |
+//! | items expire | two hours after the last put, no node has an item, even if nodes have handed the items over |
+//! | each node follows the rules | [`Witness`] checks at every step: routing tables hold only nodes that have responded, limits hold, and read-only nodes neither receive nor answer queries |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -32,36 +32,36 @@ use crate::sim::faults::{draw_within, pick};
 use crate::sim::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::sim::world::{Occurrence, Spawn, World};
 
-/// How soon after healing everything must be found: nodes look after the thin parts of their tables every quarter of an hour.
+/// Time limit for finding all items after the faults end. The limit is long because nodes refresh sparse buckets only every 15 minutes.
 pub const RECOVERY: Duration = Duration::from_secs(40 * 60);
-/// How long after the end of the faults all items must have expired. The last put may still be in flight at the end of the faults.
+/// Time after the end of the faults by which all items must have expired. The margin covers a put that is still in flight.
 const EXPIRY: Duration = LIFETIME.saturating_add(Duration::from_secs(25));
-/// A node looks for expired items within this time after a pause.
+/// A node deletes its expired items within this time after a pause.
 const WAKE_UP: Duration = Duration::from_secs(1);
-/// After so long a request ends with what it has.
+/// Request timeout. A request that times out returns its partial result.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// A node that knows nobody is told addresses again after so long.
+/// Delay before a node with an empty routing table is bootstrapped again.
 const BACK_OFF: Duration = Duration::from_secs(2);
-/// Who puts mutable items.
+/// Number of key pairs that sign mutable items.
 const OWNERS: u8 = 3;
-/// How many nodes keep an item.
+/// Number of nodes that store each item.
 const COPIES: usize = 8;
-/// So many nodes have addresses that everybody is told.
+/// Number of bootstrap nodes, whose addresses all nodes know.
 const WELL_KNOWN: usize = 3;
 const PORT: u16 = 6881;
 
-/// What a run came to.
+/// Statistics of a run.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
-    /// Items that were put.
+    /// Number of put requests.
     pub puts: u64,
-    /// How many nodes took them.
+    /// Total number of copies that nodes accepted.
     pub copies: u64,
-    /// Searches for items.
+    /// Number of searches for items.
     pub gets: u64,
-    /// How many found one.
+    /// Number of searches that found an item.
     pub found: u64,
-    /// Values that liars made up, and nobody was told.
+    /// Number of forged values that searches rejected.
     pub forged: u64,
 }
 
@@ -85,31 +85,31 @@ impl fmt::Display for Figures {
     }
 }
 
-/// The scenario, as its seed has decided it.
+/// The DHT scenario, with parameters drawn from the seed.
 pub struct Nodes {
     draws: Draws,
     nodes: BTreeMap<Endpoint, Manner>,
     limits: Limits,
-    /// The longest between two requests.
+    /// Maximum time between two client requests.
     rest: Duration,
     next_at: Time,
     requests: u64,
     asked: BTreeMap<RequestId, Asked>,
-    /// Every version of every item that was ever put.
+    /// Every version of every item that a client has put.
     put: BTreeMap<Id, Vec<Item>>,
     announced: BTreeMap<Id, BTreeSet<Endpoint>>,
-    /// Who is down, and since when.
+    /// The nodes that are down, with the time of their crash.
     down: BTreeMap<Endpoint, Time>,
-    /// Who is to be told addresses, and when.
+    /// The nodes with an empty routing table, with the time of their next bootstrap.
     alone: BTreeMap<Endpoint, Time>,
-    /// Once all is healed: what has to be found yet.
+    /// The items that clients still have to find. `None` until the faults end.
     sought: Option<BTreeSet<Id>>,
     phase: Phase,
     healed_at: Time,
     aftermath: Aftermath,
-    /// The version of each item that was found after the faults. It must still be found after the aftermath.
+    /// The version of each item that survived the faults. This version must still be found after the growth and the restarts.
     lasting: BTreeMap<Id, Option<i64>>,
-    /// The property that `act` has found to be broken.
+    /// A violation that `act` has detected, for `check_end` to report.
     violation: Option<String>,
     figures: Figures,
 }
@@ -120,7 +120,7 @@ enum Phase {
     /// Clients search for the items that have survived the faults.
     Recovery,
     Aftermath,
-    /// Clients search for the same items again.
+    /// After the growth and the restarts, clients search for the surviving items again.
     Control,
     Expiry,
     Over,
@@ -136,7 +136,7 @@ enum Wish {
     Put(Item),
     Get(Id),
     Announce(Id),
-    /// It has been stored, or not.
+    /// The store request that follows the search of a put or an announce.
     Store,
 }
 
@@ -160,14 +160,14 @@ impl Scenario for Nodes {
     type Figures = Figures;
 
     const NODES: usize = 12;
-    const MOST_NODES: usize = 100_000; // of a network that is measured
+    const MOST_NODES: usize = 100_000; // applies to the large networks that are used for measurements
     const RECOVERY: Duration = EXPIRY.saturating_add(RECOVERY);
     const RECOVERED: &'static str = "kept every remaining item until it expired";
 
     fn draw(rng: &mut ChaCha8Rng, plan: &Plan) -> Self {
         let mut up_to = |most: u64| rng.next_u64() % (most + 1);
         let (is_public, is_small) = (up_to(1) == 0, up_to(3) == 0);
-        // In the public network, rules against many nodes of one party hold.
+        // With public addresses, nodes enforce the rules that keep one party from running many nodes.
         let address = |node: usize| {
             let node = node as u8;
             if is_public { Ipv4Addr::new(100 + node, 1 + node, 7, 1) } else { Ipv4Addr::new(10, 0, 0, 1 + node) }
@@ -333,14 +333,14 @@ impl Nodes {
         self.nodes.keys().copied().take(WELL_KNOWN).collect()
     }
 
-    /// Does the next step of the phases after the faults. Returns false if a client must send a request instead.
+    /// Performs the next step of the phases that follow the faults. Returns false if a client must send a request instead.
     fn advance_phase(&mut self, world: &mut World<Witness>) -> bool {
         let now = world.now();
         let has_found_all = self.asked.is_empty() && self.sought.as_ref().is_some_and(BTreeSet::is_empty);
         match self.phase {
             Phase::Faults => return false,
             Phase::Recovery if has_found_all => {
-                // A small store may be too full for a handover.
+                // A node with a small item limit may be too full to accept a handover, so such runs skip the durability check.
                 if self.limits.items == Limits::default().items {
                     let version = |target: &Id| Some((*target, self.expected(world, *target)?));
                     self.lasting = self.put.keys().filter_map(version).collect();
@@ -362,7 +362,7 @@ impl Nodes {
                 }
             },
             Phase::Control if has_found_all => {
-                // The nodes pause, because two hours of their upkeep would take most of the time of a run.
+                // Pause the nodes until the items expire, because simulating two hours of maintenance would dominate the run time.
                 let expiry = now.max(self.healed_at + EXPIRY);
                 for node in world.peers().to_vec() {
                     world.pause(node, expiry.since(now));
@@ -380,7 +380,7 @@ impl Nodes {
         true
     }
 
-    /// A new item: an immutable one, or the next version of somebody's. Or an old one, which somebody has kept and puts again.
+    /// Draws an item to put: a new immutable item, the next version of a mutable item, or an item that was put before.
     fn make(&self, rng: &mut ChaCha8Rng) -> Item {
         if !self.put.is_empty() && rng.next_u64().is_multiple_of(4) {
             let items: Vec<_> = self.put.values().flatten().collect();
@@ -410,7 +410,7 @@ impl Nodes {
         let at = world.now();
         self.asked.insert(id, Asked { node, at, wish });
         if !world.request(node, Command::Search { id, search, timeout: TIMEOUT, trace: false }) {
-            self.asked.remove(&id); // it is down
+            self.asked.remove(&id); // the node is down
         }
     }
 
@@ -484,7 +484,8 @@ impl Nodes {
         Ok(())
     }
 
-    /// The newest version that one of the eight closest nodes has, if one has any: none of them lies.
+    /// Returns the newest version of `target` on the honest nodes among the eight closest nodes. Returns `None` if none of them has the
+    /// item, and `Some(None)` for an immutable item.
     fn expected(&self, world: &World<Witness>, target: Id) -> Option<Option<i64>> {
         let newcomers = self.aftermath.newcomers.iter().filter(|node| world.peers().contains(node));
         let all = self.nodes.iter().chain(newcomers.map(|node| (node, &Manner::Honest)));

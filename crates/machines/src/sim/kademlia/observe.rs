@@ -1,4 +1,4 @@
-//! What instruments see of a node of the DHT and of its messages.
+//! Describes DHT nodes and messages for traces.
 
 use serde_json::json;
 
@@ -19,7 +19,7 @@ impl Observable for Witness {
                 let target = query.method.target();
                 Label::new(query.method.name(), facts(target.map(|target| ("target", json!(target.to_string())))))
             }
-            // An answer does not say to which question.
+            // A response does not contain the method of its query, so all responses share one type.
             Body::Reply(Reply { nodes, item, peers, .. }) => {
                 let said = [("nodes", nodes.len()), ("peers", peers.len()), ("items", usize::from(item.is_some()))];
                 let said = said.into_iter().filter(|(_, count)| *count > 0).map(|(name, count)| (name, json!(count)));

@@ -1,7 +1,7 @@
-//! Bare nodes of the DHT that do what a script says.
+//! Script support for the DHT.
 //!
-//! All items are one owner's: a name, and a text that each `put` gives another version. Nobody may be told a text that was
-//! never put.
+//! Each item has a name and a text, and one key signs all items. Each `put` creates a new version. The script fails if a `get` returns a
+//! text that was never put.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -21,29 +21,29 @@ use crate::protocol::Input;
 use crate::sim::observe::{Facts, facts};
 use crate::sim::script::{Alarm, Answer, Field, Late, Nodes, Scripted, Words};
 
-/// How long a search, or storing, may take.
+/// Timeout of a search or a store request.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The DHT's part of a script.
+/// The DHT-specific state of a script.
 #[derive(Default)]
 pub struct DhtScript {
     next_request: u64,
     asked: BTreeMap<RequestId, (usize, What)>,
     /// Every text that was put under each name.
     texts: BTreeMap<Bytes, BTreeSet<Bytes>>,
-    /// What became of each node's latest put and get.
+    /// The result of the latest `put` on each node.
     put: BTreeMap<usize, String>,
     got: BTreeMap<usize, String>,
     late: Vec<Late>,
 }
 
 enum What {
-    /// Where the name is kept, and which version of it, is being looked for.
+    /// First phase of a put: the search for the closest nodes and for the current version.
     Put {
         name: Bytes,
         text: Bytes,
     },
-    /// This version is on its way.
+    /// Second phase of a put: the new version is being stored.
     Store {
         name: Bytes,
         version: i64,
@@ -53,17 +53,17 @@ enum What {
     },
 }
 
-/// What a node asks of its machine next, because of an answer.
+/// The follow-up commands that a node has yet to pass to its machine.
 #[derive(Default)]
 pub struct Application(Vec<Command>);
 
-/// The lines that only the DHT has.
+/// The script commands that are specific to the DHT.
 pub enum Own {
     /// Stores a text under a name.
     Put(usize, Bytes, Bytes),
-    /// Looks for what is under a name.
+    /// Looks up the text that is stored under a name.
     Get(usize, Bytes),
-    /// Time passes, and messages arrive as they are sent.
+    /// Advances the time and delivers all messages that are sent meanwhile.
     Run(Duration),
 }
 
@@ -160,7 +160,7 @@ impl Scripted for DhtScript {
         Ok(Answer::Asked)
     }
 
-    /// Everybody has heard of the first node, and the first one of the second.
+    /// Node 1 bootstraps from node 2, and all other nodes bootstrap from node 1.
     fn recover(nodes: &Nodes<Self>, node: usize) -> (Witness, Application) {
         let manner = nodes.node(node).settings;
         let seed = node as u64 * 1000 + nodes.node(node).boot;
@@ -235,7 +235,7 @@ impl Scripted for DhtScript {
         std::mem::take(&mut self.late)
     }
 
-    /// Each node looks after itself at every step: see [`Witness`].
+    /// Does nothing, because [`Witness`] checks the invariants of each node at every step.
     fn check(_: &Nodes<Self>) -> Result<(), String> {
         Ok(())
     }
@@ -294,13 +294,13 @@ impl DhtScript {
                 ];
                 self.tell(node, text.is_some(), told);
             }
-            What::Store { .. } => {} // a search does not end it
+            What::Store { .. } => {} // a store request ends with `Event::Stored` instead
         }
         Ok(())
     }
 }
 
-/// Whose all items are.
+/// Returns the key that signs all items.
 fn owner() -> SigningKey {
     SigningKey::from_bytes(&[1; 32])
 }

@@ -1,7 +1,7 @@
-//! A network of many nodes in virtual time: ten thousand machines, and nothing that a handful of them would need besides.
+//! A lightweight simulator for DHT networks of ten thousand nodes.
 //!
-//! The [`World`](crate::sim::world::World) of small networks has disks, cuts and a trace; here a step costs next to nothing beside
-//! the machine's own, and a node no more memory than its machine.
+//! Unlike the [`World`](crate::sim::world::World), this simulator has no disks, partitions or trace. It adds almost no time or memory to
+//! the cost of the machines themselves.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -18,49 +18,49 @@ use crate::kademlia::{Body, Command, Config, Endpoint, Event, Id, Kademlia, Mess
 use crate::protocol::{Effect, Effects, Input, Protocol, Time};
 use crate::sim::faults::draw_within;
 
-/// What a datagram has around it: headers of IPv4 and UDP.
+/// Size of the IPv4 and UDP headers of a datagram, in bytes.
 const HEADERS: u64 = 28;
 
-/// All nodes, and what is on its way between them.
+/// All nodes of a large network and the messages in flight between them.
 pub struct Swarm {
     now: Time,
     rng: ChaCha8Rng,
     trips: RoundTrips,
     members: Vec<Member>,
-    /// What will happen, by time in nanoseconds and then by the order in which it was scheduled; the last is its place in `events`.
+    /// Future events as (time in nanoseconds, scheduling order, index in `events`), earliest first.
     queue: BinaryHeap<Reverse<(u64, u64, u32)>>,
     scheduled: u64,
     events: Vec<Option<Happens>>,
     free: Vec<u32>,
     effects: Effects<Kademlia>,
     told: Vec<(Node, Event)>,
-    /// Who lies, and about what.
+    /// The colluding attackers and their targets.
     pub crowd: Crowd,
-    /// What has been sent.
+    /// Total traffic so far.
     pub sent: Sent,
-    /// Bytes of the questions for nodes around these ids, and of their answers.
+    /// The traffic in bytes of `find_node` queries and their responses, for each target that the caller has inserted.
     pub watched: BTreeMap<Id, u64>,
-    /// The id that the message is about which a node deals with now.
+    /// Target of the `find_node` query that a node is handling, so that the response is counted in `watched`.
     about: Option<Id>,
 }
 
-/// What has been sent so far.
+/// Traffic counters.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sent {
-    /// Datagrams.
+    /// Number of datagrams.
     pub messages: u64,
-    /// Their bytes, with the headers of IPv4 and UDP.
+    /// Total size of the datagrams, including IPv4 and UDP headers.
     pub bytes: u64,
 }
 
 struct Member {
-    /// None once it is gone: nobody comes back to an address.
+    /// `None` after the node has left. Its address is never reused.
     machine: Option<Box<Kademlia>>,
-    /// When its timers run out.
+    /// Deadline of each timer, in the order of `TIMERS`.
     timers: [Option<Time>; TIMERS.len()],
-    /// The first wake-up of it in the queue.
+    /// Time of the node's earliest wake-up event in the queue.
     wakes: Option<Time>,
-    /// Its queries get out, and nobody's reach it.
+    /// True if the node can send queries but receives none.
     is_silent: bool,
 }
 
@@ -73,14 +73,14 @@ const fn place(timer: Timer) -> usize {
     }
 }
 
-/// A message is in a box, so that tables can use its memory after a burst of messages.
+/// A scheduled event. Messages are boxed, so that routing tables can reuse their memory after a burst of messages.
 enum Happens {
     Arrives { from: Endpoint, to: Endpoint, message: Box<Message> },
     Wakes(Node),
 }
 
 impl Swarm {
-    /// Nobody yet. The seed decides everything.
+    /// Creates an empty network. The seed determines all random choices.
     pub fn new(seed: u64, trips: RoundTrips) -> Self {
         Self {
             now: Time::ZERO,
@@ -100,27 +100,27 @@ impl Swarm {
         }
     }
 
-    /// Virtual time.
+    /// Returns the current virtual time.
     pub const fn now(&self) -> Time {
         self.now
     }
 
-    /// The generator of everything that is left to chance.
+    /// Returns the random number generator of the simulation.
     pub const fn rng(&mut self) -> &mut ChaCha8Rng {
         &mut self.rng
     }
 
-    /// A machine that is up.
+    /// Returns the machine of `node`, or `None` if the node has left.
     pub fn machine(&self, node: Node) -> Option<&Kademlia> {
         self.members.get(node as usize)?.machine.as_deref()
     }
 
-    /// Whether it is up, and answers.
+    /// Returns true if `node` is running and responds to queries.
     pub fn answers(&self, node: Node) -> bool {
         self.members.get(node as usize).is_some_and(|member| member.machine.is_some() && !member.is_silent)
     }
 
-    /// Another node starts, which knows these addresses.
+    /// Starts a new node that bootstraps from the addresses in `known`.
     pub fn join(&mut self, known: Vec<Endpoint>) -> Node {
         let machine = Kademlia::new(Config::new(self.rng.next_u64()));
         let node = self.members.len() as Node;
@@ -135,27 +135,27 @@ impl Swarm {
         node
     }
 
-    /// The node is gone, without a word.
+    /// Removes `node` from the network without notifying its peers.
     pub fn leave(&mut self, node: Node) {
         self.members[node as usize].machine = None;
     }
 
-    /// From now on the node answers nobody, though it goes on asking: its router has forgotten it, or was told to.
+    /// Drops all further queries to `node`, as a NAT or a firewall does. The node can still send its own queries.
     pub fn silence(&mut self, node: Node) {
         self.members[node as usize].is_silent = true;
     }
 
-    /// Asks a node something.
+    /// Passes a command to `node`.
     pub fn request(&mut self, node: Node, command: Command) {
         self.step(node, Input::Requested(command));
     }
 
-    /// What nodes have told since this was last asked, but for [`Event::Queried`].
+    /// Removes and returns the events that nodes have emitted since the last call, except [`Event::Queried`].
     pub fn take_told(&mut self) -> Vec<(Node, Event)> {
         std::mem::take(&mut self.told)
     }
 
-    /// Lets the next thing happen, unless that is after `until`: then time is `until`, and the answer false.
+    /// Processes the next event and returns true. If no event is due by `until`, advances the time to `until` and returns false.
     pub fn advance(&mut self, until: Time) -> bool {
         let Some(&Reverse((at, _, slot))) = self.queue.peek().filter(|Reverse((at, ..))| *at <= nanoseconds(until))
         else {
@@ -203,7 +203,7 @@ impl Swarm {
     fn wake(&mut self, node: Node) {
         let now = self.now;
         if self.members[node as usize].wakes.take_if(|wakes| *wakes == now).is_none() {
-            return; // it has been woken before that
+            return; // an earlier wake-up has replaced this one
         }
         for timer in TIMERS {
             let member = &mut self.members[node as usize];
@@ -214,7 +214,8 @@ impl Swarm {
         self.set_alarm(node);
     }
 
-    /// Sees to it that the node wakes when its next timer runs out: most are set again before that.
+    /// Schedules a wake-up for the node's next timer, unless an earlier wake-up is queued. This keeps the queue short, because most timers
+    /// are reset before they expire.
     fn set_alarm(&mut self, node: Node) {
         let member = &mut self.members[node as usize];
         let Some(next) = member.timers.iter().flatten().min().copied().filter(|_| member.machine.is_some()) else {
@@ -235,7 +236,7 @@ impl Swarm {
         for effect in effects.drain() {
             match effect {
                 Effect::Persist(record) => match record {},
-                // There is nothing that it could wait for.
+                // A DHT node never waits for a disk, so this effect is not needed.
                 Effect::Meanwhile { .. } => {}
                 Effect::Send { to, message } => self.send(endpoint(node), to, message),
                 Effect::SetTimer(timer, length) => self.set_timer(node, timer, &length),
@@ -269,7 +270,7 @@ impl Swarm {
     }
 }
 
-/// The id around which somebody looks for nodes.
+/// Returns the target of a `find_node` query, or `None` for any other message.
 const fn searched(message: &Message) -> Option<Id> {
     match &message.body {
         Body::Query(Query { method: Method::FindNode { target }, .. }) => Some(*target),
@@ -277,7 +278,7 @@ const fn searched(message: &Message) -> Option<Id> {
     }
 }
 
-/// Enough for some centuries.
+/// Converts a time to nanoseconds. A `u64` is enough for several centuries.
 fn nanoseconds(at: Time) -> u64 {
     u64::try_from(at.since_epoch().as_nanos()).unwrap_or(u64::MAX)
 }

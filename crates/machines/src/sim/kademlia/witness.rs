@@ -1,4 +1,4 @@
-//! A node under watch: its machine, what must hold for every node at every step, and what a bad one says.
+//! Wraps a DHT node to check its invariants at every step and, optionally, to make the node lie.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,36 +12,35 @@ use crate::kademlia::{
 };
 use crate::protocol::{Effect, Effects, Input, NoRecord, Protocol, Time};
 
-/// What an answer of the largest size counts in a node's budget.
+/// Size of the largest response in bytes, used to convert the limit on responses to a limit on bytes.
 const FULL: u64 = 1472;
 
-/// How a node behaves.
+/// The behaviour of a simulated node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Manner {
-    /// As it should.
+    /// The node follows the protocol.
     #[default]
     Honest,
-    /// It asks, and answers nobody (BEP 43).
+    /// The node sends queries but never responds (BEP 43).
     ReadOnly,
-    /// It answers with values that nobody has signed, and names nodes that nobody has seen.
+    /// The node responds with forged values and with contacts that do not exist.
     Liar,
 }
 
-/// A machine, and what it has been told.
+/// A DHT machine with a record of its traffic, which is used to check the invariants of the node.
 pub struct Witness {
     machine: Kademlia,
     manner: Manner,
-    /// Questions that nobody has answered yet.
+    /// Address and transaction id of each query that has no response yet.
     asked: BTreeSet<(Endpoint, Bytes)>,
-    /// Who has answered a question, and under which id.
+    /// The contacts that have responded to a query of this node.
     heard: BTreeSet<Contact>,
-    /// Bytes of answers to each address in this second.
+    /// The current second, and the response bytes sent to each address in that second.
     answered: (u64, BTreeMap<Endpoint, u64>),
     rng: ChaCha8Rng,
 }
 
 impl Witness {
-    /// A node that starts.
     pub fn new(manner: Manner, config: Config) -> Self {
         Self {
             rng: ChaCha8Rng::seed_from_u64(config.seed),
@@ -53,17 +52,17 @@ impl Witness {
         }
     }
 
-    /// Gives the node an item from its disk.
+    /// Restores an item that the node had saved before its restart.
     pub fn restore(&mut self, stored: &StoredItem) {
         assert!(self.machine.restore(stored), "a node has no room for an item that it had before its restart");
     }
 
-    /// The machine itself.
+    /// Returns the wrapped machine.
     pub const fn machine(&self) -> &Kademlia {
         &self.machine
     }
 
-    /// That of an item which it keeps.
+    /// Returns the sequence number of the stored mutable item `target`.
     fn version(&self, target: Id) -> Option<i64> {
         self.machine.item(Family::V4, target)?.seq()
     }
@@ -107,7 +106,7 @@ impl Witness {
         }
     }
 
-    /// What must hold for every node at any time.
+    /// Asserts that the routing table holds only nodes that have responded, and that the item limit is respected.
     fn check(&self) {
         let stranger = self.machine.contacts().find(|contact| !self.heard.contains(contact));
         assert!(stranger.is_none(), "{stranger:?} is in a routing table, but has never answered");
@@ -116,7 +115,7 @@ impl Witness {
     }
 }
 
-/// Says something else: a value that nobody has signed, a node where nobody is.
+/// Corrupts a response: forges the value and replaces every second contact with one that does not exist.
 fn lie(rng: &mut ChaCha8Rng, reply: &mut Reply) {
     if let Some(item) = &mut reply.item {
         item.value = Bytes::from_static(b"4:lies");
@@ -124,7 +123,7 @@ fn lie(rng: &mut ChaCha8Rng, reply: &mut Reply) {
     for contact in reply.nodes.iter_mut().step_by(2) {
         let mut id = Id::default();
         rng.fill_bytes(&mut id.0);
-        let port = 1 + (rng.next_u64() % 1000) as u16; // nodes have higher ones
+        let port = 1 + (rng.next_u64() % 1000) as u16; // real nodes use a higher port
         *contact = Contact { id, at: contact.at.with_port(port) };
     }
 }
