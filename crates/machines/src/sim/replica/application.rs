@@ -1,4 +1,4 @@
-//! What is beside each machine: it keeps rejected writes in a file, and tells the machine once they are there.
+//! Simulates the application of each replica, which saves rejected writes in a file and then notifies the machine.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,14 +12,13 @@ use crate::replica::{Command, Position, Rejected, Replica};
 use crate::sim::faults::draw_within;
 use crate::sim::world::World;
 
-/// How long it takes to make a file durable.
+/// Time needed to make a file of rejected writes durable.
 const SAVING: std::ops::RangeInclusive<Duration> = Duration::ZERO..=Duration::from_millis(40);
 
-/// The applications of all nodes.
 #[derive(Debug, Default)]
 pub(super) struct Applications {
     saving: BTreeMap<NodeId, (Time, Rejected)>,
-    /// Peers that have yet to tell a node their names.
+    /// For each pair of node and peer, the time at which the node learns the name of the peer.
     strangers: BTreeMap<(NodeId, NodeId), Time>,
 }
 
@@ -29,13 +28,13 @@ impl Applications {
         saved.chain(self.strangers.values().copied()).min()
     }
 
-    /// A node has writes that its leader has not.
+    /// Starts saving the writes that a node has but its leader lacks.
     pub(super) fn on_rejected(&mut self, world: &mut World<Replica>, node: NodeId, rejected: Rejected) {
         let at = world.now() + draw_within(world.rng(), &SAVING);
         self.saving.insert(node, (at, rejected));
     }
 
-    /// A node starts, and knows no peer by name.
+    /// Schedules the times at which a restarted node learns the names of its peers.
     pub(super) fn introduce_later(&mut self, world: &mut World<Replica>, node: NodeId) {
         for peer in world.peers().to_vec().into_iter().filter(|peer| *peer != node) {
             let after = draw_within(world.rng(), &(Duration::ZERO..=Duration::from_millis(100)));
@@ -43,7 +42,7 @@ impl Applications {
         }
     }
 
-    /// The file is there, in some of the crashes before the machine hears of it.
+    /// Cancels the pending work of a crashed node. In half of the crashes, the file is already saved but the machine was not notified.
     pub(super) fn on_crash(&mut self, world: &mut World<Replica>, ledger: &mut Ledger, node: NodeId) {
         self.strangers.retain(|(of, _), _| *of != node);
         if let Some((_, rejected)) = self.saving.remove(&node)
@@ -53,7 +52,7 @@ impl Applications {
         }
     }
 
-    /// Files that are due are there.
+    /// Completes the saves and the peer introductions that are due, and notifies the machines.
     pub(super) fn act(&mut self, world: &mut World<Replica>, ledger: &mut Ledger) {
         let now = world.now();
         let due: Vec<_> = self.saving.iter().filter(|(_, (at, _))| *at <= now).map(|(node, _)| *node).collect();
@@ -75,7 +74,7 @@ fn keep(ledger: &mut Ledger, rejected: &Rejected) {
     rejected.writes.iter().for_each(|write| ledger.reject(write.position));
 }
 
-/// The entries after `fork` that a snapshot has replaced on the disk of a node, from `base` down.
+/// Returns the entries after `fork` that a snapshot ending at `base` has compacted, newest first.
 pub(super) fn replaced(chains: &super::chains::Chains, base: Position, fork: Position) -> Vec<Position> {
     let mut entries = Vec::new();
     let mut at = base;

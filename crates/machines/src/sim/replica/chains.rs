@@ -1,4 +1,4 @@
-//! Every entry that ever was on a disk, and what came before it: the histories as they really were, whatever nodes make of them.
+//! Records every entry that was ever durable, with its predecessor. The checker uses this as the true history of every log.
 
 use std::collections::BTreeMap;
 
@@ -7,21 +7,21 @@ use bytes::Bytes;
 use crate::kv::command::{Operation, SessionRequest};
 use crate::replica::{Entry, Epoch, Offset, Payload, Position, Term};
 
-/// A key, and what it was set to; None: it was deleted.
+/// A key and its new value. `None` is a deletion.
 pub(super) type Write = (Bytes, Option<Bytes>);
 
-/// All leaderships by name.
+/// The entries of all epochs. An epoch is one period of leadership.
 #[derive(Debug, Default)]
 pub(super) struct Chains {
     chains: BTreeMap<Epoch, Chain>,
-    /// Where a value was written: each is written once.
+    /// The position of the entry that wrote each value. Every written value is unique.
     values: BTreeMap<Bytes, Position>,
 }
 
-/// The entries of one leadership, without a gap.
+/// The consecutive entries of one epoch.
 #[derive(Debug)]
 struct Chain {
-    /// The entry before its first.
+    /// Position of the entry that precedes the first entry of the epoch.
     before: Position,
     entries: Vec<(Entry, Option<Write>)>,
 }
@@ -33,7 +33,7 @@ impl Chain {
 }
 
 impl Chains {
-    /// An entry is on a disk, after this one. A name stands for one entry and one past.
+    /// Records a durable entry whose predecessor is `before`. Fails if its position is already known with another entry or predecessor.
     pub(super) fn know(&mut self, entry: &Entry, before: Position) -> Result<(), String> {
         let position = entry.position;
         let chain = self.chains.entry(position.epoch).or_insert_with(|| Chain { before, entries: Vec::new() });
@@ -61,7 +61,7 @@ impl Chains {
         Ok(())
     }
 
-    /// The entry before this one.
+    /// Returns the predecessor of the entry at `position`.
     pub(super) fn before(&self, position: Position) -> Option<Position> {
         let chain = self.chains.get(&position.epoch)?;
         match chain.place(position.offset)? {
@@ -71,7 +71,7 @@ impl Chains {
         }
     }
 
-    /// Whether the history that ends at `last` has this entry.
+    /// Returns true if the history that ends at `last` contains `entry`.
     pub(super) fn holds(&self, mut last: Position, entry: Position) -> bool {
         loop {
             if last.epoch == entry.epoch {
@@ -84,7 +84,7 @@ impl Chains {
         }
     }
 
-    /// The entry at `offset` of the history that ends at `last`.
+    /// Returns the position of the entry at `offset` in the history that ends at `last`.
     pub(super) fn at(&self, mut last: Position, offset: Offset) -> Option<Position> {
         while let Some(chain) = self.chains.get(&last.epoch) {
             if offset > last.offset {
@@ -98,7 +98,7 @@ impl Chains {
         (last == Position::ORIGIN && offset == Offset(0)).then_some(last)
     }
 
-    /// What a key holds after the history that ends at `last`.
+    /// Returns the value of `key` after applying the history that ends at `last`.
     pub(super) fn value(&self, mut last: Position, key: &Bytes) -> Option<Bytes> {
         while let Some(chain) = self.chains.get(&last.epoch) {
             let most = chain.place(last.offset)?;
@@ -112,7 +112,7 @@ impl Chains {
         None
     }
 
-    /// Everything that there is after the history that ends at `last`.
+    /// Returns all keys and values after applying the history that ends at `last`.
     pub(super) fn store(&self, mut last: Position) -> BTreeMap<Bytes, Bytes> {
         let mut latest: BTreeMap<Bytes, Option<Bytes>> = BTreeMap::new();
         while let Some(chain) = self.chains.get(&last.epoch) {
@@ -125,12 +125,12 @@ impl Chains {
         latest.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
     }
 
-    /// Where a value was written, if it came to a disk.
+    /// Returns the position of the entry that wrote `value`, if that entry ever became durable.
     pub(super) fn of_value(&self, value: &Bytes) -> Option<Position> {
         self.values.get(value).copied()
     }
 
-    /// The entries of that term and offset that are this write: several, when leaders had one term.
+    /// Returns the entries at `term` and `offset` that contain `write`. There can be several if the term had several leaders.
     pub(super) fn of_write(&self, term: Term, offset: Offset, write: &Write) -> Vec<Position> {
         let from = Epoch { term, history: 0 };
         let to = Epoch { term, history: u64::MAX };

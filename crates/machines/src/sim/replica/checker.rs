@@ -1,4 +1,4 @@
-//! What must hold over a whole run, whoever drives it: clusters drawn from a seed, or a script.
+//! Checks the safety properties of replicas over a whole run. Random scenarios and scripts both use this checker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,17 +11,17 @@ use crate::replica::{
     Config, Epoch, Event, Offset, Position, Promise, Record, Replica, Replication, RoleName, Rule, Term,
 };
 
-/// What the choice of rule and mode promises.
+/// The guarantees that follow from the election rule and the replication mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Promised {
-    /// Votes decide: one leader a term.
+    /// True if leaders are elected by votes, so that each term has at most one leader.
     pub(super) votes: bool,
-    /// Nothing that was acknowledged or read is ever lost.
+    /// True if a write that was acknowledged or read is never lost.
     pub(super) keeps_all: bool,
 }
 
 impl Promised {
-    /// As `guarantee` says it to operators.
+    /// Returns the guarantees of `config`. They match the text that `Config::guarantee` shows to operators.
     pub(super) fn of(config: &Config) -> Self {
         let votes = config.rule == Rule::Vote;
         let has_majority = match config.replication {
@@ -33,30 +33,30 @@ impl Promised {
     }
 }
 
-/// Remembers a whole run, so that each new fact is checked against everything that ever was.
+/// Records the history of a run and checks each new event against that history.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
     promised: Promised,
     pub(super) chains: Chains,
     disks: BTreeMap<NodeId, Disk>,
-    /// How far each leadership's entries have ever come on a node's disk, whatever was cut off since.
+    /// The highest offset of each epoch that was ever on each node's disk, even if the log was truncated later.
     reached: BTreeMap<(NodeId, Epoch), Offset>,
     leaders: BTreeMap<Term, NodeId>,
-    /// How many leaderships began.
+    /// Number of times that a node became the leader.
     pub(super) leaderships: usize,
-    /// Whom each node has promised each term.
+    /// The candidate that each node voted for in each term.
     promises: BTreeMap<(NodeId, Term), NodeId>,
-    /// What is committed, by offset, with a term in which it was at the latest: where everything is kept.
+    /// The committed entries in offset order, each with an upper bound on the term of its commit. Used only in lossless modes.
     committed: Vec<(Position, Term)>,
     seen: BTreeMap<NodeId, Seen>,
 }
 
-/// What was last seen of a node since it started.
+/// The state of a node at its last check since it started.
 #[derive(Clone, Copy, Debug, Default)]
 struct Seen {
     commit: Offset,
     applied: Offset,
-    /// Its state has gone back, and it has not said why.
+    /// Time at which the applied offset decreased, until the node reports a truncation or a full copy that explains the decrease.
     back_since: Option<Time>,
 }
 
@@ -65,43 +65,43 @@ impl Checker {
         Self { promised, ..Self::default() }
     }
 
-    /// From now on this is promised: for a script, whose nodes say it when they start.
+    /// Sets the guarantees to check. Scripts need this because their configuration is known only after the nodes start.
     pub(super) const fn promise(&mut self, promised: Promised) {
         self.promised = promised;
     }
 
-    /// A node has stopped, and is not held to what was seen of it.
+    /// Forgets the commit and applied offsets of a crashed node, because they may go back after a restart.
     pub(super) fn on_crashed(&mut self, node: NodeId) {
         self.seen.remove(&node);
     }
 
-    /// A node has lost its disk, and with it what it promised.
+    /// Forgets the log and the votes of a node that has lost its disk.
     pub(super) fn on_wiped(&mut self, node: NodeId) {
         self.on_crashed(node);
         self.disks.remove(&node);
         self.promises.retain(|(of, _), _| *of != node);
     }
 
-    /// The last entry on a node's disk.
+    /// Returns the position of the last entry on the node's disk.
     pub(super) fn last(&self, node: NodeId) -> Position {
         self.disks.get(&node).map_or(Position::ORIGIN, |disk| disk.log.last())
     }
 
-    /// The entry at that offset on a node's disk.
+    /// Returns the position of the entry at `offset` on the node's disk.
     pub(super) fn at(&self, node: NodeId, offset: Offset) -> Option<Position> {
         self.disks.get(&node).map_or((offset == Offset(0)).then_some(Position::ORIGIN), |disk| disk.log.at(offset))
     }
 
-    /// The nodes that have an entry on their disks; where not everything is kept, also those that had it.
+    /// Returns the nodes that have `entry` on their disks. In modes that may lose writes, includes the nodes that had the entry earlier.
     pub(super) fn holders(&self, entry: Position) -> BTreeSet<NodeId> {
         let has = |disk: &Disk| self.chains.holds(disk.log.last(), entry);
         let had = |id: &NodeId| self.reached.get(&(*id, entry.epoch)).is_some_and(|last| entry.offset <= *last);
-        // Without votes, two leaders may hear late what was cut off since.
+        // Without votes, a leader may receive a late acknowledgement for an entry that a second leader has since truncated.
         let counts = |(id, disk): &(&NodeId, &Disk)| has(disk) || !self.promised.keeps_all && had(id);
         self.disks.iter().filter(counts).map(|(id, _)| *id).collect()
     }
 
-    /// Records became durable on a node's disk.
+    /// Applies durable records to the model of the node's disk. Checks log matching and that the node votes once per term.
     pub(super) fn on_durable(&mut self, node: NodeId, records: &[Record]) -> Result<(), String> {
         let Self { chains, disks, .. } = self;
         let disk = disks.entry(node).or_default();
@@ -121,12 +121,12 @@ impl Checker {
         Ok(())
     }
 
-    /// A node starts from its disk.
+    /// Checks that a node restarts with the vote and the log that its disk had.
     pub(super) fn on_start(&mut self, node: NodeId, machine: Option<&Replica>) -> Result<(), String> {
         self.seen.remove(&node);
         let Some(machine) = machine else { return Ok(()) };
         let disk = self.disks.entry(node).or_default();
-        // A node alone leads as soon as it starts.
+        // The term may be higher than on the disk, because a single node becomes the leader as soon as it starts.
         let (now, before) = (machine.promise(), disk.promise);
         if now.term < before.term || now.term == before.term && now.to != before.to {
             return Err(format!(
@@ -145,7 +145,7 @@ impl Checker {
         Ok(())
     }
 
-    /// A node leads; its machine may have gone on since.
+    /// Checks election safety and leader completeness for a new leader. `machine` may already be in a later term.
     pub(super) fn on_leader(&mut self, node: NodeId, term: Term, machine: Option<&Replica>) -> Result<(), String> {
         self.leaderships += 1;
         let first = *self.leaders.entry(term).or_insert(node);
@@ -162,12 +162,12 @@ impl Checker {
         }
     }
 
-    /// The entry before a leadership's first, as the leader's log has it.
+    /// Returns the position before the leader's first entry of `term`, or `None` if `machine` is not the leader of that term.
     pub(super) fn began(machine: &Replica, term: Term) -> Option<Position> {
         began_after(machine, term)
     }
 
-    /// A node whose disk has everything.
+    /// Checks the vote, the applied offset and the commit offset of a node whose records are all durable.
     pub(super) fn on_settled(&mut self, now: Time, node: NodeId, machine: &Replica) -> Result<(), String> {
         let disk = self.disks.entry(node).or_default();
         if disk.promise != machine.promise() {
@@ -204,7 +204,7 @@ impl Checker {
         self.commit(node, position, machine.term())
     }
 
-    /// Where everything is kept, what one node takes for acknowledged is what every other one does.
+    /// Records the entries up to `through` as committed, and checks that they agree with all earlier commits. Used only in lossless modes.
     fn commit(&mut self, node: NodeId, through: Position, by: Term) -> Result<(), String> {
         let known = self.committed.len() as u64;
         if let Some((position, _)) =
@@ -229,7 +229,7 @@ impl Checker {
         Ok(())
     }
 
-    /// What a leader acknowledges is on as many disks as its mode says.
+    /// Checks that an entry that the leader acknowledges is on as many disks as the replication mode requires.
     pub(super) fn check_copies(&self, node: NodeId, machine: &Replica, entry: Position) -> Result<(), String> {
         let (config, holders) = (machine.config(), self.holders(entry));
         let needed = match config.replication {
@@ -252,7 +252,7 @@ impl Checker {
         Ok(())
     }
 
-    /// A client's write was acknowledged. Says which entry it is.
+    /// Checks the acknowledgement of a client's write and returns the position of its entry.
     pub(super) fn on_acknowledged(
         &mut self,
         node: NodeId,
@@ -281,8 +281,8 @@ impl Checker {
         Ok(entry)
     }
 
-    /// A node read this of a key when it had applied everything up to `offset`. None: what it had then is not on its disk any
-    /// more.
+    /// Checks that a read returned the value of `key` at `offset` in the node's history. Skips the check if that offset is not on the
+    /// node's disk.
     pub(super) fn on_read(
         &self,
         node: NodeId,
@@ -298,7 +298,7 @@ impl Checker {
         Err(format!("reads: at {last:?}, {node} has {key:?} = {expected:?}, but answers {value:?}"))
     }
 
-    /// What nodes tell may explain why their states go back.
+    /// Allows the applied offset of a node to decrease after a truncation or a full copy. Fails if the node reports a hash mismatch.
     pub(super) fn on_event(&mut self, node: NodeId, event: &Event) -> Result<(), String> {
         match event {
             Event::Cut { .. } | Event::Resync { done: true, .. } => {
@@ -319,7 +319,7 @@ impl Checker {
         }
     }
 
-    /// Whether the state of a node is what its history makes of it.
+    /// Checks that the store of a node equals the result of applying its history.
     pub(super) fn check_state(&self, node: NodeId, machine: &Replica) -> Result<(), String> {
         let Some(last) = machine.log().position(machine.applied()) else { return Ok(()) };
         let expected = self.chains.store(last);

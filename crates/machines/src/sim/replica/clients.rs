@@ -1,4 +1,4 @@
-//! Clients, and what they were told.
+//! The clients of a simulated replica cluster, which check the responses that they receive.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,29 +17,28 @@ use crate::sim::faults::{draw_within, pick};
 use crate::sim::world::World;
 
 const KEYS: u64 = 4;
-/// How long a request may take: some are cancelled while they wait for copies.
+/// Range of request timeouts. The short timeouts cancel some writes that still wait for their copies.
 const PATIENCE: std::ops::RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(1);
 
-/// All clients.
 #[derive(Debug)]
 pub(super) struct Clients {
     clients: Vec<Client>,
     asked: BTreeMap<RequestId, Asked>,
-    /// The longest that they rest.
+    /// Maximum delay between two requests of a client.
     rest: Duration,
     pub(super) reads: u64,
     pub(super) refused: u64,
     pub(super) unknown: u64,
 }
 
-/// Asks, waits for the answer, rests a little, and asks again.
+/// A simulated client, which sends one request at a time with a short delay between requests.
 #[derive(Debug, Default)]
 struct Client {
     next_at: Time,
     busy: bool,
-    /// Whom it was told to ask.
+    /// The node that the client assumes to be the leader.
     leader: Option<NodeId>,
-    /// Where its latest acknowledged write stands, and in which term.
+    /// Offset and term of the client's latest acknowledged write.
     wrote: Option<(Offset, Term)>,
 }
 
@@ -63,17 +62,17 @@ impl Clients {
         Self { clients, asked: BTreeMap::new(), rest, reads: 0, refused: 0, unknown: 0 }
     }
 
-    /// When one of them asks next.
+    /// Returns the time at which the next idle client sends a request.
     pub(super) fn next_at(&self) -> Option<Time> {
         self.clients.iter().filter(|client| !client.busy).map(|client| client.next_at).min()
     }
 
-    /// They ask no more, and what they wait for stays open.
+    /// Stops all clients from sending further requests.
     pub(super) fn abandon(&mut self) {
         self.clients.clear();
     }
 
-    /// What a node was asked that crashed is never answered.
+    /// Drops the pending requests to a crashed node, and counts the outcome of their writes as unknown.
     pub(super) fn on_crash(&mut self, node: NodeId) {
         let lost: Vec<_> = self.asked.iter().filter(|(_, asked)| asked.node == node).map(|(id, _)| *id).collect();
         for id in lost {
@@ -90,7 +89,7 @@ impl Clients {
         }
     }
 
-    /// All that are free ask.
+    /// Sends a request from every idle client whose delay has passed.
     pub(super) fn ask(&mut self, world: &mut World<Replica>, next_request: &mut u64) {
         let now = world.now();
         for number in 0..self.clients.len() {
@@ -104,7 +103,7 @@ impl Clients {
             let anywhere = pick(rng, &peers);
             let node = if rng.next_u64().is_multiple_of(4) { anywhere } else { leader.unwrap_or(anywhere) };
             let key = Bytes::from(format!("k{}", rng.next_u64() % KEYS));
-            let value = Bytes::from(format!("v{}", *next_request)); // unique
+            let value = Bytes::from(format!("v{}", *next_request)); // every written value is unique
             let draw = rng.next_u64() % 10;
             let term = rng.next_u64().is_multiple_of(4).then(|| wrote.map(|(_, term)| term)).flatten();
             let (node, what) = match draw {
@@ -119,7 +118,7 @@ impl Clients {
             let id = RequestId(*next_request);
             *next_request += 1;
             let command = Command::Ask { id, ask: what.ask(), timeout };
-            // It is answered as soon as it is asked, when nothing has to wait.
+            // The node may respond immediately, but `on_answer` handles the response only after this function returns.
             if world.request(node, command) {
                 self.asked.insert(id, Asked { client: number, node, at: now, what });
                 self.clients[number].busy = true;
@@ -140,7 +139,7 @@ impl Clients {
         let Some(Asked { client: number, node, at, what }) = self.asked.remove(&id) else { return Ok(()) };
         self.set_free(number);
         let machine = world.machine(node);
-        let mut nobody = Client::default(); // it has been given up
+        let mut nobody = Client::default(); // placeholder for a client that `abandon` has removed
         let client = self.clients.get_mut(number).unwrap_or(&mut nobody);
         match (what, answer) {
             (What::Write { write, term: asked }, Ok(Answer::Written { outcome, term, offset, acks })) => {
@@ -199,7 +198,7 @@ impl Clients {
                 if after != Some(missed) {
                     return Err(format!("{node} waited for offset {missed:?}, but the client requires {after:?}"));
                 }
-                client.wrote = None; // lost, or late
+                client.wrote = None; // the client's last write is lost or has not reached this node yet
             }
             (What::Read { .. }, Err(RequestError::Resyncing)) => {}
             (what, answer) => return Err(format!("{node} gave the unexpected answer {answer:?} to {what:?}")),

@@ -1,23 +1,23 @@
-//! A simulated cluster with clients, checked all the time.
+//! The replica scenario: a simulated cluster with clients, whose properties are checked throughout the run.
 //!
-//! | property | where | how |
+//! | property | modes | check |
 //! |---|---|---|
-//! | one leader a term, one promise a term | votes | over the whole run |
-//! | log matching | always | an entry's position names its payload and its predecessor, over everything ever durable |
-//! | durability | always | a node starts with the promise and the log that its disk had |
-//! | copies | always | what a leader acknowledges is on as many disks as its mode says; in `sync`, on all of the in-sync set |
-//! | one history, nothing lost | everything is kept | all nodes take the same for acknowledged, every new leader has it, and what was acknowledged or seen is there in the end |
-//! | a living copy in sync is enough | `sync` without votes | where nodes only crash: nobody leads without what a living node in sync has |
-//! | at most the writes of T | votes, `async` with a lag time-out and a majority | what a leadership has lost was acknowledged within T |
-//! | acknowledged = kept + rejected | always | what is lost stands in a file, unless a later write replaced it before a snapshot did |
-//! | reads | always | a node answers what its own history holds at the offset that it tells, and not before `after` |
-//! | fencing | always | a write for one term is acknowledged in that term alone |
-//! | a state goes back | always | only by a cut or a whole copy |
-//! | one state | always | no hash differs; in the end all states are what their history makes of them |
-//! | liveness | always | after healing, within [`RECOVERY`]: one leader, a write through it, which every node serves |
+//! | one leader per term, one vote per term | with votes | checked over the whole run |
+//! | log matching | all | durable entries with the same position have the same payload and predecessor |
+//! | durability | all | a node restarts with the vote and the log that its disk had |
+//! | copies | all | an acknowledged write is on as many disks as the mode requires; in `sync`, on the whole in-sync set |
+//! | one history, nothing lost | lossless | all nodes commit the same entries, every new leader has them, and no acknowledged or read write is lost |
+//! | one running in-sync copy is enough | `sync` without votes | if nodes only crash, a new leader has every acknowledged write that a running in-sync node has |
+//! | bounded loss | votes, `async` with a lag timeout and a majority | the lost writes of an epoch span less than the lag timeout |
+//! | acknowledged = kept + rejected | all | a lost write is saved in a file, unless it was overwritten before a snapshot compacted it |
+//! | reads | all | a read returns the value in the node's history at the reported offset, which is not before `after` |
+//! | fencing | all | a write that requires a term is acknowledged only in that term |
+//! | state never goes back | all | the applied offset decreases only through a log truncation or a full copy |
+//! | equal states | all | state hashes never differ, and at the end each state matches its history |
+//! | liveness | all | within [`RECOVERY`] after the faults end, one leader accepts a write, and every node serves that write |
 //!
-//! Everything is kept with votes and `sync`, and with votes and `semi-sync` when a majority must have a write. Elsewhere losses
-//! are counted.
+//! The lossless modes are `sync` with votes, and `semi-sync` with votes if a majority must have each write. In the other modes, the run
+//! only counts the lost writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -46,32 +46,32 @@ use crate::sim::faults::{Kind, draw_rate, draw_within, percent};
 use crate::sim::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::sim::world::{Occurrence, Spawn, World};
 
-/// Ten times the longest election time-out: how soon a healed cluster must serve everybody.
+/// Time limit for every node to serve a write after the faults end: ten times the longest election timeout.
 pub const RECOVERY: Duration = Duration::from_secs(3);
 
 const CLIENTS: usize = 3;
-/// How often a healed cluster is asked whether it serves.
+/// Interval between the test requests that check the recovery after the faults end.
 const PROBE: Duration = Duration::from_millis(40);
 const PROBE_PATIENCE: Duration = Duration::from_millis(400);
 
-/// What a run came to: the loss meter.
+/// Statistics of a run, including the lost writes.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
-    /// Writes that were acknowledged.
+    /// Number of acknowledged writes.
     pub acknowledged: u64,
-    /// Of these, those that are gone in the end.
+    /// Number of acknowledged writes that are lost at the end of the run.
     pub lost: u64,
-    /// Writes that a reader saw, and that are gone in the end.
+    /// Number of writes that a client has read and that are lost at the end of the run.
     pub seen_and_gone: u64,
-    /// Writes that stand in a file of rejected writes.
+    /// Number of writes saved in files of rejected writes.
     pub rejected: u64,
-    /// Writes of which the client does not know what became.
+    /// Number of writes whose outcome is unknown to the client.
     pub unknown: u64,
-    /// Reads that were answered.
+    /// Number of reads that returned a result.
     pub reads: u64,
-    /// Leaderships.
+    /// Number of times that a node became the leader.
     pub leaders: usize,
-    /// Whole copies taken.
+    /// Number of full copies that nodes have received.
     pub whole_copies: u64,
 }
 
@@ -101,15 +101,15 @@ impl fmt::Display for Figures {
     }
 }
 
-/// The scenario, as its seed has decided it.
+/// The replica scenario, with parameters drawn from the seed.
 pub struct Cluster {
     peers: Vec<NodeId>,
     draws: Draws,
-    /// What all nodes are told.
+    /// Configuration that all nodes share.
     config: Config,
-    /// Whether nodes know no peer by name in the beginning.
+    /// True if nodes start without the names of their peers and learn the names later.
     unnamed: bool,
-    /// Whether nodes only crash: then a living copy in sync is enough.
+    /// True if the only faults are crashes and duplicated messages. Such runs also call `check_living_copies`.
     only_crashes: bool,
     has_forked: bool,
     operator_rate: u32,
@@ -122,10 +122,10 @@ pub struct Cluster {
     up_since: BTreeMap<NodeId, Time>,
     next_request: u64,
     whole_copies: u64,
-    /// After healing: when it is asked next.
+    /// Time of the next test request. `None` before the faults end and after the recovery is confirmed.
     probe_at: Option<Time>,
     probes: BTreeMap<RequestId, Probe>,
-    /// Where a write after healing stands, and who has served it.
+    /// Offset of the test write after the faults, and the nodes that have served a read of that write.
     served: Option<(Offset, BTreeSet<NodeId>)>,
     verified: bool,
 }
@@ -342,13 +342,13 @@ impl Scenario for Cluster {
 }
 
 impl Cluster {
-    /// Votes, and a majority that is close at every write.
+    /// Returns true if the lag timeout bounds the lost writes. This requires votes, `async` and a majority within the lag timeout.
     fn bounds_losses(&self) -> bool {
         let Config { rule, replication, min_replicas, .. } = &self.config;
         *rule == Rule::Vote && *replication == Replication::Async && min_replicas + 1 >= majority(self.peers.len())
     }
 
-    /// Before its disk is done, a node believes too much.
+    /// Checks the state of a node. Skips a node with pending disk writes, because its state is then ahead of its disk.
     fn check_settled(&mut self, world: &World<Replica>, node: NodeId) -> Result<(), String> {
         let machine = world.settled_machine(node);
         machine.map_or(Ok(()), |machine| self.checker.on_settled(world.now(), node, machine))
@@ -381,8 +381,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Checks the rejected writes of a node whose snapshot up to `base` has replaced some of them. Only the last value of each key must be
-    /// saved.
+    /// Checks the rejected writes of a node whose snapshot, which ends at `base`, has compacted some of them. Of the compacted writes, the
+    /// node must save only the last value of each key.
     fn check_snapshot_values(&mut self, node: NodeId, base: Position, rejected: &mut Rejected) -> Result<(), String> {
         let chains = &self.checker.chains;
         let mut kept = BTreeSet::new();
@@ -390,7 +390,7 @@ impl Cluster {
             if let Operation::Set { value, .. } = &write.operation
                 && let Some(position) = chains.of_value(value)
             {
-                write.position = position; // the node does not know it
+                write.position = position; // the node does not know the position of a compacted write
             }
             kept.extend(write.operation.key().cloned());
         }
@@ -407,9 +407,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// Where nodes only crash, nobody comes to lead without what a node in sync has that has been up for long enough to be heard.
-    /// Once all that were in sync have been down together, somebody may lead without, and there are two histories: of them nothing
-    /// is promised.
+    /// In `sync` runs with only crashes, checks that a new leader has every acknowledged write that another running node has. A node counts
+    /// only if it has been up long enough for the new leader to receive its messages.
+    ///
+    /// If all in-sync nodes were down at the same time, a leader may lack such writes. The history has then forked, and the check is
+    /// skipped for the rest of the run.
     fn check_living_copies(&mut self, world: &World<Replica>, node: NodeId, term: Term) -> Result<(), String> {
         if !self.only_crashes || self.has_forked || self.config.replication != Replication::Sync {
             return Ok(());
@@ -452,7 +454,8 @@ impl Cluster {
         }
     }
 
-    /// After healing: a write through the leader, then reads of it everywhere, then a comparison of all states.
+    /// Sends the next test requests after the faults: first a write to the leader, then a read on every node, then a comparison of all
+    /// states.
     fn probe(&mut self, world: &mut World<Replica>) {
         self.probe_at = Some(world.now() + PROBE);
         let leader = world.machines().find(|machine| machine.role() == RoleName::Leader).map(|m| m.config().id);
@@ -482,7 +485,7 @@ impl Cluster {
         }
     }
 
-    /// A healed cluster may still be electing: what is refused is asked again.
+    /// Handles the response to a test request. A rejected request is retried later, because an election may still be running.
     fn on_probed(&mut self, node: NodeId, probe: Probe, answer: Result<Answer, RequestError>) -> Result<(), String> {
         match (probe, answer) {
             (Probe::Write, Ok(Answer::Written { offset, .. })) => {
@@ -493,7 +496,7 @@ impl Cluster {
                     served.insert(node);
                 }
             }
-            // It was lost again: the healed cluster had two leaders, and nobody votes or waits for copies.
+            // The test write is lost and must be repeated. This can happen with two leaders in a mode without votes or required copies.
             (Probe::Read { .. }, Ok(Answer::Value { value: None, .. }) | Err(RequestError::NotThere { .. })) => {
                 self.served = None;
             }
@@ -510,7 +513,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// The last entry of every log, when all are the same, one node leads, and all follow it and have applied everything.
+    /// Returns the last log position if the cluster has converged: all nodes follow one leader, have the same log and have applied all of
+    /// it.
     fn last_of_all(&self, world: &World<Replica>) -> Option<Position> {
         let first = world.machine(self.peers[0])?;
         let (leader, last) = (first.leader()?, first.log().last());
@@ -529,7 +533,7 @@ impl Cluster {
     }
 }
 
-/// Rule, mode, times, and small limits, so that the little that happens here reaches them.
+/// Draws a random node configuration. The limits are small, so that the light load of the simulation reaches them.
 fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
     let mut below = |most: u64| rng.next_u64() % most;
     let rule = [Rule::Vote, Rule::Vote, Rule::Lowest, Rule::Highest][below(4) as usize];
@@ -543,7 +547,7 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
     let replication = drawn.map_or(replication, |place| Replication::ALL[place]);
     let followers = peers.len() - 1;
     let replication = if followers == 0 { Replication::Async } else { replication };
-    // With votes everything is kept, unless fewer copies are asked for.
+    // With votes, `semi-sync` requires at least a majority and is thus lossless, unless the plan overrides `min-replicas`.
     let few = match (rule, replication) {
         (Rule::Vote, Replication::SemiSync) => majority(peers.len()) - 1,
         (_, Replication::Sync) => 0,
@@ -568,7 +572,7 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
         sticky,
         heartbeat,
         election_timeout: Duration::from_millis(150)..=latest,
-        backlog: 8 * (500 + below(20) * below(1000)), // most of the memory of a small entry is not its data
+        backlog: 8 * (500 + below(20) * below(1000)), // times 8, because a small entry uses far more memory than its data
         hash_every: 1 + below(60),
         max_append_bytes: 100 + below(2000) as usize,
         window: 200 + below(4000) as usize,

@@ -1,29 +1,30 @@
-//! What is on each node's disk, read by the rules of its records.
+//! Models the contents of a node's disk by replaying its records.
 
 use std::collections::BTreeSet;
 
 use crate::node_id::NodeId;
 use crate::replica::{Base, Entry, Offset, Payload, Position, Promise, Record};
 
-/// A node's disk: its promise, its log as positions, and the log that a snapshot on its way will replace it with.
+/// The model of a node's disk: its vote and the positions of its log entries.
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     pub(super) promise: Promise,
     pub(super) log: Places,
+    /// The log that replaces `log` when the snapshot in progress is complete.
     begun: Option<Places>,
 }
 
-/// Positions that follow each other, after a base.
+/// The positions of consecutive log entries that follow `base`.
 #[derive(Debug, Default)]
 pub(super) struct Places {
     base: Position,
     after: Vec<Position>,
-    /// In-sync sets, each with its place: first that of the base.
+    /// The in-sync sets in log order, each with the offset of its entry. The first set comes from the snapshot, if there is one.
     in_sync: Vec<(Offset, BTreeSet<NodeId>)>,
 }
 
 impl Disk {
-    /// Takes the next record; the entries that it appends, each with the one before it, go to `each`.
+    /// Applies a record. Calls `each` for every appended entry, with the position of its predecessor.
     pub(super) fn push(
         &mut self,
         record: &Record,
@@ -59,7 +60,7 @@ impl Disk {
     }
 }
 
-/// Those of `entries` that come after `base`.
+/// Returns the entries whose offset is greater than `base`.
 fn after(entries: &[Entry], base: Offset) -> &[Entry] {
     let before = entries.iter().take_while(|entry| entry.position.offset <= base).count();
     &entries[before..]
@@ -81,12 +82,12 @@ impl Places {
         }
     }
 
-    /// The latest in-sync set; empty, when there is none.
+    /// Returns the latest in-sync set, or an empty set if the log has none.
     pub(super) fn in_sync(&self) -> BTreeSet<NodeId> {
         self.in_sync.last().map(|(_, nodes)| nodes.clone()).unwrap_or_default()
     }
 
-    /// Replaces what stood at the first entry's place and beyond. False when there is a gap before it.
+    /// Truncates the log at the offset of the first entry and appends `entries`. Returns false if they would leave a gap.
     fn append(&mut self, entries: &[Entry]) -> bool {
         let Some(first) = entries.first() else { return true };
         let Some(place) = first.position.offset.0.checked_sub(self.base.offset.0 + 1) else { return false };

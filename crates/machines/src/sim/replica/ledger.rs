@@ -1,4 +1,4 @@
-//! What was acknowledged, seen, rejected; and what of it is gone in the end.
+//! Tracks which writes were acknowledged, read or rejected, and finds the writes that are lost at the end of a run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,26 +7,26 @@ use super::chains::Chains;
 use crate::protocol::Time;
 use crate::replica::{Epoch, Offset, Position};
 
-/// The writes of a run.
+/// The record of all writes of a run.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     acknowledged: BTreeMap<(Epoch, Offset), Times>,
-    /// Writes whose values a reader has seen.
+    /// Writes whose value a client has read.
     seen: BTreeSet<(Epoch, Offset)>,
-    /// Those that stand in a file of rejected writes.
+    /// Writes that were saved in a file of rejected writes.
     rejected: BTreeSet<(Epoch, Offset)>,
-    /// Those that a snapshot had replaced when they were rejected: nobody can write them into a file.
+    /// Rejected writes that a snapshot had already compacted, so that the node could not save each of them in a file.
     forgotten: BTreeSet<(Epoch, Offset)>,
 }
 
-/// When a write was asked for, and when it was acknowledged.
+/// The times at which a write was requested and acknowledged.
 #[derive(Clone, Copy, Debug)]
 struct Times {
     asked: Time,
     acknowledged: Time,
 }
 
-/// What it comes to.
+/// The numbers of acknowledged, lost and rejected writes of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Losses {
     pub(super) acknowledged: u64,
@@ -52,7 +52,7 @@ impl Ledger {
         self.forgotten.insert((write.epoch, write.offset));
     }
 
-    /// What is gone from the history that ends at `last`.
+    /// Counts the writes that are missing from the history that ends at `last`.
     pub(super) fn losses(&self, chains: &Chains, last: Position) -> Losses {
         let gone = |(epoch, offset): &(Epoch, Offset)| !chains.holds(last, Position { epoch: *epoch, offset: *offset });
         Losses {
@@ -63,7 +63,7 @@ impl Ledger {
         }
     }
 
-    /// Every acknowledged write is in the history that ends at `last`, or in a file.
+    /// Checks that every acknowledged write is in the history that ends at `last`, unless the write was saved as rejected or was compacted.
     pub(super) fn check_nothing_vanishes(&self, chains: &Chains, last: Position) -> Result<(), String> {
         let vanished = |write: &&(Epoch, Offset)| {
             !chains.holds(last, Position { epoch: write.0, offset: write.1 })
@@ -79,13 +79,13 @@ impl Ledger {
         }
     }
 
-    /// A write that was acknowledged, and that one history has and another one has not.
+    /// Returns an acknowledged write that is in the history ending at `has` but not in the history ending at `has_not`.
     pub(super) fn acknowledged_without(&self, chains: &Chains, has: Position, has_not: Position) -> Option<Position> {
         let all = self.acknowledged.keys().rev().map(|(epoch, offset)| Position { epoch: *epoch, offset: *offset });
         all.into_iter().find(|write| chains.holds(has, *write) && !chains.holds(has_not, *write))
     }
 
-    /// Nothing that was acknowledged or seen is gone.
+    /// Checks that every acknowledged write and every write that a client has read is in the history that ends at `last`.
     pub(super) fn check_nothing_is_lost(&self, chains: &Chains, last: Position) -> Result<(), String> {
         let both = [("acknowledged", &self.acknowledged.keys().copied().collect()), ("read", &self.seen)];
         for (how, writes) in both {
@@ -100,8 +100,8 @@ impl Ledger {
         Ok(())
     }
 
-    /// With a lag time-out, what a leadership has lost was acknowledged within that time: from the first such acknowledgement to
-    /// the taking of the last such write.
+    /// Checks that the lost writes of each epoch span less than `lag_timeout`. The span runs from the first acknowledgement of a lost write
+    /// to the last request of a lost write.
     pub(super) fn check_lost_within(&self, most: Duration, chains: &Chains, last: Position) -> Result<(), String> {
         let mut lost: BTreeMap<Epoch, (Time, Time)> = BTreeMap::new();
         for ((epoch, offset), times) in &self.acknowledged {

@@ -1,10 +1,10 @@
-//! The replication protocol in the simulated world.
+//! Simulation of the replication protocol.
 //!
-//! - [`cluster`]: nodes of which one takes the writes, as a scenario, with its `clients`, its `operator` and its `application`,
-//!   which keeps what is rejected; `checker`, which knows what must always hold, on top of `chains` and `disks`; and `ledger`,
-//!   which counts what was acknowledged, lost, and seen and then gone;
-//! - [`script`]: what scripts of replicas have of their own;
-//! - `observe`: machines and messages in words.
+//! - [`cluster`]: the scenario, with its `clients`, its `operator` and its `application`, which saves rejected writes;
+//! - `checker`: checks the safety properties, with the log histories in `chains` and the disk models in `disks`;
+//! - `ledger`: counts acknowledged and lost writes;
+//! - [`script`]: the replica-specific part of scripts;
+//! - `observe`: describes machines and messages for traces.
 
 mod application;
 mod chains;

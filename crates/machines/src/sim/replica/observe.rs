@@ -1,4 +1,4 @@
-//! What instruments see of a replica.
+//! Describes replica machines and messages for traces.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use crate::node_id::NodeId;
 use crate::replica::{Append, Body, Chunk, Entry, Message, Payload, Position, Replica};
 use crate::sim::observe::{Label, Look, Observable, facts};
 
-/// What a script may call a message: its type.
+/// The message types that a script can name.
 pub(super) const MESSAGE_TYPES: &[&str] = &[
     "alive",
     "canvass",
@@ -25,7 +25,7 @@ pub(super) const MESSAGE_TYPES: &[&str] = &[
     "hashed",
 ];
 
-/// What an entry says, in a word or two.
+/// Returns a short text for an entry, such as `key=value`.
 pub(super) fn entry_text(entry: &Entry) -> String {
     match &entry.payload {
         Payload::Begin => "begin".to_owned(),
@@ -47,7 +47,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// An entry as `log` and messages show it.
+/// Returns the JSON form of an entry, as used in the `log` look and in message labels.
 pub(super) fn entry_facts(entry: &Entry) -> Value {
     let kind = match &entry.payload {
         Payload::Write(_) => "command",

@@ -1,4 +1,4 @@
-//! Whoever runs the cluster: lets nodes step down and lead, has states compared and snapshots taken.
+//! A simulated operator, which requests step-downs, promotions, state comparisons and snapshots.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,40 +12,39 @@ use crate::sim::world::World;
 
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// What it does.
+/// The fault kind under which operator requests are counted.
 pub(super) const OPERATOR: Kind = Kind::Own("operator");
 
-/// Asks for one thing after another.
+/// Sends administrative requests at random intervals.
 #[derive(Debug)]
 pub(super) struct Operator {
-    /// When it asks next; None when it does not.
+    /// Time of the next request. `None` if the operator is stopped.
     next_at: Option<Time>,
-    /// The mean time between what it asks.
+    /// Mean time between two requests.
     pace: Duration,
-    /// Whether it makes nodes lead that have less than others.
+    /// True if the operator may force the promotion of a node whose log is behind.
     forces: bool,
     asked: BTreeSet<RequestId>,
 }
 
 impl Operator {
-    /// One that asks so often, in millionths a tick.
+    /// Creates an operator. `rate` is the probability of a request per tick, in millionths.
     pub(super) fn new(rate: u32, forces: bool) -> Self {
         let pace = TICK.checked_div(rate).map_or(Duration::ZERO, |pace| pace * 1_000_000);
         let next_at = (rate > 0).then_some(Time::ZERO + pace);
         Self { next_at, pace, forces, asked: BTreeSet::new() }
     }
 
-    /// When it asks next.
+    /// Returns the time of the next request.
     pub(super) const fn next_at(&self) -> Option<Time> {
         self.next_at
     }
 
-    /// It asks no more.
     pub(super) fn rest(&mut self) {
         self.next_at = None;
     }
 
-    /// Asks, when it is time.
+    /// Sends a random request if one is due.
     pub(super) fn ask(&mut self, world: &mut World<Replica>, next_request: &mut u64) {
         let now = world.now();
         if self.next_at.is_none_or(|at| at > now) {
@@ -71,7 +70,7 @@ impl Operator {
         }
     }
 
-    /// Whether the answer is to it.
+    /// Removes `id` from the pending requests. Returns true if the operator had sent this request.
     pub(super) fn is_answered(&mut self, id: RequestId) -> bool {
         self.asked.remove(&id)
     }

@@ -1,7 +1,7 @@
-//! Bare replicas that do what a script says.
+//! Script support for replicas.
 //!
-//! What must hold of any rule and mode is checked after each line, and what the nodes' own choice promises, too. Losses are counted:
-//! a script may `expect` which acknowledged writes a node lacks.
+//! After each line, the script checks the invariants of all modes and the guarantees of the configured mode. Lost writes are tracked, so a
+//! script can `expect` which acknowledged writes a node lacks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,10 +22,9 @@ use crate::replica::{
 use crate::sim::observe::{Facts, Look, facts};
 use crate::sim::script::{Alarm, Answer, Field, Late, LostWrite, Nodes, Scripted, Words};
 
-/// How long a request may take.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// The replicas' part of a script.
+/// The replica-specific state of a script.
 #[derive(Default)]
 pub struct ReplicaScript {
     checker: Checker,
@@ -33,30 +32,28 @@ pub struct ReplicaScript {
     next_request: u64,
     /// Acknowledged writes, in the order of their acknowledgements.
     acknowledged: Vec<Acknowledged>,
-    /// What stands in each node's files of rejected writes.
+    /// The contents of each node's files of rejected writes.
     rejected: BTreeMap<usize, Vec<(Position, String)>>,
-    /// What became of each node's latest write and read.
+    /// The result of the latest write on each node.
     put: BTreeMap<usize, String>,
     got: BTreeMap<usize, String>,
     late: Vec<Late>,
-    /// What all nodes promise; a node that has lost its disk has forgotten what it promised.
+    /// The guarantees that hold for all nodes. They are not checked after a wipe, because a wiped node has forgotten its votes.
     promised: Option<Promised>,
     is_wiped: bool,
-    /// How often a node was looked at.
+    /// Number of calls of `on_settled`. The checker uses this count as its clock.
     looks: u64,
-    /// The logs that a trace has shown: the first place, and what stands from there on.
+    /// Each node's log as the trace last showed it: the first offset and the position of each entry.
     shown_logs: BTreeMap<usize, (Offset, Vec<Position>)>,
 }
 
-/// An acknowledged write.
 struct Acknowledged {
-    /// The node that acknowledged it.
+    /// The node that acknowledged the write.
     node: usize,
     entry: Position,
     write: Write,
 }
 
-/// What was asked.
 #[derive(Clone, Debug)]
 enum What {
     Write(Write),
@@ -64,24 +61,24 @@ enum What {
     Other(&'static str),
 }
 
-/// Something about a node that can be set up in another way than usual.
+/// A node option in a script.
 #[derive(Clone, Copy)]
 pub enum Setting {
-    /// Who leads.
+    /// The rule that selects the leader.
     Rule(Rule),
-    /// When a write is acknowledged.
+    /// The replication mode, which determines when a write is acknowledged.
     Replication(Replication),
-    /// How many followers must have a write, or be close.
+    /// Number of followers that must have a write, or that must be within the lag timeout.
     MinReplicas(usize),
-    /// How far behind a follower may be, in milliseconds.
+    /// Maximum lag of a follower, in milliseconds.
     LagTimeout(u64),
-    /// Whether a preferred node that comes back does not take over.
+    /// True if the current leader stays when a preferred node returns.
     Sticky(bool),
-    /// Whether rejected writes are in a file only when the script says so.
+    /// True if rejected writes are saved only by the `save` command.
     SavesByHand(bool),
 }
 
-/// How a node is set up.
+/// All options of a node.
 #[derive(Clone, Copy, Default)]
 pub struct Settings {
     rule: Rule,
@@ -92,32 +89,32 @@ pub struct Settings {
     saves_by_hand: bool,
 }
 
-/// What is beside a machine: rejected writes that are on their way to a file.
+/// The application state of a node: the rejected writes that are being saved.
 #[derive(Default)]
 pub struct Application {
     saves_by_hand: bool,
     waiting: Vec<Rejected>,
-    /// Those that are in a file, which the machine has not heard yet.
+    /// The fork positions of saved rejected writes that have not been reported to the machine yet.
     saved: Vec<Position>,
 }
 
-/// The lines that only replicas have.
+/// The script commands that are specific to replicas.
 pub enum Own {
-    /// A write.
+    /// Sets or deletes a key, optionally only in the given term.
     Write(usize, Write, Option<Term>),
-    /// A read.
+    /// Reads a key, optionally only after the node has applied the given offset.
     Read(usize, Bytes, Option<Offset>),
-    /// Lead.
+    /// Requests a node to become the leader. The flag forces the promotion.
     Promote(usize, bool),
-    /// Let another node lead.
+    /// Makes a leader step down, optionally in favour of the given node.
     StepDown(usize, Option<usize>),
-    /// Have all states compared.
+    /// Makes a leader compare its state with the states of its followers.
     Verify(usize),
-    /// Write a snapshot.
+    /// Makes a node write a snapshot.
     Snapshot(usize),
-    /// Rejected writes are in a file.
+    /// Saves the pending rejected writes of a node.
     Save(usize),
-    /// Time passes, and messages arrive as they are sent.
+    /// Advances the time and delivers all messages that are sent meanwhile.
     Run(Duration),
 }
 
@@ -300,7 +297,7 @@ impl Scripted for ReplicaScript {
         let peers = (1..=nodes.began).filter(|peer| *peer != node).map(Self::peer);
         let seed = node as u64 * 1000 + nodes.node(node).boot;
         let usual = Config::new(Self::peer(node), seed, peers);
-        // A script has few nodes: it asks for no more copies than there are.
+        // Cap the required copies at the number of followers, because a script may have very few nodes.
         let most = nodes.began.saturating_sub(1);
         let config = Config {
             rule: settings.rule,
@@ -315,7 +312,7 @@ impl Scripted for ReplicaScript {
         (machine.expect("such settings work, and the records are its own"), application)
     }
 
-    /// `lacks` are acknowledged writes that the node's history has not; `rejected` those in its files.
+    /// `lacks` lists the acknowledged writes that are missing from the node's history. `rejected` lists the node's saved rejected writes.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts {
         let asleep;
         let up = nodes.up(node);
@@ -408,7 +405,7 @@ impl Scripted for ReplicaScript {
         self.checker.on_settled(Time::after_epoch(Duration::from_micros(self.looks)), Self::peer(node), machine)
     }
 
-    /// What is new in the log.
+    /// Returns the changes of the node's log since the last call, or `None` if the log is unchanged.
     fn look(&mut self, node: usize, machine: &Replica) -> Option<Look> {
         let log = machine.log();
         let base = log.base().at.offset;
@@ -445,7 +442,7 @@ impl Scripted for ReplicaScript {
         std::mem::take(&mut self.late)
     }
 
-    /// A write counts as lost if every running node lacks it, as `state` shows in `lacks`. While no node runs, none is lost.
+    /// Returns the acknowledged writes that every running node lacks. Returns an empty list while no node is running.
     fn lost_writes(nodes: &Nodes<Self>) -> Vec<LostWrite> {
         let script = &nodes.own;
         let runs = nodes.machines().next().is_some();
@@ -530,7 +527,7 @@ impl ReplicaScript {
         Ok(())
     }
 
-    /// Rejected writes are in a file.
+    /// Adds rejected writes to the node's simulated file, skipping the writes that the file already has.
     fn keep(&mut self, node: usize, rejected: &Rejected) {
         let file = self.rejected.entry(node).or_default();
         for write in &rejected.writes {
@@ -546,7 +543,7 @@ impl ReplicaScript {
     }
 }
 
-/// The files that wait for it are there, and the machine hears of it.
+/// Saves the pending rejected writes of a node and notifies its machine.
 fn save(nodes: &mut Nodes<ReplicaScript>, node: usize) -> Result<Answer, String> {
     let Some(up) = nodes.up_mut(node) else { return Ok(Answer::is_down(node)) };
     let waiting = std::mem::take(&mut up.application.waiting);
@@ -560,7 +557,7 @@ fn save(nodes: &mut Nodes<ReplicaScript>, node: usize) -> Result<Answer, String>
     Ok(Answer::Done)
 }
 
-/// Describes a write that every running node lacks, with the places that still have it.
+/// Describes a write that every running node lacks, including the stopped nodes and the files that still have the write.
 fn lost_write(nodes: &Nodes<ReplicaScript>, Acknowledged { node, entry, write }: &Acknowledged) -> LostWrite {
     let script = &nodes.own;
     let has_rejected = |(_, writes): &(&usize, &Vec<(Position, String)>)| writes.iter().any(|(at, _)| at == entry);
@@ -594,7 +591,7 @@ fn lost_write(nodes: &Nodes<ReplicaScript>, Acknowledged { node, entry, write }:
     LostWrite { facts, text }
 }
 
-/// Nothing is null, which `expect` calls `none`.
+/// Returns `words` as a JSON array. An empty list becomes null, which `expect` calls `none`.
 fn list(words: &[String]) -> Value {
     if words.is_empty() { Value::Null } else { json!(words) }
 }
@@ -612,7 +609,7 @@ fn about(what: &What) -> String {
     }
 }
 
-/// A refusal, in two words or three.
+/// Returns the short name of an error for script output.
 const fn word(error: &RequestError) -> &'static str {
     match error {
         RequestError::NotLeader { .. } => "not leader",
