@@ -1,4 +1,4 @@
-//! What may go wrong in a run, and how often.
+//! The kinds of simulated faults and their rates.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,36 +8,35 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
-/// How often faults that come by chance are drawn.
+/// Interval at which the simulator decides whether to inject a partition, a crash or a pause.
 pub const TICK: Duration = Duration::from_millis(10);
 
-/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// Messages are lost.
     Loss,
     /// Messages arrive twice.
     Dup,
-    /// Messages travel long, and overtake each other.
+    /// Messages are delayed and reordered.
     Delay,
-    /// Links are cut, in one direction or both, and nodes cut off.
+    /// A link is disconnected in one or both directions, or a node is isolated.
     Partition,
-    /// Nodes stop and lose what is not durable.
+    /// Nodes crash and lose all state that is not durable.
     Crash,
-    /// Nodes stop and go on as if nothing had been.
+    /// Nodes freeze for a while and then resume with their state intact.
     Pause,
     /// Disks are slow.
     Disk,
-    /// What a scenario does to its nodes by itself, under this name.
+    /// A named fault that a scenario injects itself.
     Own(&'static str),
 }
 
 impl Kind {
-    /// Those that happen to any protocol.
+    /// The kinds of faults that apply to every protocol.
     pub const ALL: [Self; 7] =
         [Self::Loss, Self::Dup, Self::Delay, Self::Partition, Self::Crash, Self::Pause, Self::Disk];
 
-    /// Its name at the command line.
+    /// Returns the name of this kind on the command line.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Loss => "loss",
@@ -51,7 +50,7 @@ impl Kind {
         }
     }
 
-    /// Its place in [`Kind::ALL`], unless it is a scenario's own.
+    /// Returns the index of this kind in [`Kind::ALL`], or `None` for a fault that a scenario defines.
     const fn place(self) -> Option<usize> {
         match self {
             Self::Loss => Some(0),
@@ -66,16 +65,16 @@ impl Kind {
     }
 }
 
-/// How often faults of each kind happened.
+/// Number of injected faults of each kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Those of [`Kind::ALL`], in that order: some are counted with every message.
+    /// Counts in the order of [`Kind::ALL`]. This is an array because some counts change with every message.
     shared: [u64; Kind::ALL.len()],
     own: BTreeMap<&'static str, u64>,
 }
 
 impl Tally {
-    /// One more.
+    /// Counts one fault of this kind.
     pub fn count(&mut self, kind: Kind) {
         *match kind.place() {
             Some(place) => &mut self.shared[place],
@@ -83,7 +82,7 @@ impl Tally {
         } += 1;
     }
 
-    /// Adds those of another run.
+    /// Adds the counts of another run.
     pub fn add(&mut self, other: &Self) {
         for (count, more) in self.shared.iter_mut().zip(&other.shared) {
             *count += more;
@@ -93,7 +92,7 @@ impl Tally {
         }
     }
 
-    /// How often faults of this kind happened.
+    /// Returns the number of faults of this kind.
     pub fn of(&self, kind: Kind) -> u64 {
         match kind.place() {
             Some(place) => self.shared[place],
@@ -105,32 +104,32 @@ impl Tally {
 /// Rates of faults. Probabilities are in millionths.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Faults {
-    /// Of a message to be lost.
+    /// Probability that a message is lost.
     pub loss: u32,
-    /// Of a message to arrive twice.
+    /// Probability that a message arrives twice.
     pub duplication: u32,
-    /// How long a message travels; what differs re-orders.
+    /// Range of message delays. Different delays reorder messages.
     pub delay: RangeInclusive<Duration>,
-    /// A tick, of one link to be cut in one direction; of as many in both; of one node to be cut off.
+    /// Probability of a partition per tick. A one-way cut of a link, a two-way cut and the isolation of a node are equally likely.
     pub cut: u32,
-    /// How long a cut lasts.
+    /// Duration of a partition.
     pub cut_for: RangeInclusive<Duration>,
-    /// A tick, of one node to crash and lose what it has not synced.
+    /// Probability per tick that a node crashes and loses its unsynced writes.
     pub crash: u32,
-    /// Of a node to crash as soon as its disk has finished a write, which is when it has most to regret.
+    /// Probability that a node crashes right after a disk write completes, which is the most dangerous moment.
     pub crash_on_sync: u32,
-    /// How long it stays down.
+    /// Time for which a crashed node stays down.
     pub down_for: RangeInclusive<Duration>,
-    /// A tick, of one node to stop for a while and go on as if nothing had been.
+    /// Probability per tick that a node is paused.
     pub pause: u32,
-    /// How long it stops.
+    /// Duration of a pause.
     pub pause_for: RangeInclusive<Duration>,
-    /// Of a disk write to be slow.
+    /// Probability that a disk write is slow.
     pub slow_disk: u32,
 }
 
 impl Faults {
-    /// A quiet local network and healthy disks.
+    /// Returns the rates of a fast local network with healthy disks.
     pub const fn none() -> Self {
         Self {
             loss: 0,
@@ -147,7 +146,7 @@ impl Faults {
         }
     }
 
-    /// Draws rates: each kind is absent in some runs and rare or frequent in others.
+    /// Draws random rates, so that each kind of fault is absent in some runs and rare or frequent in others.
     pub fn draw(rng: &mut ChaCha8Rng) -> Self {
         let mut up_to = |most| draw_rate(rng, most);
         Self {
@@ -167,7 +166,7 @@ impl Faults {
 }
 
 impl Faults {
-    /// Only faults of some kinds, at the same rates.
+    /// Disables the kinds of faults for which `is_enabled` returns false.
     #[must_use]
     pub fn only(self, may_be: impl Fn(Kind) -> bool) -> Self {
         let none = Self::none();
@@ -207,28 +206,28 @@ impl fmt::Display for Faults {
     }
 }
 
-/// A rate in percent.
+/// Converts a rate from millionths to percent.
 pub fn percent(millionths: u32) -> f64 {
     f64::from(millionths) / 10_000.0
 }
 
-/// A rate in millionths: none in some runs, and up to `most` in others.
+/// Draws a rate in millionths: zero in a quarter of the calls, otherwise a random value up to `max`.
 pub fn draw_rate(rng: &mut ChaCha8Rng, most: u64) -> u32 {
     if rng.next_u64().is_multiple_of(4) { 0 } else { (rng.next_u64() % (most + 1)) as u32 }
 }
 
-/// Whether something of that probability, in millionths, happens.
+/// Returns true with the given probability in millionths.
 pub fn happens(rng: &mut ChaCha8Rng, millionths: u32) -> bool {
     millionths > 0 && rng.next_u64() % 1_000_000 < u64::from(millionths)
 }
 
-/// A length drawn from the range, to the microsecond.
+/// Draws a random duration from `range`, in whole microseconds.
 pub fn draw_within(rng: &mut ChaCha8Rng, range: &RangeInclusive<Duration>) -> Duration {
     let spread = range.end().saturating_sub(*range.start()).as_micros() as u64;
     *range.start() + Duration::from_micros(rng.next_u64() % (spread + 1))
 }
 
-/// One of `items`.
+/// Returns a random element of `items`.
 pub fn pick<T: Copy>(rng: &mut ChaCha8Rng, items: &[T]) -> T {
     items[(rng.next_u64() % items.len() as u64) as usize]
 }
@@ -238,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_is_counted_for_itself() {
+    fn tally_counts_each_fault_kind_separately() {
         let (own, other) = (Kind::Own("members"), Kind::Own("others"));
         let kinds: Vec<_> = Kind::ALL.into_iter().chain([own, other]).collect();
         for kind in &kinds {

@@ -1,44 +1,44 @@
-//! What clients saw of one key, and whether it is linearizable.
+//! Checks whether the client history of one key is linearizable.
 //!
-//! The search is that of Wing and Gong, "Testing and Verifying Concurrent Objects" (1993), with Lowe's memory of
-//! visited configurations, "Testing for Linearizability" (2017). Each key is an object of its own, so histories
-//! are checked a key at a time (Herlihy and Wing, 1990: linearizability is local).
+//! The search follows Wing and Gong, "Testing and Verifying Concurrent Objects" (1993), with the cache of visited configurations from Lowe,
+//! "Testing for Linearizability" (2017). Each key is checked separately, because linearizability is a local property (Herlihy and Wing,
+//! 1990).
 
 use std::collections::HashSet;
 use std::hash::Hash;
 
 /// An operation on an object whose state is `S`.
 pub trait Operation<S> {
-    /// The state after the operation, if it can have had the result that the client saw when it takes place in
-    /// `state`. An operation whose result is unknown can take place in any state.
+    /// Applies the operation to `state` and returns the new state. Returns `None` if the result that the client saw is impossible in
+    /// `state`. An operation with an unknown result is possible in any state.
     fn apply(&self, state: &S) -> Option<S>;
 }
 
-/// An operation with the time between its call and its return.
+/// An operation with its call time and its return time.
 #[derive(Clone, Debug)]
 pub struct Span<O> {
-    /// When it was called.
+    /// Time of the call.
     pub called: u64,
-    /// When it returned, at or after `called`; None when it never did: it may take place any time after the
-    /// call, or never.
+    /// Time of the return, not before `called`. `None` if the operation never returned: such an operation may take effect at any time after
+    /// the call, or not at all.
     pub returned: Option<u64>,
     /// The operation with its result.
     pub operation: O,
 }
 
-/// What a search came to.
+/// The result of a linearizability check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// There is an order that explains every result.
+    /// At least one order of the operations explains every result.
     Linearizable,
-    /// There is none.
+    /// No order of the operations explains every result.
     Violation,
-    /// The search was given up after so many configurations.
+    /// The search was abandoned because it reached `max_configurations`.
     Undecided,
 }
 
-/// Looks for an order of the operations that explains what everybody saw, beginning with the state `initial`,
-/// and visits at most `max_configurations`.
+/// Searches for an order of the operations that explains every result, starting from the state `initial`. Visits at most
+/// `max_configurations` configurations.
 pub fn check<S, O>(history: &[Span<O>], initial: S, max_configurations: usize) -> Verdict
 where
     S: Clone + Eq + Hash,
@@ -58,7 +58,7 @@ where
         if visited.len() > max_configurations {
             return Verdict::Undecided;
         }
-        // Whatever takes place next was called before any operation that is not in the order yet returned.
+        // An operation can come next only if it was called before the earliest return of all operations that are not yet ordered.
         let mut earliest_return = u64::MAX;
         let mut candidates = Vec::new();
         for (place, span) in done.iter().enumerate().skip(configuration.low) {
@@ -74,7 +74,7 @@ where
             if span.called <= earliest_return && !configuration.open_used.contains(&place) {
                 let Some(state) = span.operation.apply(&configuration.state) else { continue };
                 if state == configuration.state {
-                    continue; // whatever can follow it can do without it
+                    continue; // an operation without a result and without an effect can be left out
                 }
                 let mut next = configuration.clone();
                 next.state = state;
@@ -99,14 +99,14 @@ where
     Verdict::Violation
 }
 
-/// A set of operations put in order, and the state they lead to.
+/// A search state: the set of operations that are already ordered, and the resulting state of the object.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Configuration<S> {
-    /// All finished operations before this place are in the order.
+    /// All completed operations with an index below `low` are ordered.
     low: usize,
-    /// Those after it that are too, ascending.
+    /// Ascending indices above `low` of the other completed operations that are ordered.
     above: Vec<usize>,
-    /// Operations without a result that are, ascending.
+    /// Ascending indices of the operations without a result that are ordered.
     open_used: Vec<usize>,
     state: S,
 }
@@ -150,26 +150,26 @@ mod tests {
     }
 
     #[test]
-    fn a_read_that_overlaps_a_write_may_see_either_value() {
+    fn read_overlapping_write_may_see_either_value() {
         let write = span(0, 10, Register::Write(1));
         assert_eq!(verdict(&[write.clone(), span(5, 6, Register::Read(0))]), Verdict::Linearizable);
         assert_eq!(verdict(&[write, span(5, 6, Register::Read(1))]), Verdict::Linearizable);
     }
 
     #[test]
-    fn a_read_after_a_write_returned_must_see_it() {
+    fn stale_read_after_completed_write_is_violation() {
         let stale = [span(0, 10, Register::Write(1)), span(11, 12, Register::Read(0))];
         assert_eq!(verdict(&stale), Verdict::Violation);
     }
 
     #[test]
-    fn a_reader_never_sees_an_older_value_after_a_newer_one() {
+    fn reading_old_value_after_new_value_is_violation() {
         let back = [span(0, 10, Register::Write(1)), span(1, 2, Register::Read(1)), span(3, 4, Register::Read(0))];
         assert_eq!(verdict(&back), Verdict::Violation);
     }
 
     #[test]
-    fn a_write_without_an_answer_may_take_place_late_or_never_but_only_once() {
+    fn unanswered_write_takes_effect_at_most_once() {
         let lost = span(0, None, Register::Write(1));
         let other = span(3, 4, Register::Write(2));
         let late = [lost.clone(), span(1, 2, Register::Read(0)), other.clone(), span(5, 6, Register::Read(1))];
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_cannot_take_place_before_its_call() {
+    fn operation_cannot_take_effect_before_its_call() {
         let early = [span(0, 1, Register::Read(1)), span(2, None, Register::Write(1))];
         assert_eq!(verdict(&early), Verdict::Violation);
     }

@@ -1,4 +1,4 @@
-//! A trace as JSON lines: a header, then a moment a line.
+//! Writes a trace as JSON lines: a header, then one line per event.
 
 use std::io::{self, Write};
 
@@ -6,18 +6,18 @@ use serde_json::{Map, Value, json};
 
 use super::trace::{Flight, Moment, What};
 
-/// Writes a trace. In that of a script, time is the order of steps.
+/// Writes a trace. If `steps` is true, as for a script, the time axis counts steps instead of microseconds.
 ///
 /// # Errors
-/// Those of `out`.
+/// Fails if writing to `out` fails.
 pub fn write(out: &mut impl Write, nodes: usize, steps: bool, moments: &[Moment]) -> io::Result<()> {
     write_with(out, json!({ "nodes": nodes }), steps, moments)
 }
 
-/// Writes a trace of steps in which each node has a name.
+/// Writes a trace with node names in its header. The time axis counts steps.
 ///
 /// # Errors
-/// Those of `out`.
+/// Fails if writing to `out` fails.
 pub fn write_named(out: &mut impl Write, names: &[String], moments: &[Moment]) -> io::Result<()> {
     write_with(out, json!({ "nodes": names.len(), "names": names }), true, moments)
 }
@@ -35,7 +35,7 @@ fn write_with(out: &mut impl Write, nodes: Value, steps: bool, moments: &[Moment
     out.flush()
 }
 
-/// A message in flight.
+/// Returns the JSON form of a message in flight.
 pub fn flight(flight: &Flight) -> Value {
     Value::Object(put_flight(Map::new(), flight))
 }
@@ -71,7 +71,7 @@ fn moment(moment: &Moment) -> Value {
     object
 }
 
-/// A message with the name of this copy of it.
+/// Returns the JSON form of a message, with its id in the field `msg`.
 fn named_flight(message: &Flight) -> Value {
     let named = Map::from_iter([("msg".to_owned(), json!(message.id))]);
     Value::Object(put_flight(named, message))

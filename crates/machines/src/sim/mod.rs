@@ -1,16 +1,16 @@
-//! The deterministic driver: virtual time, a faulty network, disks that lose what was not synced.
+//! The deterministic simulator: a driver with virtual time, a faulty network and disks that lose unsynced writes.
 //!
-//! The same seed gives the same run, byte for byte: all randomness comes from one generator with a stable stream,
-//! nothing reads a clock, and every event is hashed into the [`trace`].
+//! The same seed gives exactly the same run. All randomness comes from one generator with a stable stream, no code reads a real clock, and
+//! every event is hashed into the [`trace`].
 //!
-//! - [`world`]: nodes, network, disks, crashes; generic over [`Protocol`](crate::protocol::Protocol);
-//! - [`faults`]: what may go wrong, and how often;
-//! - [`scenario`]: what a protocol is put through, and [`run`]: faults, then healing;
-//! - [`sweep`](mod@sweep): many seeds, on all processors;
-//! - [`observe`], [`trace`], [`jsonl`]: what can be seen of machines and messages, all of it in order, and as text;
-//! - [`script`]: bare nodes that do what a script says, one command at a time;
-//! - [`history`]: what clients saw, and whether it is linearizable;
-//! - [`raft`], [`bully`]: each protocol's scenarios and scripts. The other files know no protocol.
+//! - [`world`]: simulated nodes, network, disks and crashes for any [`Protocol`](crate::protocol::Protocol);
+//! - [`faults`]: the kinds of faults and their rates;
+//! - [`scenario`]: the simulated test of a protocol, and [`run`], which injects faults and then checks the recovery;
+//! - [`sweep`](mod@sweep): runs many seeds in parallel;
+//! - [`observe`], [`trace`], [`jsonl`]: describe machines and messages, record them in order, and write them as JSON;
+//! - [`script`]: runs nodes under the control of a script, one command at a time;
+//! - [`history`]: checks client histories for linearizability;
+//! - [`raft`], [`bully`], `replica`, `kademlia`: the scenarios and scripts of each protocol. The other modules are generic.
 
 pub mod bully;
 pub mod faults;

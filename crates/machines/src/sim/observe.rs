@@ -1,40 +1,40 @@
-//! What instruments see of a machine and its messages, as named facts: traces, scripts and diagrams know no more.
+//! Describes machines and messages as named values ("facts"). Traces, scripts and diagrams use only these descriptions.
 //!
-//! [`Look`] says what `netsim draw` makes of them, and which names are taken.
+//! [`Look`] documents the reserved names and how `netsim draw` shows the facts.
 
 use serde_json::{Map, Value};
 
 use crate::protocol::Protocol;
 
-/// Facts by name, in the order in which they are shown.
+/// Named values, in display order.
 pub type Facts = Map<String, Value>;
 
-/// A machine that can be looked at.
+/// A machine whose state and messages can be shown in a trace.
 pub trait Observable: Protocol {
-    /// What it is now. A trace knows nodes by numbers: `number` has that of a peer. Names that a trace has itself are taken:
-    /// see [`Look::new`] and [`Label::new`].
+    /// Returns the visible state of the machine. `number` maps a peer to its node number in the trace. Some names are reserved: see
+    /// [`Look::new`] and [`Label::new`].
     fn looks(&self, number: impl Fn(Self::Peer) -> usize) -> Vec<Look>;
 
-    /// What a message says.
+    /// Returns the description of a message for the trace.
     fn label(message: &Self::Message) -> Label;
 }
 
-/// What a trace calls what happens to any protocol: no [`Look`] has such a name.
+/// Names of the built-in trace events. A [`Look`] must not use these names.
 const EVENTS: [&str; 13] =
     ["trace", "send", "deliver", "drop", "persist", "crash", "wipe", "start", "pause", "cut", "join", "heal", "line"];
-/// What a trace says of every look: no fact of one has such a name.
+/// Fields that the trace adds to every look. A fact of a look must not use these names.
 const OF_LOOKS: [&str; 4] = ["time_us", "step", "event", "id"];
-/// What a trace says of every message: no fact of one has such a name.
+/// Fields that the trace adds to messages. A fact of a message must not use these names.
 const OF_MESSAGES: [&str; 8] = ["time_us", "step", "event", "msg", "from", "to", "type", "why"];
 
-/// Facts of a machine that belong together: a trace tells all of them when one has changed, as an event of this name.
+/// A named part of the visible state of a machine. When one of its facts changes, the trace records all of them as one event.
 ///
-/// `netsim draw` makes of a look
-/// - `role`: a band of the node's lane, with its facts. One `state` has one colour; `leader`, `candidate` and `follower` have
-///   those of Raft. A role with a number of `voters` is Raft's: in such a trace the types of messages are, too;
-/// - `commit` with a number `commit`: the index up to which the node has committed;
-/// - `log` with numbers `first` and `keep` and with `entries`: what stands under the lane;
-/// - of any other name, or without these facts: a mark that tells its facts.
+/// `netsim draw` shows a look according to its name:
+/// - `role`: a band in the node's lane, coloured by the fact `state`. `leader`, `candidate` and `follower` get Raft's colours. If the role
+///   has a number `voters`, the message types of the trace are also treated as Raft's;
+/// - `commit` with a number `commit`: the commit index of the node;
+/// - `log` with the numbers `first` and `keep` and with `entries`: the log, drawn under the lane;
+/// - any other name, or a look without the required facts: a mark that lists the facts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Look {
     pub(super) event: &'static str,
@@ -42,11 +42,11 @@ pub struct Look {
 }
 
 impl Look {
-    /// The facts under this name.
+    /// Creates a look with the name `event`.
     ///
     /// # Panics
-    /// The name is none of a trace's own: `trace`, `send`, `deliver`, `drop`, `persist`, `crash`, `wipe`, `start`, `pause`,
-    /// `cut`, `join`, `heal`, `line`; that of a fact is not `time_us`, `step`, `event` or `id`.
+    /// Panics if `event` is a reserved name: `trace`, `send`, `deliver`, `drop`, `persist`, `crash`, `wipe`, `start`, `pause`, `cut`,
+    /// `join`, `heal` or `line`. Also panics if a fact is named `time_us`, `step`, `event` or `id`.
     pub fn new(event: &'static str, facts: Facts) -> Self {
         assert!(!EVENTS.contains(&event), "a trace has its own meaning for {event}: call what is seen by another name");
         assert_free(&facts, &OF_LOOKS);
@@ -54,7 +54,7 @@ impl Look {
     }
 }
 
-/// What a message says.
+/// The description of a message in a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Label {
     pub(super) kind: &'static str,
@@ -62,12 +62,10 @@ pub struct Label {
 }
 
 impl Label {
-    /// Its type, in the words of the protocol's paper, and the rest, by name. What answers a message of type `x` has the type
-    /// `x_reply`.
+    /// Creates a label. `kind` is the message type as the protocol's paper names it. The response to type `x` has the type `x_reply`.
     ///
     /// # Panics
-    /// The name of a fact is none of those that every message has: `time_us`, `step`, `event`, `msg`, `from`, `to`, `type`,
-    /// `why`.
+    /// Panics if a fact has a reserved name: `time_us`, `step`, `event`, `msg`, `from`, `to`, `type` or `why`.
     pub fn new(kind: &'static str, facts: Facts) -> Self {
         assert_free(&facts, &OF_MESSAGES);
         Self { kind, facts }
@@ -79,12 +77,12 @@ fn assert_free(facts: &Facts, reserved: &[&str]) {
     assert!(taken.is_none(), "a trace has its own meaning for {taken:?}: call the fact by another name");
 }
 
-/// Facts with these names and values.
+/// Builds `Facts` from pairs of name and value.
 pub fn facts(named: impl IntoIterator<Item = (&'static str, Value)>) -> Facts {
     named.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
-/// Those of `after` that are not among `before`.
+/// Returns the looks in `after` that are not in `before`.
 pub(super) fn changed<'a>(before: &[Look], after: &'a [Look]) -> impl Iterator<Item = &'a Look> {
     after.iter().filter(move |look| !before.contains(look))
 }
@@ -97,19 +95,19 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "join")]
-    fn a_look_is_not_called_as_something_that_happens_to_any_node() {
+    fn look_with_reserved_event_name_panics() {
         Look::new("join", facts([("bucket", json!(3))]));
     }
 
     #[test]
     #[should_panic(expected = "id")]
-    fn a_fact_of_a_node_is_not_called_as_its_number() {
+    fn look_with_reserved_fact_name_panics() {
         Look::new("role", facts([("id", json!("f0"))]));
     }
 
     #[test]
     #[should_panic(expected = "from")]
-    fn a_fact_of_a_message_is_not_called_as_its_sender() {
+    fn label_with_reserved_fact_name_panics() {
         Label::new("sync", facts([("from", json!(7))]));
     }
 }

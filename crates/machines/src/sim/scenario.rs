@@ -1,7 +1,8 @@
-//! A protocol under test: how its nodes start, what is asked of them, what must always hold, and one run of it.
+//! Defines and runs the simulated test of a protocol.
 //!
-//! A run has two phases: faults drawn from the seed, then healing, after which all must recover in time. A protocol joins in
-//! with two traits: its machine is [`Observable`], and a [`Scenario`] plays its clients and checks what it promises.
+//! A run has two phases. The first phase injects faults that the seed determines. Then all faults end ("healing"), and the nodes must
+//! recover within a time limit. To be simulated, a protocol implements [`Observable`] for its machine, and a [`Scenario`] that acts as its
+//! clients and checks its properties.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -20,111 +21,112 @@ use super::trace::{Keep, Moment};
 use super::world::{Occurrence, Spawn, World};
 use crate::protocol::{Protocol, Time};
 
-/// Steps in a second of virtual time, for each node. A busy one takes less than a fifth; beyond it, messages breed messages.
+/// Limit on the steps per node in one second of virtual time; more steps count as a livelock. A busy node needs less than a fifth of this.
 const MOST_STEPS: u64 = 20_000;
 
-/// The name of a node.
+/// The type that identifies a node in scenario `S`.
 pub type PeerOf<S> = <<S as Scenario>::Machine as Protocol>::Peer;
 
-/// What a protocol is put through. Printed, it says what its seed has decided.
+/// The simulated test of a protocol. `Display` prints the parameters that the seed has chosen.
 pub trait Scenario: fmt::Display + Sized + 'static {
-    /// The machine of each node.
+    /// The state machine that each node runs.
     type Machine: Observable;
-    /// What a run comes to in numbers: those of many are added up.
+    /// Statistics of a run. The statistics of several runs are summed.
     type Figures: Default + AddAssign + fmt::Display + Serialize + Send + 'static;
 
-    /// Kinds of faults that it makes by itself, beside those of the world.
+    /// Kinds of faults that the scenario injects itself, in addition to the faults of the world.
     const OWN_FAULTS: &'static [Kind] = &[];
-    /// How many nodes there are, unless somebody says otherwise.
+    /// Default number of nodes.
     const NODES: usize = 5;
-    /// The most that are worth simulating.
+    /// Largest number of nodes that is worth simulating.
     const MOST_NODES: usize = 99;
-    /// How soon after healing everybody must have recovered.
+    /// Time limit for all nodes to recover after the faults end.
     const RECOVERY: Duration;
-    /// What everybody has done then, in words.
+    /// Text for reports that describes a successful recovery, such as "served a write".
     const RECOVERED: &'static str = "recovered";
 
-    /// Draws what a seed decides; [`Draws::new`] is a part of it.
+    /// Creates the scenario with random parameters. An implementation must call [`Draws::new`].
     fn draw(rng: &mut ChaCha8Rng, plan: &Plan) -> Self;
 
-    /// What of that concerns the world.
+    /// Returns the random parameters of the world: its seed and its fault rates.
     fn draws(&self) -> &Draws;
 
-    /// The nodes that are there in the beginning.
+    /// Returns the initial nodes.
     fn peers(&self) -> Vec<PeerOf<Self>>;
 
-    /// Makes a node's machine.
+    /// Returns the function that creates the machine of a node.
     fn spawn(&self) -> Spawn<Self::Machine>;
 
-    /// When it wants to [`act`](Self::act) next.
+    /// Returns the time at which [`act`](Self::act) must be called next.
     fn next_at(&self) -> Option<Time>;
 
-    /// Does what is due now: asks nodes something, for one.
+    /// Performs the actions that are due, such as client requests.
     fn act(&mut self, world: &mut World<Self::Machine>);
 
-    /// Hears what happened, and checks it.
+    /// Handles an event of the world and checks the properties of the protocol.
     ///
     /// # Errors
-    /// Says which property does not hold.
+    /// Returns a description of the violated property.
     fn on_occurrence(
         &mut self,
         world: &mut World<Self::Machine>,
         occurrence: Occurrence<Self::Machine>,
     ) -> Result<(), String>;
 
-    /// All faults have ended: from now on nothing may disturb the nodes.
+    /// Called when all faults have ended. After this call, the scenario must not inject faults.
     fn on_healed(&mut self, world: &mut World<Self::Machine>);
 
-    /// Whether everybody has recovered.
+    /// Returns true if all nodes have recovered.
     fn has_recovered(&self, world: &World<Self::Machine>) -> bool;
 
-    /// Who has not, for the report of a run in which they never do.
+    /// Describes the nodes that have not recovered, for the report of a liveness violation.
     fn missing(&self, world: &World<Self::Machine>) -> String;
 
-    /// Checks what can only be checked at the end, if there is anything.
+    /// Checks the properties that can only be checked at the end of a run.
     ///
     /// # Errors
-    /// Says which property does not hold.
+    /// Returns a description of the violated property.
     fn check_end(&self, _world: &World<Self::Machine>) -> Result<(), String> {
         Ok(())
     }
 
-    /// What the run came to.
+    /// Returns the statistics of the run.
     fn figures(&self) -> Self::Figures;
 
-    /// Runs one seed. A scenario that implements this with [`perform`] is compiled in its own crate, and not in every crate that runs it.
+    /// Runs one seed. Override this with a call of [`perform`] to compile the simulation once, in the scenario's own crate, instead of in
+    /// every calling crate.
     ///
     /// # Errors
-    /// The first property that did not hold.
+    /// Returns the first violated property.
     fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Self::Figures>, Violation> {
         perform::<Self>(seed, plan)
     }
 }
 
-/// What to run.
+/// The options of a simulated run.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// How many nodes.
+    /// Number of nodes.
     pub nodes: usize,
     /// How long faults last, in virtual time.
     pub faults_for: Duration,
-    /// Which kinds of faults; None is all of them.
+    /// Enabled kinds of faults. `None` enables all kinds.
     pub faults: Option<Vec<Kind>>,
-    /// How long a sync takes on each node's disk, in their turn; fast disks when there is none.
+    /// Sync latencies of the disks, assigned to the nodes round-robin. If the list is empty, all disks are fast.
     pub disks: Vec<RangeInclusive<Duration>>,
-    /// What is decided in place of the seed, by name: a scenario says what it knows.
+    /// Named parameters that override the random choices. Each scenario defines which names it accepts.
     pub choices: BTreeMap<&'static str, String>,
-    /// How much of the run is kept.
+    /// Level of detail of the trace.
     pub keep: Keep,
 }
 
 impl Plan {
-    /// Whether there may be faults of this kind.
+    /// Returns true if faults of this kind are enabled.
     pub fn has(&self, kind: Kind) -> bool {
         self.faults.as_ref().is_none_or(|kinds| kinds.contains(&kind))
     }
 
-    /// What is decided under this name, if anything is.
+    /// Returns the value that overrides the random parameter `name`, if any.
     pub fn choice(&self, name: &str) -> Option<&str> {
         self.choices.get(name).map(String::as_str)
     }
@@ -143,74 +145,73 @@ impl Default for Plan {
     }
 }
 
-/// What a seed decides of the world.
+/// The parameters of the world that the seed of a run determines.
 #[derive(Clone, Debug)]
 pub struct Draws {
-    /// The seed of everything that happens in it.
+    /// Seed of the world's random number generator.
     pub seed: u64,
-    /// The rates of faults.
     pub faults: Faults,
 }
 
 impl Draws {
-    /// The next that the generator gives.
+    /// Draws a world seed and random rates for the faults that `plan` enables.
     pub fn new(rng: &mut ChaCha8Rng, plan: &Plan) -> Self {
         let seed = rng.next_u64();
         Self { seed, faults: Faults::draw(rng).only(|kind| plan.has(kind)) }
     }
 }
 
-/// What a run came to.
+/// The result of a successful run.
 #[derive(Debug)]
 pub struct Report<F> {
-    /// How often which faults happened.
+    /// Number of injected faults of each kind.
     pub faults: Tally,
-    /// How long after healing everybody had recovered.
+    /// Time from the end of the faults until all nodes had recovered.
     pub recovery: Duration,
-    /// The hash of the trace, if it was kept.
+    /// Hash of the trace. Meaningful only if the plan records the hash.
     pub trace_hash: u64,
-    /// The trace, if it was kept.
+    /// Events of the run. Empty unless the plan records events.
     pub trace: Vec<Moment>,
-    /// Virtual time that passed.
+    /// Duration of the run in virtual time.
     pub virtual_time: Duration,
-    /// The scenario's own.
+    /// Statistics that are specific to the scenario.
     pub figures: F,
 }
 
-/// A property that did not hold.
+/// A violation of a property of the protocol.
 #[derive(Debug, thiserror::Error)]
 #[error("{what}")]
 pub struct Violation {
-    /// Which one, and where.
+    /// Description of the violated property and of the nodes involved.
     pub what: String,
-    /// The trace up to there, if it was kept.
+    /// Events up to the violation. Empty unless the plan records events.
     pub trace: Vec<Moment>,
 }
 
-/// What can be run of a seed: any [`Scenario`], and what drives something else than machines behind the contract.
+/// A simulation that runs from a seed: any [`Scenario`], or a simulation of code that does not implement `Protocol`.
 pub trait Experiment: 'static {
-    /// What a run comes to in numbers: those of many are added up.
+    /// Statistics of a run. The statistics of several runs are summed.
     type Figures: Default + AddAssign + fmt::Display + Serialize + Send + 'static;
 
-    /// What those are called that take part in it.
+    /// Plural noun for the participants in reports.
     const PARTICIPANTS: &'static str = "nodes";
-    /// How many there are, unless somebody says otherwise.
+    /// Default number of participants.
     const COUNT: usize;
-    /// The most that are worth simulating.
+    /// Largest number of participants that is worth simulating.
     const MOST: usize;
-    /// What everybody has done in the end, in words.
+    /// Text for reports that describes the successful end of a run.
     const DONE: &'static str;
 
-    /// All kinds of faults that there are in it.
+    /// Returns all kinds of faults that this simulation can inject.
     fn faults() -> Vec<Kind>;
 
-    /// What a seed decides, in words.
+    /// Describes the parameters that `seed` chooses.
     fn draws(seed: u64, plan: &Plan) -> String;
 
     /// Runs one seed.
     ///
     /// # Errors
-    /// The first property that did not hold.
+    /// Returns the first violated property.
     fn run(seed: u64, plan: &Plan) -> Result<Report<Self::Figures>, Violation>;
 }
 
@@ -234,7 +235,7 @@ impl<S: Scenario> Experiment for S {
     }
 }
 
-/// The scenario of a seed, before anything happens.
+/// Returns the scenario for `seed` in its initial state.
 pub fn draw<S: Scenario>(seed: u64, plan: &Plan) -> S {
     S::draw(&mut ChaCha8Rng::seed_from_u64(seed), plan)
 }
@@ -242,15 +243,15 @@ pub fn draw<S: Scenario>(seed: u64, plan: &Plan) -> S {
 /// Runs one seed.
 ///
 /// # Errors
-/// The first property that did not hold.
+/// Returns the first violated property.
 pub fn run<S: Scenario>(seed: u64, plan: &Plan) -> Result<Report<S::Figures>, Violation> {
     S::run_seed(seed, plan)
 }
 
-/// Runs one seed, for [`Scenario::run_seed`].
+/// Runs one seed. This is the implementation behind [`Scenario::run_seed`].
 ///
 /// # Errors
-/// The first property that did not hold.
+/// Returns the first violated property.
 pub fn perform<S: Scenario>(seed: u64, plan: &Plan) -> Result<Report<S::Figures>, Violation> {
     let scenario: S = draw(seed, plan);
     let peers = scenario.peers();
@@ -262,7 +263,7 @@ pub fn perform<S: Scenario>(seed: u64, plan: &Plan) -> Result<Report<S::Figures>
     outlive(|| run.whole(plan)).map_err(|what| Violation { what, trace: run.world.take_moments() })
 }
 
-/// A machine asserts what must hold for itself alone, and whoever runs it must outlive that to tell it.
+/// Calls `run` and converts a panic into an error, so that a failed assertion in a machine is reported as a violation.
 pub fn outlive<T>(run: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     let said = |panic: &(dyn Any + Send)| {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
@@ -302,7 +303,7 @@ impl<S: Scenario> Run<S> {
         })
     }
 
-    /// Lets time pass until `end`, or until something happens that is `enough`. True when it did.
+    /// Runs the simulation until the time `end` or until `is_done` holds. Returns true if `is_done` stopped the simulation.
     fn run_until(&mut self, end: Time, enough: impl Fn(&Self) -> bool) -> Result<bool, String> {
         loop {
             let (now, steps) = (self.world.now(), self.world.steps_this_second());

@@ -1,4 +1,4 @@
-//! Many seeds, on all processors; what they come to is told in the order of the seeds.
+//! Runs many seeds in parallel and reports the results in seed order.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,14 +11,14 @@ use std::thread;
 use super::scenario::{Experiment, Plan, Report, Violation};
 use super::trace::Keep;
 
-/// Of so many seeds, one is run twice when determinism is checked.
+/// The determinism check runs every seed twice that is a multiple of this number.
 pub const DETERMINISM_EVERY: u64 = 10;
 
-/// Runs every seed and calls `each` with what it came to, lowest first, until that says false. Where fewer threads are to be
-/// had, fewer work.
+/// Runs the seeds and passes each result to `each` in seed order, until `each` returns false. Uses fewer threads if the system cannot start
+/// all of them.
 ///
 /// # Errors
-/// When there is no thread at all.
+/// Fails if no thread can be started.
 pub fn sweep<S: Experiment>(
     seeds: Range<u64>,
     threads: NonZeroUsize,
@@ -47,7 +47,7 @@ pub fn sweep<S: Experiment>(
             });
             match worker {
                 Err(error) if number == 0 => return Err(error),
-                Err(_) => break, // those that are there do it
+                Err(_) => break, // the threads that have started do all the work
                 Ok(_) => {}
             }
         }

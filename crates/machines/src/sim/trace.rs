@@ -1,4 +1,4 @@
-//! The trace of a run: a hash over everything that happened, and what happened, moment by moment, when asked for.
+//! The trace of a run: a hash of all events and, optionally, the list of events.
 
 use std::fmt::{self, Write};
 use std::time::Duration;
@@ -6,129 +6,101 @@ use std::time::Duration;
 use super::observe::{Label, Look};
 use crate::protocol::Time;
 
-/// How much of a run is kept.
+/// Selects how much of a run the trace records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Keep {
-    /// Nothing: the fastest.
+    /// Record nothing. This is the fastest mode.
     Nothing,
-    /// A hash, to tell whether two runs are the same.
+    /// Record only a hash, which shows whether two runs are identical.
     #[default]
     Hash,
-    /// The hash and every moment.
+    /// Record the hash and every event.
     Moments,
 }
 
-/// Something that happened. Nodes are known by their numbers, from 1.
+/// An event in a trace, with its time. Nodes are numbered from 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Moment {
-    /// When, in virtual time.
+    /// Virtual time of the event.
     pub at: Duration,
-    /// The ordinal of the step: what happens in one step happens at once.
+    /// Number of the simulation step. Events of the same step are simultaneous.
     pub step: u64,
-    /// What.
     pub what: What,
 }
 
-/// What happened.
+/// The kind and the details of a trace event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum What {
-    /// A message left its sender.
+    /// A node sent a message.
     Sent(Flight),
-    /// It arrived.
+    /// A message arrived at its receiver.
     Delivered(Flight),
-    /// It never will.
+    /// A message was lost.
     Lost(Flight, Loss),
-    /// What can be seen of a node has changed.
+    /// The visible state of a node changed.
     Changed {
-        /// The node.
         node: usize,
-        /// What it is now.
+        /// The new value of the part of the state that changed.
         look: Look,
     },
     /// Records became durable on a node's disk.
-    Persisted {
-        /// The node.
-        node: usize,
-        /// How many.
-        records: usize,
-    },
-    /// A node stopped, and lost what was not durable.
-    Crashed {
-        /// The node.
-        node: usize,
-    },
+    Persisted { node: usize, records: usize },
+    /// A node crashed and lost all state that was not durable.
+    Crashed { node: usize },
     /// A node lost its disk.
-    Wiped {
-        /// The node.
-        node: usize,
-    },
-    /// A node started, from its disk.
+    Wiped { node: usize },
+    /// A node started and recovered its state from its disk.
     Started {
-        /// The node.
         node: usize,
-        /// How many records it found.
+        /// Number of records on the disk.
         records: usize,
     },
-    /// A node does nothing for a while.
+    /// A node was paused.
     Paused {
-        /// The node.
         node: usize,
-        /// For how long.
+        /// Duration of the pause.
         lasts: Duration,
     },
-    /// A link takes nothing from here on.
-    Cut {
-        /// From this node.
-        from: usize,
-        /// To that one.
-        to: usize,
-    },
-    /// It does again.
-    Joined {
-        /// From this node.
-        from: usize,
-        /// To that one.
-        to: usize,
-    },
-    /// All faults end.
+    /// A link was disconnected and drops all further messages.
+    Cut { from: usize, to: usize },
+    /// A disconnected link was restored.
+    Joined { from: usize, to: usize },
+    /// All faults ended.
     Healed,
-    /// A line of a script.
+    /// A line of a script was executed.
     Line {
-        /// Its number, from 1.
+        /// Line number, starting at 1.
         number: usize,
-        /// Its text.
         text: String,
     },
 }
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Flight {
-    /// Names this copy of the message: what was sent twice arrives under two names.
+    /// Id of this copy of the message. A duplicated message arrives with two different ids.
     pub id: u64,
-    /// The sender.
     pub from: usize,
-    /// The receiver.
     pub to: usize,
-    /// What it says.
+    /// Type and contents of the message.
     pub label: Label,
 }
 
-/// Why a message does not arrive.
+/// The reason why a message was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// The link is cut.
+    /// The link is disconnected.
     Cut,
-    /// The network lost it.
+    /// The network dropped the message at random.
     Chance,
     /// The receiver is down.
     Down,
-    /// A script dropped it.
+    /// A script dropped the message.
     Dropped,
 }
 
 impl Loss {
-    /// The word for it.
+    /// Returns the name of the reason in traces.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Cut => "cut",
@@ -139,7 +111,7 @@ impl Loss {
     }
 }
 
-/// Keeps as much as it was told to.
+/// Records the events of a run in the detail that `Keep` selects.
 #[derive(Debug)]
 pub struct Trace {
     keep: Keep,
@@ -149,52 +121,51 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// An empty trace.
     pub const fn new(keep: Keep) -> Self {
         Self { keep, hash: Fnv1a(0xcbf2_9ce4_8422_2325), moments: Vec::new(), step: 0 }
     }
 
-    /// What follows happens in another step.
+    /// Starts the next step. Later events get the new step number.
     pub const fn next_step(&mut self) {
         self.step += 1;
     }
 
-    /// Adds to the hash.
+    /// Adds the time and the text of an event to the hash.
     pub fn hash_in(&mut self, at: Time, text: fmt::Arguments<'_>) {
         if self.keep != Keep::Nothing {
             writeln!(self.hash, "{:?} {text}", at.since_epoch().as_micros()).expect("hashing cannot fail");
         }
     }
 
-    /// Adds a moment, which is made only when moments are kept.
+    /// Records an event. Calls the closure only if the trace records events.
     pub fn moment(&mut self, at: Time, what: impl FnOnce() -> What) {
         if self.keeps_moments() {
             self.moments.push(Moment { at: at.since_epoch(), step: self.step, what: what() });
         }
     }
 
-    /// Whether anything is kept.
+    /// Returns true if the trace records at least the hash.
     pub fn keeps_anything(&self) -> bool {
         self.keep != Keep::Nothing
     }
 
-    /// Whether moments are kept.
+    /// Returns true if the trace records every event.
     pub fn keeps_moments(&self) -> bool {
         self.keep == Keep::Moments
     }
 
-    /// The hash so far.
+    /// Returns the hash of all events so far.
     pub const fn hash(&self) -> u64 {
         self.hash.0
     }
 
-    /// The moments since they were last taken.
+    /// Removes and returns the events recorded since the last call.
     pub fn take_moments(&mut self) -> Vec<Moment> {
         std::mem::take(&mut self.moments)
     }
 }
 
-/// FNV-1a, 64 bits: tells traces apart, and is the same on every machine and in every version.
+/// The 64-bit FNV-1a hash, used to compare traces. Its value does not depend on the platform or the version.
 #[derive(Debug)]
 struct Fnv1a(u64);
 

@@ -1,4 +1,4 @@
-//! The simulated world: nodes with their disks, a network between them, and time.
+//! The simulated world: nodes, their disks, the network and virtual time.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,84 +14,67 @@ use super::trace::{Flight, Keep, Loss, Moment, Trace, What};
 use crate::host::{self, Host};
 use crate::protocol::{Input, Protocol, Time};
 
-/// A driver may be late by this much to fire a timer, so that inputs gather as they do behind a real queue.
+/// Random delay before a timer fires. The delay lets inputs accumulate, as in the queue of a real driver.
 const LATENESS: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_micros(200);
 const DISK: RangeInclusive<Duration> = Duration::from_micros(50)..=Duration::from_micros(500);
-/// What takes longer counts as delayed.
+/// A message that takes longer than this counts as a delay fault.
 const USUAL_DELAY: Duration = Duration::from_millis(2);
 const SLOW_DISK: RangeInclusive<Duration> = Duration::from_millis(5)..=Duration::from_millis(200);
 
-/// Makes the machine of a node from a random number and what its disk kept.
+/// Creates the machine of a node from its id, a random number and the records on its disk.
 pub type Spawn<P> = Box<dyn Fn(<P as Protocol>::Peer, u64, Vec<<P as Protocol>::Record>) -> P>;
 
-/// A deterministic world.
+/// A deterministic simulation of nodes, their disks and the network.
 pub struct World<P: Observable> {
     now: Time,
     rng: ChaCha8Rng,
-    /// What will happen, by time and then by the order in which it was scheduled. The events are boxed
-    /// because the map often moves its values.
+    /// Future events, ordered by time and then by scheduling order. The events are boxed because the map often moves its values.
     queue: BTreeMap<(Time, u64), Box<SimEvent<P>>>,
     scheduled: u64,
-    /// Names messages on their way.
+    /// Id of the last message that was sent.
     flights: u64,
     spawn: Spawn<P>,
     peers: Vec<P::Peer>,
-    /// Every name there ever was, in the order in which it was first seen; some are of nobody.
+    /// All peer ids in the order of their first appearance, for node numbers in the trace. Includes ids that belong to no node.
     numbers: RefCell<Vec<P::Peer>>,
     nodes: BTreeMap<P::Peer, Node<P>>,
     cuts: BTreeSet<(P::Peer, P::Peer)>,
     faults: Faults,
-    /// How long a sync takes on disks that are unlike the others.
+    /// Sync latencies of the nodes whose disks do not have the default speed.
     disks: BTreeMap<P::Peer, RangeInclusive<Duration>>,
     occurrences: Vec<Occurrence<P>>,
     trace: Trace,
     tally: Tally,
-    /// The present second of virtual time, and how many steps it has had.
+    /// The current second of virtual time, and the number of steps in that second.
     pace: (u64, u64),
 }
 
-/// What a run tells its caller, in order.
+/// An event that the world reports to the scenario.
 #[derive(Debug)]
 pub enum Occurrence<P: Protocol> {
-    /// A node told its application.
-    Emitted {
-        /// The node.
-        node: P::Peer,
-        /// What it told.
-        event: P::Event,
-    },
+    /// A machine emitted an event to its application.
+    Emitted { node: P::Peer, event: P::Event },
     /// Records have become durable on a node's disk.
-    Durable {
-        /// The node.
-        node: P::Peer,
-        /// The records.
-        records: Vec<P::Record>,
-    },
-    /// A node crashed: what it was asked and has not answered is never answered.
-    Crashed {
-        /// The node.
-        node: P::Peer,
-    },
-    /// A node came back.
-    Restarted {
-        /// The node.
-        node: P::Peer,
-    },
+    Durable { node: P::Peer, records: Vec<P::Record> },
+    /// A node crashed. Its pending requests will never get a response.
+    Crashed { node: P::Peer },
+    /// A node started or restarted.
+    Restarted { node: P::Peer },
 }
 
 struct Node<P: Protocol> {
-    /// None while it is down.
+    /// `None` while the node is down.
     host: Option<Host<P>>,
     disk: Vec<P::Record>,
-    /// On its way to the disk.
+    /// The batch of records that is being written to the disk.
     writing: Option<Vec<P::Record>>,
-    /// Counts its boots, so that what was scheduled for an earlier one does not happen to a later one.
+    /// Counter that changes at each start and crash. Events scheduled with an older value are ignored.
     boot: u64,
     paused_until: Time,
-    /// It never starts again.
+    /// True if the node is stopped permanently.
     retired: bool,
     wake_at: Option<Time>,
-    /// As it was last seen by the trace.
+    /// The visible state that the trace last recorded.
     seen: Vec<Look>,
 }
 
@@ -105,7 +88,7 @@ enum SimEvent<P: Protocol> {
 }
 
 impl<P: Observable> World<P> {
-    /// A world with these nodes, all started, and without faults.
+    /// Creates a world without faults and starts all `peers`.
     pub fn new(seed: u64, peers: Vec<P::Peer>, spawn: Spawn<P>, keep: Keep) -> Self {
         let mut world = Self {
             now: Time::ZERO,
@@ -133,77 +116,76 @@ impl<P: Observable> World<P> {
         world
     }
 
-    /// Virtual time.
+    /// Returns the current virtual time.
     pub const fn now(&self) -> Time {
         self.now
     }
 
-    /// The world's generator, for whoever drives it.
+    /// Returns the world's random number generator, for use by the scenario.
     pub const fn rng(&mut self) -> &mut ChaCha8Rng {
         &mut self.rng
     }
 
-    /// The trace so far.
     pub const fn trace(&self) -> &Trace {
         &self.trace
     }
 
-    /// The faults that have happened.
+    /// Returns the number of faults injected so far, by kind.
     pub const fn tally(&self) -> &Tally {
         &self.tally
     }
 
-    /// One more fault, of a kind that whoever drives the world makes.
+    /// Counts a fault that the scenario has injected itself.
     pub fn count(&mut self, kind: Kind) {
         self.tally.count(kind);
     }
 
-    /// How much has happened in the present second of virtual time.
+    /// Returns the number of steps in the current second of virtual time.
     pub const fn steps_this_second(&self) -> u64 {
         self.pace.1
     }
 
-    /// The moments since this was last asked, when they are kept.
+    /// Removes and returns the trace events recorded since the last call.
     pub fn take_moments(&mut self) -> Vec<Moment> {
         self.trace.take_moments()
     }
 
-    /// All nodes but those that are retired.
+    /// Returns all nodes that are not retired.
     pub fn peers(&self) -> &[P::Peer] {
         &self.peers
     }
 
-    /// A node's machine, unless it is down.
+    /// Returns the machine of `node`, or `None` if the node is down.
     pub fn machine(&self, node: P::Peer) -> Option<&P> {
         self.nodes[&node].host.as_ref().map(Host::machine)
     }
 
-    /// A node's machine, if it is up and everything it has persisted is durable.
+    /// Returns the machine of `node` if the node is up and all its records are durable.
     pub fn settled_machine(&self, node: P::Peer) -> Option<&P> {
         self.nodes[&node].host.as_ref().filter(|host| host.is_settled()).map(Host::machine)
     }
 
-    /// The machines that are up.
+    /// Returns the machines of all running nodes.
     pub fn machines(&self) -> impl Iterator<Item = &P> {
         self.nodes.values().filter_map(|node| node.host.as_ref()).map(Host::machine)
     }
 
-    /// What happened since this was last asked.
+    /// Removes and returns the events since the last call, oldest first.
     pub fn take_occurrences(&mut self) -> Vec<Occurrence<P>> {
         std::mem::take(&mut self.occurrences)
     }
 
-    /// From its next write on, a sync of that node's disk takes so long.
+    /// Sets the sync latency of the node's disk for all later writes.
     pub fn set_disk(&mut self, node: P::Peer, sync: RangeInclusive<Duration>) {
         self.disks.insert(node, sync);
     }
 
-    /// From now on, these faults happen.
+    /// Sets the fault rates.
     pub fn set_faults(&mut self, faults: Faults) {
         self.faults = faults;
     }
 
-    /// Every fault ends: links join, nodes go on or come back.
+    /// Ends all faults: restores all links, resumes paused nodes and restarts crashed nodes.
     pub fn heal(&mut self) {
         self.faults = Faults::none();
         self.cuts.clear();
@@ -215,7 +197,7 @@ impl<P: Observable> World<P> {
         }
     }
 
-    /// Asks a node something. False when it is down.
+    /// Passes a command to `node`. Returns false if the node is down.
     pub fn request(&mut self, node: P::Peer, command: P::Command) -> bool {
         if self.nodes[&node].host.is_none() {
             return false;
@@ -224,7 +206,7 @@ impl<P: Observable> World<P> {
         true
     }
 
-    /// The node stops; what it has not made durable is lost, though the disk may have got the beginning of it.
+    /// Crashes `node`. If a disk write is in progress, only a random prefix of its records survives.
     pub fn crash(&mut self, node: P::Peer) {
         let state = self.nodes.get_mut(&node).expect("a node");
         if state.host.take().is_none() {
@@ -239,14 +221,14 @@ impl<P: Observable> World<P> {
             self.occurrences.push(Occurrence::Durable { node, records });
         }
         state.seen.clear();
-        state.paused_until = self.now; // who is dead is not paused
+        state.paused_until = self.now; // a crash ends a pause
         self.trace.hash_in(self.now, format_args!("{node:?} crashes with {} records", state.disk.len()));
         let number = self.number(node);
         self.trace.moment(self.now, || What::Crashed { node: number });
         self.occurrences.push(Occurrence::Crashed { node });
     }
 
-    /// The node starts again from its disk, if it is down.
+    /// Restarts `node` from its disk, unless the node is running or retired.
     pub fn restart(&mut self, node: P::Peer) {
         let state = self.nodes.get_mut(&node).expect("a node");
         if state.host.is_some() || state.retired {
@@ -262,7 +244,7 @@ impl<P: Observable> World<P> {
         self.input(node, Input::Started);
     }
 
-    /// The node stops and loses its disk; what was on its way to it, or from it, does not arrive.
+    /// Crashes `node`, erases its disk and drops all messages in flight to or from the node.
     pub fn wipe(&mut self, node: P::Peer) {
         self.crash(node);
         self.nodes.get_mut(&node).expect("a node").disk.clear();
@@ -272,21 +254,21 @@ impl<P: Observable> World<P> {
         self.trace.hash_in(self.now, format_args!("{node:?} is wiped"));
     }
 
-    /// Another node starts, with an empty disk.
+    /// Adds a node with an empty disk and starts it.
     pub fn add(&mut self, node: P::Peer) {
         self.peers.push(node);
         self.nodes.insert(node, Node::new());
         self.restart(node);
     }
 
-    /// The node stops for good.
+    /// Stops `node` permanently.
     pub fn retire(&mut self, node: P::Peer) {
         self.crash(node);
         self.nodes.get_mut(&node).expect("a node").retired = true;
         self.peers.retain(|peer| *peer != node);
     }
 
-    /// Messages from `from` to `to` are lost until the link joins.
+    /// Drops all messages from `from` to `to` until `join` restores the link.
     pub fn cut(&mut self, from: P::Peer, to: P::Peer) {
         self.trace.hash_in(self.now, format_args!("cut {from:?} -> {to:?}"));
         let (a, b) = (self.number(from), self.number(to));
@@ -295,7 +277,7 @@ impl<P: Observable> World<P> {
         }
     }
 
-    /// Messages from `from` to `to` arrive again.
+    /// Restores the link from `from` to `to`.
     pub fn join(&mut self, from: P::Peer, to: P::Peer) {
         self.trace.hash_in(self.now, format_args!("join {from:?} -> {to:?}"));
         let (a, b) = (self.number(from), self.number(to));
@@ -304,7 +286,7 @@ impl<P: Observable> World<P> {
         }
     }
 
-    /// The node, if it is up, does nothing for a while, then goes on as if nothing had been; messages wait.
+    /// Freezes a running node for `duration`. Messages to the node are delivered after the pause.
     pub fn pause(&mut self, node: P::Peer, duration: Duration) {
         if self.nodes[&node].host.is_none() {
             return;
@@ -315,13 +297,12 @@ impl<P: Observable> World<P> {
         self.nodes.get_mut(&node).expect("a node").paused_until = self.now + duration;
     }
 
-    /// Whether the node does nothing at the moment, although it is up: it is paused, or was when a timer of it ran out, which
-    /// nobody has noticed yet.
+    /// Returns true if `node` is paused, or has not yet handled a timer that expired during a pause.
     pub fn is_asleep(&self, node: P::Peer) -> bool {
         self.paused(node).is_some() || self.nodes[&node].wake_at.is_some_and(|at| at < self.now)
     }
 
-    /// Lets the next thing happen, unless that is after `until`: then time is `until`, and the answer false.
+    /// Processes the next event and returns true. If no event is due by `until`, advances the time to `until` and returns false.
     pub fn advance(&mut self, until: Time) -> bool {
         let Some(entry) = self.queue.first_entry().filter(|entry| entry.key().0 <= until) else {
             self.now = self.now.max(until);
@@ -349,14 +330,14 @@ impl<P: Observable> World<P> {
         self.queue.insert((self.now + after, self.scheduled), Box::new(event));
     }
 
-    /// How long the node will still be paused, if it is.
+    /// Returns the remaining pause of `node`, or `None` if the node is not paused.
     fn paused(&self, node: P::Peer) -> Option<Duration> {
         let left = self.nodes[&node].paused_until.since(self.now);
         (!left.is_zero()).then_some(left)
     }
 
     fn arrive(&mut self, id: u64, from: P::Peer, to: P::Peer, message: P::Message) {
-        // A protocol that is told addresses may send to one where there never was a node.
+        // A protocol that learns addresses from its peers may send to an address without a node.
         if self.nodes.get(&to).is_none_or(|node| node.host.is_none()) {
             let flight = |world: &Self| What::Lost(world.flight(id, from, to, &message), Loss::Down);
             return self.note(flight);
@@ -414,7 +395,7 @@ impl<P: Observable> World<P> {
         }
     }
 
-    /// Does for a node what its driver does after each step.
+    /// Does the driver's work after a step: schedules the next timer, starts a disk write, sends messages and reports events.
     fn settle(&mut self, node: P::Peer) {
         let state = self.nodes.get_mut(&node).expect("a node");
         let host = state.host.as_mut().expect("it is up");
@@ -478,7 +459,7 @@ impl<P: Observable> World<P> {
         }
     }
 
-    /// Adds a moment to the trace, if moments are kept.
+    /// Adds an event to the trace, if the trace records events.
     fn note(&mut self, what: impl FnOnce(&Self) -> What) {
         if self.trace.keeps_moments() {
             let what = what(self);
@@ -490,7 +471,7 @@ impl<P: Observable> World<P> {
         Flight { id, from: self.number(from), to: self.number(to), label: P::label(message) }
     }
 
-    /// Notes what has changed about a node since it was last looked at. What its disk has yet to confirm is not seen.
+    /// Records changes of the node's visible state in the trace. Does nothing while the node has records that are not durable.
     fn look_at(&mut self, node: P::Peer) {
         if !self.trace.keeps_moments() {
             return;
@@ -503,7 +484,7 @@ impl<P: Observable> World<P> {
         }
     }
 
-    /// Nodes are numbered from 1, in the order in which they were first seen.
+    /// Returns the number of `node` in the trace. Nodes are numbered from 1 in the order of their first appearance.
     fn number(&self, node: P::Peer) -> usize {
         let mut numbers = self.numbers.borrow_mut();
         1 + numbers.iter().position(|peer| *peer == node).unwrap_or_else(|| {
