@@ -1,9 +1,9 @@
-//! Directories that stay the same on several machines: the engine of `sync-peer`, without sockets.
+//! Synchronises a directory between several computers. This crate is the engine of `sync-peer`, without the networking.
 //!
-//! 1. [`merge`]: the events of a directory, and the tree that follows from them; pure;
-//! 2. [`folder`]: a directory on a disk, the store of old contents, and the watcher;
-//! 3. [`sync`]: the engine that keeps both the same;
-//! 4. [`sim`]: the same engine over simulated disks and users.
+//! 1. [`merge`] computes the file tree from the events of a directory, without I/O.
+//! 2. [`folder`] has the access to the disk, the store of old versions, and the file watcher.
+//! 3. [`sync`] is the engine that keeps the disk equal to the tree.
+//! 4. [`sim`] runs the same engine with simulated disks and users.
 
 pub mod folder;
 pub mod merge;

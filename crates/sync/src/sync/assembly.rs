@@ -1,4 +1,4 @@
-//! A large content that is put together of chunks.
+//! The state of a large file that is being assembled from chunks.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -6,28 +6,28 @@ use std::ops::Range;
 use crate::folder::{FileSystem, Manifest};
 use crate::merge::{ChunkId, ContentId, DeviceId, RelPath};
 
-/// A large content that is being put together.
+/// A large file that is being assembled from chunks in a temporary file.
 pub(super) struct Assembly<F: FileSystem> {
     pub(super) size: u64,
     pub(super) temp: RelPath,
     pub(super) file: F::File,
-    /// Bytes that an earlier life may have written.
+    /// Length of the prefix of the temporary file that may hold data from an earlier attempt.
     pub(super) had: u64,
-    /// The file at the same path, which has most of it.
+    /// A local file that probably has most of the chunks, usually the previous version.
     pub(super) old: Option<(RelPath, ContentId)>,
     pub(super) manifest_from: Option<DeviceId>,
-    /// Chunks that have not been looked for here, last first.
+    /// Chunks that have not been searched for locally yet, in reverse order.
     pub(super) unseen: Vec<(ChunkId, Range<u64>)>,
-    /// Where the old file has its chunks.
+    /// Byte range of each chunk in the basis file.
     pub(super) places: BTreeMap<ChunkId, Range<u64>>,
-    /// Chunks that nobody was asked for yet.
+    /// Chunks that are not available locally and have not been requested yet.
     pub(super) missing: VecDeque<ChunkId>,
     pub(super) asked: BTreeMap<ChunkId, DeviceId>,
-    /// Where chunks belong that are not here.
+    /// Byte ranges in the temporary file that each missing chunk must fill.
     pub(super) wanted: BTreeMap<ChunkId, Vec<Range<u64>>>,
     pub(super) manifest: Option<Manifest>,
     pub(super) unsynced: u64,
-    /// How much of it the disk has begun with.
+    /// Value of `unsynced` when the last background flush started.
     pub(super) begun: u64,
 }
 
@@ -38,7 +38,7 @@ impl<F: FileSystem> Assembly<F> {
         self.manifest = Some(manifest);
     }
 
-    /// How long a chunk is that is wanted.
+    /// Returns the length of a missing chunk.
     pub(super) fn len_of(&self, chunk: ChunkId) -> u64 {
         self.wanted.get(&chunk).map_or(0, |ranges| ranges[0].end - ranges[0].start)
     }

@@ -1,4 +1,4 @@
-//! Old contents go, in the end. Events stay.
+//! Removes expired old versions from the store. Events are never removed.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -10,17 +10,16 @@ use super::{Engine, Notice, keep_copies};
 use crate::folder::{FileSystem, Inventory, Item};
 use crate::merge::{Entry, WallTime};
 
-/// So many old contents are removed before something else gets its turn.
+/// Maximum number of old versions that are removed before other work can run.
 const PIECE: usize = 100;
 
-/// The pause between two times that old versions make room on a full disk. In the meantime, the engine tries again what has failed.
+/// Minimum interval between two attempts to free space on a full disk. In between, the engine retries the failed operations.
 const ROOM: Duration = Duration::from_secs(5);
 
-/// A cleaning that is going on.
 pub(super) struct Cleaning {
     keep: Keep,
     is_dry: bool,
-    /// The disk is full: half of the old versions are removed, the oldest first.
+    /// True if the disk is full. The clean-up then removes the older half of the old versions, by size.
     is_for_room: bool,
     stage: Stage,
     removed: usize,
@@ -34,14 +33,15 @@ enum Stage {
 }
 
 impl<F: FileSystem> Engine<F> {
-    /// Removes old contents beyond this, between other work; or only counts them, if `is_dry`. In the end there is a [`Notice::Cleaned`].
+    /// Starts removing the old versions that exceed the limits in `keep`. If `is_dry` is true, only counts them. The result is reported as
+    /// [`Notice::Cleaned`].
     pub fn clean(&mut self, keep: Keep, is_dry: bool) {
         let stage = Stage::Counts(Inventory::default());
         self.shared.copies.retired = 0;
         self.cleaning = Some(Cleaning { keep, is_dry, is_for_room: false, stage, removed: 0, bytes: 0, left: 0 });
     }
 
-    /// False when there is nothing to clean.
+    /// Performs one step of the clean-up. Returns false if no clean-up is in progress.
     pub(super) fn clean_some(&mut self) -> io::Result<bool> {
         let now = self.shared.clock.now;
         if std::mem::take(&mut self.shared.needs_room) && self.cleaning.is_none() && now >= self.shared.room_at {
@@ -68,7 +68,7 @@ impl<F: FileSystem> Engine<F> {
                 let are_open = self.shared.store.are_open(&self.shared.disk, &items)?;
                 for (item, is_open) in items.into_iter().zip(are_open) {
                     if is_open {
-                        continue; // a program still writes it
+                        continue; // a program is still writing the file
                     }
                     if !cleaning.is_dry {
                         self.shared.store.remove(&self.shared.disk, &item)?;
@@ -97,7 +97,7 @@ impl<F: FileSystem> Engine<F> {
         let age = i64::try_from(keep.age.as_nanos()).unwrap_or(i64::MAX);
         let since = WallTime(self.shared.clock.wall.0.saturating_sub(age));
         let content = |entry: &Entry| if let Entry::File { content, .. } = entry { Some(*content) } else { None };
-        // What the disk is to have, and has not yet.
+        // Keep the contents that are in the tree but not installed yet.
         let lacks = |path| self.shared.index.get(path).map(|known| &known.is.entry);
         let tree = self
             .shared

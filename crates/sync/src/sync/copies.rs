@@ -1,8 +1,8 @@
 //! Copies of the current files, which become old versions when the user changes or deletes the files.
 //!
-//! Without them, only the peers have the old version of a file that was changed here. The copies are in `.sync/copies`, under the ids of their
-//! contents. They are durable, so that a power failure does not make them look like late writes of a program. When no file has such a content
-//! any more, the copy moves to the store.
+//! Without a copy, only the peers would have the old version of a file that was changed locally. The copies are stored in `.sync/copies`,
+//! named by content id. They are flushed to disk, so that damage from a power failure is not mistaken for a late write by a program. A copy
+//! moves to the store when no file has its content any more.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -11,34 +11,34 @@ use super::index::Index;
 use crate::folder::{FileSystem, copied};
 use crate::merge::ContentId;
 
-/// Which files get a copy.
+/// Selects the files of which the engine keeps a copy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Copies {
-    /// Existing copies stay, and there are no new ones.
+    /// Keep the existing copies, but make no new copies.
     #[default]
     Existing,
-    /// None. The copies of unchanged files are removed.
+    /// Make no copies, and remove the copies of unchanged files.
     Never,
-    /// All, if the file system lets files share blocks, so that a copy takes no space.
+    /// Copy all files if the file system supports reflinks, which take no extra space.
     Shared,
-    /// All.
+    /// Copy all files.
     Always,
 }
 
-/// The copies that exist.
+/// Tracks the copies of the current files.
 #[derive(Default)]
 pub(super) struct OwnCopies {
     pub(super) wanted: Copies,
     pub(super) contents: BTreeSet<ContentId>,
     /// Contents that could not be copied.
     pub(super) skipped: BTreeSet<ContentId>,
-    /// The version of the index at which no file was left to copy.
+    /// Index version at which no file was left to copy.
     pub(super) done: Option<u64>,
-    /// True if there was a new copy since the start.
+    /// True if this run has made at least one copy.
     pub(super) has_made: bool,
-    /// The free space that copies leave.
+    /// Number of bytes that copying must leave free on the disk.
     pub(super) reserve: Option<u64>,
-    /// Bytes of copies that have become old versions since the last cleaning.
+    /// Total size of the copies that have moved to the store since the last clean-up.
     pub(super) retired: u64,
 }
 
@@ -49,7 +49,7 @@ impl OwnCopies {
         Ok(Self { contents, ..Self::default() })
     }
 
-    /// Returns true if there are copies that do not share the blocks of the files.
+    /// Returns true if copies exist that use extra disk space, because they are not reflinks.
     pub(super) fn take_space(&self) -> bool {
         self.wanted != Copies::Shared && !self.contents.is_empty()
     }

@@ -1,7 +1,7 @@
-//! The guard against mass deletion.
+//! Protects against accidental mass deletion.
 //!
-//! If many files disappear at once, a disk may be missing, or the user may have made a mistake. Then the deletion is held: it changes nothing on
-//! the peers, or here if a peer deleted the files, until the user confirms it.
+//! If many files disappear at once, a disk may be missing, or the user may have made a mistake. The deletion is then held until the user
+//! confirms it. A held local deletion is not published, and a held deletion by a peer is not installed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,49 +10,44 @@ use crate::merge::RelPath;
 use netbelt_machines::mutant;
 use netbelt_machines::protocol::Time;
 
-/// A deletion of fewer files is never held.
+/// Minimum number of files in a mass deletion.
 const FEW: usize = 10;
-/// Deletions within this time count together.
+/// Deletions within this time are added up.
 const WINDOW: Duration = Duration::from_secs(60);
 
-/// Whether files may be deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// They may.
     Delete,
     /// The user must confirm the deletion first.
     Hold,
 }
 
-/// What the guard remembers.
 #[derive(Debug, Default)]
 pub(super) struct Deletes {
-    /// The number of files before each deletion in the window.
+    /// Time of each deletion within `WINDOW`, and the total number of files before that deletion.
     before: Vec<(Time, usize)>,
-    /// Paths whose deletion is held, with directories.
+    /// Paths whose deletion waits for the user's confirmation, including directories.
     pub(super) held: BTreeSet<RelPath>,
     /// Files whose deletion the user has confirmed.
     pub(super) confirmed: BTreeSet<RelPath>,
-    /// The number of files that may be deleted without a question.
+    /// Number of files that may still be deleted without confirmation.
     ///
-    /// A confirmation names a number of files and is used up when they are deleted, because a permission without a limit, for example in a
-    /// service file, would also permit every later mistake.
+    /// Deletions use up the allowance. An unlimited permission, for example in a service file, would also permit every later mistake.
     allowance: usize,
 }
 
 impl Deletes {
-    /// Permits the deletion of this many files without a question.
+    /// Permits the deletion of up to `files` files without confirmation.
     pub(super) const fn allow(&mut self, files: usize) {
         self.allowance = files;
     }
 
-    /// Confirms everything that is held.
     pub(super) fn confirm_held(&mut self) {
         self.confirmed.extend(self.held.iter().cloned());
     }
 
-    /// Judges the deletion of these files, which are or were among `files` files. `was_held` is true if the deletion of one of them was
-    /// already held: then it stays held, even if there are many other files by now.
+    /// Decides whether deleting the files in `gone` needs confirmation. `files` is the total number of files, including `gone`. If
+    /// `was_held` is true, the deletion was held before and stays held, even if many files were added since.
     ///
     /// Files that were created and deleted within the window do not count, because editors do that all the time.
     pub(super) fn judge(&mut self, now: Time, gone: &BTreeSet<RelPath>, files: usize, was_held: bool) -> Verdict {
@@ -64,7 +59,7 @@ impl Deletes {
         if !is_mass || unconfirmed == 0 || mutant!("sync_deletes_everything_unasked") {
             return Verdict::Delete;
         }
-        // Deletions by the user and deletions by peers are judged one after the other, so both use the same allowance.
+        // Local deletions and deletions by peers are evaluated separately, but share one allowance.
         if let Some(left) = self.allowance.checked_sub(unconfirmed) {
             self.allowance = left;
             self.confirmed.extend(gone.iter().cloned());
@@ -73,7 +68,7 @@ impl Deletes {
         Verdict::Hold
     }
 
-    /// Records that some of `files` files are about to be deleted.
+    /// Records the total number of files just before a deletion.
     pub(super) fn record(&mut self, now: Time, files: usize) {
         match self.before.last_mut() {
             Some((at, before)) if *at == now => *before = files.max(*before),
@@ -112,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn allowance_is_used_up() {
+    fn deletions_use_up_the_allowance() {
         let mut deletes = Deletes::default();
         deletes.allow(25);
         assert_eq!(deletes.judge(Time::ZERO, &files(0..20), 20, false), Verdict::Delete);

@@ -1,7 +1,7 @@
-//! Contents that are needed: from another file here, from the store, or from a peer.
+//! Obtains file contents from other local files, from the store, or from peers.
 //!
-//! A small content comes as a whole. A large one is put together of chunks in a file of its own: those that the file before it had are copied,
-//! those in the store too, and only the rest travels. What has come stays when the connection breaks, or this process.
+//! A small content arrives in one message. A large content is assembled from chunks in a temporary file. Chunks are copied from the
+//! previous version or from the store where possible, and only the rest is downloaded. Downloaded chunks survive a disconnect or a crash.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -17,61 +17,61 @@ use super::{Message, Notice};
 use crate::folder::{Difference, FileSystem, Manifest, WHOLE};
 use crate::merge::{ChunkId, ContentId, DeviceId, Entry, History, RelPath};
 
-/// Files of up to this size are copied at once; others piece by piece, between other work.
+/// Local files up to this size are copied in one step. Larger files are copied incrementally, between other work.
 const SMALL: u64 = 8 << 20;
-/// So much of a large content is looked for before something else gets its turn.
+/// Number of bytes of a large content that are searched for locally before other work can run.
 const PIECE: u64 = 16 << 20;
-/// So many bytes are asked of a peer at a time: what it sends in the time that a question takes to travel.
+/// Maximum number of requested bytes in flight per peer. The window must keep the peer busy while the next request travels.
 const WINDOW: u64 = 8 << 20;
-/// So many small contents that nobody has asked for are kept until their events have been looked at.
+/// Maximum number of unrequested small contents that are buffered until their events are processed.
 const MOST_ARRIVED: usize = 4096;
-/// So much is written before it is made durable, so that the end of a large content holds up nobody.
+/// A download is flushed after this many bytes, so that the final flush does not block other work for long.
 const UNSYNCED: u64 = 64 << 20;
-/// After so much the disk begins with it, while more comes.
+/// A background flush starts after this many bytes, while the download continues.
 const EARLY: u64 = 8 << 20;
 
-/// What is said of a path while nobody can send what it is to have.
+/// Error message for a path whose content cannot be fetched.
 pub(super) const UNAVAILABLE: &str = "no connected peer has its content";
 
-/// All that is on its way.
+/// State of all downloads in progress.
 pub(super) struct Fetches<F: FileSystem> {
-    /// Small contents that have come.
+    /// Small contents that were received and are not installed yet.
     arrived: BTreeMap<ContentId, Bytes>,
-    /// Small contents that were asked for, and of whom.
+    /// Small contents that were requested, each with the peer that received the request.
     asked: BTreeMap<ContentId, DeviceId>,
-    /// Which paths wait for a content.
+    /// The paths that wait for each content.
     waiting: BTreeMap<ContentId, BTreeSet<RelPath>>,
-    /// Those of them that nobody had when they were asked for last.
+    /// Contents that every connected peer lacked at the last retry.
     lacked: BTreeSet<ContentId>,
-    /// Which paths wait for a content that nobody had for a while.
+    /// Paths whose content every connected peer lacked at two retries in a row.
     pub(super) unavailable: BTreeSet<RelPath>,
     large: BTreeMap<ContentId, Assembly<F>>,
-    /// Large contents that are complete, each in a file that nobody sees yet.
+    /// Temporary files of large contents that are fully assembled.
     complete: BTreeMap<ContentId, RelPath>,
 }
 
 impl<F: FileSystem> Fetches<F> {
-    /// Whether some path waits for a content.
+    /// Returns true if any path is waiting for content.
     pub(super) fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Whether some path waits for this one.
+    /// Returns true if any path is waiting for this content.
     pub(super) fn waits_for(&self, content: ContentId) -> bool {
         self.waiting.contains_key(&content)
     }
 
-    /// Nobody needs it any more, and who was asked has not got it.
+    /// Drops a failed request for a content that no path needs any more.
     pub(super) fn no_longer_asked(&mut self, content: ContentId) {
         self.asked.remove(&content);
     }
 
-    /// Whether it has come, and is not on the disk yet.
+    /// Returns true if the content was fetched but is not installed yet.
     pub(super) fn has(&self, content: ContentId) -> bool {
         self.arrived.contains_key(&content) || self.complete.contains_key(&content)
     }
 
-    /// How many bytes of a content are still to come; None: it is not under way.
+    /// Returns the number of bytes of a large content that are still missing, or `None` if its download has not started.
     pub(super) fn left(&self, content: ContentId) -> Option<u64> {
         let assembly = self.large.get(&content)?;
         assembly.manifest.as_ref()?;
@@ -79,17 +79,17 @@ impl<F: FileSystem> Fetches<F> {
         Some(ranges.map(|range| range.end - range.start).sum())
     }
 
-    /// It is on the disk now.
+    /// Releases the buffer of a content that was written to the disk.
     pub(super) fn forget_content(&mut self, content: ContentId) {
         self.arrived.remove(&content);
     }
 
-    /// Whether more has come than can be kept: it is better to install some of it before more is taken.
+    /// Returns true if the buffer is half full, so contents should be installed before more are received.
     pub(super) fn has_enough(&self) -> bool {
         self.arrived.len() >= MOST_ARRIVED / 2
     }
 
-    /// The path gets this content when it is here.
+    /// Registers a path to be woken when the content becomes available.
     pub(super) fn wait_for(&mut self, path: &RelPath, content: ContentId) {
         self.waiting.entry(content).or_default().insert(path.clone());
     }
@@ -112,8 +112,8 @@ impl<F: FileSystem> Fetches<F> {
         Ok(())
     }
 
-    /// Keeps what has arrived of an outdated version for the next version of the same path. Otherwise, a large file that changes faster than it
-    /// arrives would never arrive.
+    /// Abandons the download of an outdated version, but reuses its data for the newer version of the same path. Otherwise, a large file
+    /// that changes faster than it downloads would never complete.
     fn give_up_outdated(&mut self, shared: &Shared<F>, content: ContentId, temp: &RelPath) -> io::Result<()> {
         let newer = self.waiting.get(&content).into_iter().flatten().find_map(|path| {
             let node = shared.history.tree().at(path)?;
@@ -127,7 +127,7 @@ impl<F: FileSystem> Fetches<F> {
         }
     }
 
-    /// Asks somebody who may have it, unless it is on its way.
+    /// Requests a small content from one peer, unless it is already requested or a peer is pushing contents.
     fn ask_for_small(&mut self, shared: &mut Shared<F>, content: ContentId) {
         if self.asked.contains_key(&content) || shared.peers.values().any(|peer| peer.contents_follow) {
             return;
@@ -138,27 +138,27 @@ impl<F: FileSystem> Fetches<F> {
         }
     }
 
-    /// Small contents that were promised have not all come.
+    /// Requests all small contents that paths are still waiting for.
     pub(super) fn ask_for_what_did_not_follow(&mut self, shared: &mut Shared<F>) {
         let small: Vec<_> = self.waiting.keys().filter(|content| !self.large.contains_key(content)).copied().collect();
         small.into_iter().for_each(|content| self.ask_for_small(shared, content));
     }
 
-    /// A small content has come.
+    /// Handles a small content received from a peer.
     pub(super) fn have_content(&mut self, shared: &mut Shared<F>, from: DeviceId, bytes: Bytes) {
         let content = if bytes.is_empty() { Manifest::default() } else { whole(&bytes) }.content();
         if let Some(peer) = shared.peers.get_mut(&from) {
             peer.has_sent(content);
         }
         self.asked.remove(&content);
-        // What is more than can be worked on is asked for later.
+        // If the buffer is full, drop an unrequested content. It will be requested when a path needs it.
         if self.waiting.contains_key(&content) || self.arrived.len() < MOST_ARRIVED {
             self.arrived.insert(content, bytes);
             self.have(shared, content);
         }
     }
 
-    /// Gives a content that is written to whoever waits for it. False when nobody does.
+    /// Passes a staged temporary file to the paths that wait for its content. Returns false if no path needs the file.
     pub(super) fn hand_over(&mut self, shared: &mut Shared<F>, content: ContentId, temp: &RelPath) -> bool {
         if !self.waiting.contains_key(&content) || self.complete.contains_key(&content) {
             return false;
@@ -168,7 +168,7 @@ impl<F: FileSystem> Fetches<F> {
         true
     }
 
-    /// Paths that waited for it can be installed.
+    /// Wakes the paths that wait for this content.
     pub(super) fn have(&mut self, shared: &mut Shared<F>, content: ContentId) {
         for path in self.waiting.remove(&content).into_iter().flatten() {
             shared.todo.wanted.wake(&path);
@@ -176,13 +176,13 @@ impl<F: FileSystem> Fetches<F> {
         }
     }
 
-    /// Removes what was fetched of a content, in part or whole, and is not under way.
+    /// Removes the fetched data of a content, unless its download is still in progress.
     pub(super) fn drop_fetched(&mut self, shared: &mut Shared<F>, content: ContentId) -> io::Result<()> {
         self.arrived.remove(&content);
         let whole = self.complete.remove(&content);
         let part = partial(content);
         if self.large.contains_key(&content) {
-            return Ok(()); // it goes when nobody wants it any more
+            return Ok(()); // `fetch_some` removes the file once no path needs it
         }
         for temp in whole.into_iter().chain([part]) {
             if shared.disk.find(&temp)?.is_some() {
@@ -192,20 +192,20 @@ impl<F: FileSystem> Fetches<F> {
         Ok(())
     }
 
-    /// What came and was not needed after all is forgotten.
+    /// Drops the buffered contents that were not needed, unless a peer is still pushing contents.
     pub(super) fn forget_arrived(&mut self, shared: &mut Shared<F>) {
         if shared.peers.values().all(|peer| !peer.contents_follow) {
             self.arrived.clear();
         }
     }
 
-    /// Stops the assembly of `content`. The next attempt reuses the chunks that are on the disk.
+    /// Reports a failed download to the waiting paths. The next attempt reuses the chunks that are already on the disk.
     fn give_up(&mut self, shared: &mut Shared<F>, content: ContentId, why: &io::Error) {
         let waiting = self.waiting.remove(&content).unwrap_or_default();
         waiting.into_iter().for_each(|path| shared.trouble(path, why));
     }
 
-    /// A peer tells of which chunks a content is.
+    /// Handles a manifest received from a peer. The inner error is a protocol violation by that peer.
     pub(super) fn have_manifest(
         &mut self,
         shared: &mut Shared<F>,
@@ -218,7 +218,7 @@ impl<F: FileSystem> Fetches<F> {
             None => Some(Manifest::default()),
         };
         let Some(manifest) = like.and_then(|like| like.patched(difference)) else {
-            // The old version is gone meanwhile: another question, without it.
+            // The base of the difference was removed in the meantime, so request the full manifest.
             if let Some(assembly) = self.large.get_mut(&content) {
                 (assembly.old, assembly.manifest_from) = (None, None);
             }
@@ -227,11 +227,11 @@ impl<F: FileSystem> Fetches<F> {
         if manifest.content() != content {
             return Ok(Err("a list of chunks does not match its content"));
         }
-        let Some(assembly) = self.large.get_mut(&content) else { return Ok(Ok(())) }; // it is not needed any more
+        let Some(assembly) = self.large.get_mut(&content) else { return Ok(Ok(())) }; // the download was abandoned
         if assembly.manifest.is_some() {
             return Ok(Ok(()));
         }
-        // The event of a change may name a wrong size. The manifest comes from a peer that has the content.
+        // Trust the size in the verified manifest, because the size in the event may be wrong.
         let size = manifest.size();
         if assembly.size != size
             && let Err(error) = shared.disk.set_len(&assembly.file, size)
@@ -245,7 +245,7 @@ impl<F: FileSystem> Fetches<F> {
         Ok(Ok(()))
     }
 
-    /// A chunk has come. All contents get it that lack it.
+    /// Writes a received chunk to every download that needs it.
     pub(super) fn have_chunk(&mut self, shared: &mut Shared<F>, from: DeviceId, bytes: &[u8]) -> io::Result<()> {
         let chunk = id_of(bytes);
         if let Some(peer) = shared.peers.get_mut(&from)
@@ -273,10 +273,10 @@ impl<F: FileSystem> Fetches<F> {
         assembly.missing.retain(|missing| *missing != chunk);
         let ranges = assembly.wanted.remove(&chunk).expect("it is wanted");
         if ranges.iter().any(|range| range.end - range.start != len) {
-            // The manifest has wrong lengths, so chunks may be in wrong places.
+            // The manifest has wrong lengths, so chunks may have been written at wrong offsets.
             shared.disk.remove_file(&assembly.temp)?;
             if let Some(peer) = assembly.manifest_from.and_then(|from| shared.peers.get_mut(&from)) {
-                peer.cannot_send(content); // another one is asked next
+                peer.cannot_send(content); // retry with another peer
             }
             self.give_up(shared, content, &io::Error::other("a peer sent a wrong list of its chunks"));
             return Ok(());
@@ -295,7 +295,7 @@ impl<F: FileSystem> Fetches<F> {
         Ok(())
     }
 
-    /// A peer has not got a content, or is gone: another one is asked.
+    /// Moves the open requests for `content` from `peer` to other peers. `None` moves all requests, for example after a disconnect.
     pub(super) fn ask_others(&mut self, shared: &mut Shared<F>, peer: DeviceId, content: Option<ContentId>) {
         let is_meant = |other: &ContentId| content.is_none_or(|content| content == *other);
         let all =
@@ -308,7 +308,7 @@ impl<F: FileSystem> Fetches<F> {
         small.into_iter().for_each(|content| self.ask_for_small(shared, content));
     }
 
-    /// Copies a file that has this content. False when none can be read, or has it still.
+    /// Copies the content from a local file. Returns false if no readable file still has the content.
     fn copy_twin(
         &mut self,
         shared: &mut Shared<F>,
@@ -324,7 +324,7 @@ impl<F: FileSystem> Fetches<F> {
                 shared.disk.set_len(to, 0)?;
                 shared.disk.set_len(to, stamp.size)?;
                 shared.copy_data(&file, 0..stamp.size, to, 0)?;
-                // A second change in the same tick of the clock leaves the time stamp as it was, so a fresh file is hashed.
+                // A second write in the same clock tick leaves the timestamp unchanged, so verify a recently written file by its hash.
                 if is_same(&file) && (!is_fresh || shared.has_content(temp, stamp.size, content)?) {
                     return Ok(true);
                 }
@@ -346,7 +346,7 @@ impl<F: FileSystem> Fetches<F> {
             Some(stat) => (shared.disk.open_to_write(&temp)?, stat.size.min(size)),
             None => (shared.disk.create(&temp)?, 0),
         };
-        shared.disk.set_len(&file, size)?; // what is never written stays a hole
+        shared.disk.set_len(&file, size)?; // unwritten ranges stay sparse
         let mut assembly = Assembly {
             size,
             temp,
@@ -385,7 +385,7 @@ impl<F: FileSystem> Fetches<F> {
             self.look_here(shared, assembly)?;
             return Ok(true);
         }
-        // Who fills the disk with a part of it leaves the user no room to save anything.
+        // Fail early if the file cannot fit, because a partial download would fill the disk and the user could not save files.
         let needed: u64 = if assembly.asked.is_empty() {
             assembly.missing.iter().map(|chunk| assembly.len_of(*chunk)).sum()
         } else {
@@ -399,7 +399,7 @@ impl<F: FileSystem> Fetches<F> {
             let range = assembly.wanted[&chunk][0].clone();
             let len = range.end - range.start;
             let is_free = |peer: &Peer| peer.may_send(&content) && (peer.asked() == 0 || peer.asked() + len <= WINDOW);
-            // All that have it send a part, the fastest one most of it.
+            // Choose the peer with the fewest bytes in flight, so that the fastest peer sends the most chunks.
             let free = shared.peers.iter_mut().filter(|(_, peer)| is_free(peer));
             let Some((id, peer)) = free.min_by_key(|(_, peer)| peer.asked()) else { break };
             peer.ask_chunk(shared.clock.now, content, &range, chunk);
@@ -410,14 +410,14 @@ impl<F: FileSystem> Fetches<F> {
         Ok(has_asked)
     }
 
-    /// Finds out which of the next chunks are here.
+    /// Copies the next chunks from local data where possible, and queues the other chunks for download.
     fn look_here(&mut self, shared: &mut Shared<F>, assembly: &mut Assembly<F>) -> io::Result<()> {
         let has_it = |(path, old): &(RelPath, ContentId)| {
             let known = shared.index.get(path);
             known.is_some_and(|known| matches!(known.is.entry, Entry::File { content, .. } if content == *old))
         };
         if !assembly.old.as_ref().is_some_and(has_it) {
-            assembly.old = None; // it has changed since the last piece
+            assembly.old = None; // the basis file changed since the last step
             assembly.places.clear();
         }
         let old = assembly.old.as_ref().and_then(|(path, _)| Some((path.clone(), shared.index.get(path)?)));
@@ -444,11 +444,11 @@ impl<F: FileSystem> Fetches<F> {
                 } else {
                     shared.copy_data(file, place.clone(), &assembly.file, range.start)?;
                 }
-                // Read right after a change, it may have had another one at the same time.
+                // Verify the chunk if the basis file was indexed right after a write, because a second write may have the same timestamp.
                 if matches!(old, Some((_, _, true))) && !self.has_chunk(shared, &assembly.file, chunk, &range)? {
                     assembly.places.clear();
-                    assembly.unseen.push((chunk, range)); // it may be in the store
-                    assembly.had = assembly.size; // what was copied by mistake is written over, by zeros as well
+                    assembly.unseen.push((chunk, range)); // the store may have the chunk
+                    assembly.had = assembly.size; // zero chunks must also overwrite the bad data
                     continue;
                 }
                 copied.push((chunk, range));
@@ -462,7 +462,7 @@ impl<F: FileSystem> Fetches<F> {
             }
             assembly.unsynced += len;
         }
-        // What was copied counts if the old file has not changed under the hand.
+        // If the basis file changed during the copy, the copied chunks are unreliable and must be downloaded.
         if let (Some(file), Some((path, stamp, _))) = (&old_file, old)
             && !copied.is_empty()
             && Stamp::of(&shared.disk.stat_file(file)?) != stamp
@@ -470,7 +470,7 @@ impl<F: FileSystem> Fetches<F> {
             copied.into_iter().for_each(|(chunk, range)| assembly.want(chunk, range));
             assembly.places.clear();
             assembly.old = None;
-            assembly.had = assembly.size; // what was copied by mistake is written over, by zeros as well
+            assembly.had = assembly.size; // zero chunks must also overwrite the bad data
             shared.touch(path);
         }
         self.sync_some(shared, assembly)
@@ -493,11 +493,11 @@ impl<F: FileSystem> Fetches<F> {
         Ok(())
     }
 
-    /// Asks again for content that has not arrived, because a peer may have it by now. `sought` is content that the user wants to restore.
-    /// Reports content that no peer has.
+    /// Requests missing contents again, because a peer may have obtained them in the meantime. Reports the paths whose content no peer has.
+    /// `sought` lists the contents that the user is restoring.
     pub(super) fn ask_again(&mut self, shared: &mut Shared<F>, sought: &BTreeSet<ContentId>) {
         let mut waiting = std::mem::take(&mut self.waiting);
-        // There may be a newer version by now, or the user has saved the same.
+        // Stop waiting if the tree has a newer version, or if the user saved the same content.
         waiting.retain(|content, paths| {
             paths.retain(|path| shared.lacks_content(path, *content) || sought.contains(content));
             !paths.is_empty()
@@ -506,7 +506,7 @@ impl<F: FileSystem> Fetches<F> {
             |content: &ContentId| !shared.peers.is_empty() && shared.peers.values().all(|peer| peer.lacks(content));
         let lacked: BTreeSet<_> = waiting.keys().filter(|content| is_lacked(content)).copied().collect();
         let before = std::mem::replace(&mut self.lacked, lacked);
-        // A moment ago it may have been on its way to them.
+        // Report a content only if it was also unavailable at the previous retry, because the peers may still have been downloading it.
         let still = self.lacked.intersection(&before).filter_map(|content| waiting.get(content));
         let unavailable: BTreeSet<_> = still.flatten().filter(|path| !path.is_private()).cloned().collect();
         for path in unavailable.difference(&self.unavailable) {
@@ -521,7 +521,7 @@ impl<F: FileSystem> Fetches<F> {
         self.ask_for_what_did_not_follow(shared);
     }
 
-    /// Whether another path than this one waits for what it has.
+    /// Returns true if a path other than `path` is waiting for this content.
     pub(super) fn is_needed_elsewhere(&self, history: &History, path: &RelPath, content: ContentId) -> bool {
         let wants = |other: &RelPath| {
             let node = history.tree().at(other);
@@ -532,7 +532,7 @@ impl<F: FileSystem> Fetches<F> {
         self.waiting.get(&content).is_some_and(|paths| paths.iter().any(wants))
     }
 
-    /// Goes on with large contents. False when all of them wait for somebody.
+    /// Advances the downloads of large contents. Returns false if no download can make progress.
     pub(super) fn fetch_some(&mut self, shared: &mut Shared<F>, sought: &BTreeSet<ContentId>) -> io::Result<bool> {
         let contents: Vec<_> = self.large.keys().copied().collect();
         for content in contents {
@@ -546,7 +546,7 @@ impl<F: FileSystem> Fetches<F> {
                     assembly.manifest.as_ref().filter(|_| assembly.unseen.is_empty() && assembly.wanted.is_empty());
                 if let Some(manifest) = complete {
                     shared.disk.sync(&assembly.file)?;
-                    shared.store.put_manifest(&shared.disk, manifest)?; // only now all of it is proved
+                    shared.store.put_manifest(&shared.disk, manifest)?; // the manifest is only verified once all chunks are present
                 }
                 Ok((did_something, complete.is_some()))
             });
@@ -570,8 +570,8 @@ impl<F: FileSystem> Fetches<F> {
         Ok(false)
     }
 
-    /// Writes the content of an entry to a temporary file, if it is here. Otherwise, it is fetched, and the path waits. `is_staged` is true if
-    /// another path is about to be installed with the same content.
+    /// Stages the content of an entry in a temporary file, and returns that file's path. If the content is not available locally, starts a
+    /// fetch and returns `None`. `is_staged` is true if the same content is already staged for another path.
     pub(super) fn write_content(
         &mut self,
         shared: &mut Shared<F>,
@@ -581,13 +581,13 @@ impl<F: FileSystem> Fetches<F> {
     ) -> io::Result<Option<RelPath>> {
         let Entry::File { content, size, mtime, mode } = entry else { return Ok(None) };
         if let Some(complete) = self.complete.remove(content) {
-            let temp = shared.new_temp(); // another file may need the same content, and has it put together under that name
+            let temp = shared.new_temp(); // free the name for another download of the same content
             shared.disk.rename_new(&complete, &temp)?;
             shared.disk.set_mtime(&temp, *mtime)?;
             return Ok(Some(temp));
         }
         if *size > WHOLE && is_staged {
-            self.wait_for(path, *content); // it is copied from there
+            self.wait_for(path, *content); // copy from the other path after its install
             return Ok(None);
         }
         let bytes = match self.arrived.get(content) {
@@ -606,7 +606,7 @@ impl<F: FileSystem> Fetches<F> {
             Some(bytes) => shared.disk.write_at(&file, bytes, 0).map(|()| true),
             None => self.copy_twin(shared, *content, &temp, &file),
         };
-        // The owner must be able to open the file again to make it durable. Other users cannot enter the directory.
+        // The owner needs access to reopen and flush the file. The mode exposes nothing, because other users cannot enter the directory.
         let ready = if mode & 0o600 == 0o600 { *mode } else { 0o600 };
         let written =
             written.and_then(|is_written| shared.disk.set_attributes(&file, ready, *mtime).map(|()| is_written));
@@ -630,7 +630,7 @@ impl<F: FileSystem> Default for Fetches<F> {
 }
 
 impl<F: FileSystem> Fetches<F> {
-    /// Describes what is on its way, to find mistakes.
+    /// Describes the downloads in progress, for debugging.
     pub(super) fn state(&self) -> String {
         let Self { arrived, asked, waiting, large, complete, .. } = self;
         let large: Vec<_> = large
@@ -648,12 +648,12 @@ fn id_of(bytes: &[u8]) -> ChunkId {
     ChunkId(blake3::hash(bytes).into())
 }
 
-/// The manifest of a content that is one chunk.
+/// Returns the manifest of a content that consists of one chunk.
 fn whole(bytes: &[u8]) -> Manifest {
     Manifest { chunks: vec![(id_of(bytes), bytes.len() as u32)] }
 }
 
-/// Where a large content is put together.
+/// Returns the path of the temporary file in which a large content is assembled.
 fn partial(content: ContentId) -> RelPath {
     RelPath::private(&format!("tmp/{content}"))
 }

@@ -1,7 +1,7 @@
-//! Contents that somebody wants to be nowhere any more.
+//! Permanently erases files and their old versions on all peers.
 //!
-//! That is an event like a delete, and so every peer hears of it, also one that is away now. Whoever has heard it removes the contents from its
-//! store as soon as the disk follows; the lines of the log stay, with names and hashes.
+//! A `forget` is published as a special tombstone, so it also reaches peers that are currently offline. Each peer deletes the files and
+//! then removes their contents from its store. The log keeps the names and hashes.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -11,11 +11,11 @@ use crate::folder::FileSystem;
 use crate::merge::{Change, Entry, EventId, MAX_REPLACES, RelPath};
 
 impl<F: FileSystem> Engine<F> {
-    /// Deletes what is at a path and below it, with its conflict copies, here and everywhere, and all that was ever there. It is done when there is
-    /// nothing left to do. Gives the paths.
+    /// Erases a path on all peers, including its children, conflict copies and old versions. Returns the affected paths. The local erasure
+    /// is complete when the engine becomes idle.
     ///
     /// # Errors
-    /// The outer one is the end. The inner one says that the log has no room: then nothing has happened.
+    /// The outer error is fatal. The inner error means that the log is full and nothing was changed.
     pub fn forget(&mut self, path: &RelPath) -> io::Result<io::Result<Vec<RelPath>>> {
         let is_meant = |other: &RelPath| other == path || other.is_below(path);
         let tree = self.shared.history.tree();
@@ -26,7 +26,7 @@ impl<F: FileSystem> Engine<F> {
         if paths.is_empty() {
             return Ok(Ok(Vec::new()));
         }
-        // What is there goes as by any delete. Then each version that ever was is named, and with that its content goes.
+        // First add a tombstone for each current version. Then list every past version, so that peers erase those contents too.
         let mut changes: Vec<_> = paths.iter().map(|path| forgets(path, tree.heads(path))).collect();
         for (path, past) in self.shared.history.past_of(&paths) {
             changes.extend(past.chunks(MAX_REPLACES).map(|some| forgets(path, some.to_vec())));
@@ -34,19 +34,20 @@ impl<F: FileSystem> Engine<F> {
         if let Err(error) = self.shared.tell(changes)? {
             return Ok(Err(error));
         }
-        self.shared.deletes.confirmed.extend(paths.iter().cloned()); // nobody has to ask again
+        self.shared.deletes.confirmed.extend(paths.iter().cloned()); // needs no further confirmation
         self.shared.has_to_forget = true;
         Ok(Ok(paths.into_iter().collect()))
     }
 
-    /// Whether nothing is here any more of these paths, which were forgotten.
+    /// Returns true if the files and old versions of these forgotten paths have been erased locally.
     pub fn has_forgotten(&self, paths: &[RelPath]) -> bool {
         let is_file =
             |path| self.shared.index.get(path).is_some_and(|known| matches!(known.is.entry, Entry::File { .. }));
         !self.shared.has_to_forget && !paths.iter().any(is_file)
     }
 
-    /// Removes what is to be nowhere, from the store and from what was fetched. What is still at its path goes when that follows the tree.
+    /// Removes forgotten contents from the store and from the downloads. Contents that a file still has are removed after that file is
+    /// deleted.
     pub(super) fn forget_for_good(&mut self) -> io::Result<()> {
         let mut contents = self.shared.history.forgotten();
         contents.retain(|content| self.shared.index.with_content(*content).next().is_none());

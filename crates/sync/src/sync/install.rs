@@ -1,8 +1,8 @@
-//! The disk follows the tree.
+//! Executes the steps that make the disk match the tree.
 //!
-//! A new content is written beside the old one, made durable, and exchanged with it in one step. Then what came out is looked at: if it is not
-//! what was expected, somebody has written it a moment ago; the exchange is undone, and that is a change of the user's like any other. What was
-//! replaced or deleted goes to the store.
+//! New content is staged in a temporary file, flushed, and atomically exchanged with the old file. The old file is then compared with the
+//! index. If it differs, the user has just modified it, so the exchange is undone and the modification is scanned as a normal local change.
+//! Replaced and deleted files move to the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -16,58 +16,56 @@ use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, Step};
 use netbelt_machines::mutant;
 use netbelt_machines::protocol::Time;
 
-/// A new content that waits to be put in place.
+/// A temporary file with new content that is ready to be installed.
 pub(super) struct Staged {
     pub(super) temp: RelPath,
     pub(super) content: ContentId,
     pub(super) is_durable: bool,
 }
 
-/// What the installer remembers between two pieces of work.
 #[derive(Default)]
 pub(super) struct Installer {
-    /// When peers reported the changes that are not installed yet.
+    /// Arrival time of each remote change that is not installed yet.
     pub(super) heard: BTreeMap<RelPath, Time>,
     pub(super) staged: BTreeMap<RelPath, Staged>,
-    /// Content for other paths, which the engine reports to the part that fetches content.
+    /// Contents that have become available locally. The engine passes them to the fetcher, which wakes the waiting paths.
     pub(super) available: Vec<Available>,
-    /// Replaced or deleted files that could not be moved to the store yet: where each file is, where it was, what it is, and the content that
-    /// replaced it.
+    /// Replaced or deleted files whose move to the store failed, as (temporary path, original path, index entry, successor content).
     asides: Vec<(RelPath, RelPath, Known, Option<ContentId>)>,
-    /// Directories whose names this disk changes. Each further attempt would wake the watcher, and would so cause the next attempt at once.
+    /// Directories whose names this file system would alter. They are not retried, because each attempt would wake the watcher and so
+    /// trigger another attempt.
     unstorable: BTreeSet<RelPath>,
-    /// When each file was renamed to its place. The system reports these renames like changes by the user.
+    /// Time at which the engine renamed each file into place. The watcher reports these renames like local changes.
     pub(super) put: BTreeMap<RelPath, Time>,
-    /// The time of the last change that a power failure may undo.
+    /// Time of the last change that is not flushed yet.
     pub(super) unsettled: Option<Time>,
 }
 
-/// What a step has come to.
 pub(super) enum Done {
     Yes,
-    /// The disk has something else there than was known: to be looked at.
+    /// The path differs from the index and must be scanned again.
     Surprise(RelPath),
-    /// Its content is not here yet.
+    /// The content is not available locally yet.
     Waits,
-    /// Something is to be told first.
+    /// Other work must finish first, such as publishing a local change.
     Later,
 }
 
-/// Content that other paths can get on this machine.
+/// Content that has become available locally for other paths.
 pub(super) enum Available {
-    /// It has just been installed at a path.
+    /// The content was just installed at a path.
     Installed(ContentId),
-    /// It was replaced or deleted, and is in the store.
+    /// The content was moved to the store, because its file was replaced or deleted.
     Stored(ContentId),
 }
 
 impl Installer {
-    /// Returns true if a path is about to be installed with this content.
+    /// Returns true if this content is staged for any path.
     pub(super) fn has_staged(&self, content: ContentId) -> bool {
         self.staged_with(content).is_some()
     }
 
-    /// Returns a path that is about to be installed with this content.
+    /// Returns a path for which this content is staged.
     pub(super) fn staged_with(&self, content: ContentId) -> Option<&RelPath> {
         self.staged.iter().find(|(_, staged)| staged.content == content).map(|(path, _)| path)
     }
@@ -88,9 +86,9 @@ impl Installer {
                 self.set_attributes(shared, path, entry)?;
                 self.have_installed(shared, path, entry, heads, None)?;
                 if entry.is_directory() {
-                    shared.todo.listings.insert(path.clone()); // it may not have been readable before
+                    shared.todo.listings.insert(path.clone()); // the directory may have been unreadable before
                 }
-                // Somebody may have written it between the two.
+                // A program may have written the file while its attributes were being set, so force a rehash.
                 if let Some(known) = shared.index.get(path).cloned() {
                     shared.index.put(path.clone(), Known { is_fresh: true, ..known });
                 }
@@ -107,7 +105,7 @@ impl Installer {
                 if moved.is.entry != *entry
                     && let Err(error) = self.set_attributes(shared, &temp, entry)
                 {
-                    self.rename(shared, &temp, from)?; // it is somebody else's, for one
+                    self.rename(shared, &temp, from)?; // e.g. another user owns the file
                     return Err(error);
                 }
                 shared.index.remove(from);
@@ -158,7 +156,7 @@ impl Installer {
         }
     }
 
-    /// Creates a directory. Returns false if the path is taken.
+    /// Creates a directory. Returns false if the path already exists.
     fn create_directory<F: FileSystem>(&mut self, shared: &Shared<F>, path: &RelPath, mode: u32) -> io::Result<bool> {
         if !self.unstorable.contains(path) {
             match self.within(shared, path, |disk| disk.make_directory(path, mode)) {
@@ -168,14 +166,14 @@ impl Installer {
             if shared.disk.find(path)?.is_some() || shared.disk.stat(path).is_err() {
                 return Ok(true);
             }
-            // The disk has stored the directory under another name. A scan would publish that name as a new, empty directory.
+            // The file system altered the name. Remove the directory, or a scan would publish it as a new, empty directory.
             self.within(shared, path, |disk| disk.remove_directory(path))?;
             self.unstorable.insert(path.clone());
         }
         Err(io::Error::other("this disk cannot store the name of this directory: rename the directory on another peer"))
     }
 
-    /// Gives something that is ready its place, and looks at what was there.
+    /// Renames `temp` to `path`. Undoes the rename if the replaced file differs from the index.
     fn put_in_place<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -222,7 +220,7 @@ impl Installer {
         Ok(Done::Yes)
     }
 
-    /// Something is at a path that was thought to be free: a new file of the user, or another file if the file system ignores case.
+    /// Handles a path that unexpectedly exists. It is either a new local file, or a name collision on a case-insensitive file system.
     fn taken<F: FileSystem>(&self, shared: &Shared<F>, path: &RelPath) -> io::Result<Done> {
         if shared.disk.find(path)?.is_none() && shared.disk.stat(path).is_ok() {
             let fold = |name: &[u8]| String::from_utf8_lossy(name).to_lowercase();
@@ -236,7 +234,8 @@ impl Installer {
         Ok(Done::Surprise(path.clone()))
     }
 
-    /// Does what gives something its place, after the index has it in its file: the user may replace it before the next [`Index::save`].
+    /// Records the placement in the index file, and then runs the rename in `act`. The record is needed because the user may replace the
+    /// file before the next [`Index::save`].
     ///
     /// [`Index::save`]: super::index::Index::save
     fn place<F: FileSystem>(
@@ -256,7 +255,8 @@ impl Installer {
         done
     }
 
-    /// What had its place for a moment is ready to be put there again, unless somebody has opened it then and writes it: that is kept.
+    /// Moves a file back to staging after its install was undone. If a program opened the file for writing in the meantime, the file moves
+    /// to the store instead, so that the write is not lost.
     fn take_back<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -283,7 +283,7 @@ impl Installer {
         Ok(())
     }
 
-    /// Swaps what is at a path with something aside, in one step where the file system can.
+    /// Swaps the entries at `aside` and `path`, atomically if the file system supports it.
     fn exchange<F: FileSystem>(&mut self, shared: &mut Shared<F>, aside: &RelPath, path: &RelPath) -> io::Result<()> {
         self.put.insert(path.clone(), shared.clock.now);
         match self.within(shared, path, |disk| disk.exchange(aside, path)) {
@@ -322,8 +322,8 @@ impl Installer {
         Ok(Done::Yes)
     }
 
-    /// A directory that is deleted elsewhere has something in it that nobody told. If it is news, it is told now, and the directory stays
-    /// everywhere. If it is ignored, the directory stays here, and is not told again.
+    /// Handles a directory that a peer deleted but that is not empty. If it contains new files, they are published, and the directory stays
+    /// on all peers. If it contains only ignored files, the directory stays locally and is not published again.
     fn keep_directory<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -336,7 +336,7 @@ impl Installer {
             path.join(name).is_ok_and(|path| !shared.rules.is_ignored(&path, is_directory))
         };
         if names.iter().any(is_news) {
-            shared.todo.listings.insert(path.clone()); // it is looked at itself a little later
+            shared.todo.listings.insert(path.clone()); // the directory itself is checked shortly afterwards
             return Ok(Done::Later);
         }
         if shared.history.tree().at(path).is_some() {
@@ -349,8 +349,8 @@ impl Installer {
         Ok(Done::Yes)
     }
 
-    /// Whether this is what was known under its last name: nobody has written it a moment before it was taken away. One that was read right
-    /// after a change is read again, for the next change may have had the same time.
+    /// Returns true if the file that was moved to `aside` still matches its index entry. A file that was indexed right after a write is
+    /// hashed again, because a second write may have the same timestamp.
     fn is_what_was_known<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -365,7 +365,8 @@ impl Installer {
         }
     }
 
-    /// Something has its place. `ready` is how it looked before: who was quick may have written it since.
+    /// Indexes an installed entry and notifies the user. `ready` is the stamp from before the rename, which reveals a write just after the
+    /// install.
     fn have_installed<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -377,7 +378,7 @@ impl Installer {
         let stat = match shared.disk.find(path)? {
             Some(stat) => stat,
             None => {
-                // The disk has changed the name, as one that normalises Unicode does. The next scan finds this as a rename.
+                // The file system altered the name, for example by Unicode normalisation. The next scan detects this as a rename.
                 shared.todo.listings.extend(path.parent());
                 shared.disk.stat(path)?
             }
@@ -414,13 +415,13 @@ impl Installer {
         Ok(Done::Yes)
     }
 
-    /// How long ago somebody told of it.
+    /// Returns the time since the change of this path was received, and drops its entry from `received_at`.
     fn heard_ago<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> Duration {
         let now = shared.clock.now;
         self.heard.remove(path).map_or(Duration::ZERO, |heard| now.since(heard))
     }
 
-    /// What was replaced or deleted goes to the store, now or when the disk lets it: somebody may need it from there.
+    /// Moves a replaced or deleted file to the store, where it stays available as an old version. A failed move is retried later.
     fn keep_old<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -443,7 +444,7 @@ impl Installer {
     ) {
         let Entry::File { content, .. } = was.is.entry else {
             if let Err(error) = self.remove_unneeded(shared, &aside, &was.is.entry) {
-                shared.trouble(RelPath::private("tmp"), &error); // the next start sweeps it
+                shared.trouble(RelPath::private("tmp"), &error); // the next run removes the leftover
             }
             return;
         };
@@ -463,7 +464,7 @@ impl Installer {
         }
     }
 
-    /// Tries again what the disk did not let it do.
+    /// Retries the failed moves to the store.
     pub(super) fn keep_asides<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
         for (aside, path, was, successor) in std::mem::take(&mut self.asides) {
             self.move_to_store(shared, &path, aside, was, successor);
@@ -492,7 +493,7 @@ impl Installer {
         self.within(shared, from, |disk| self.within(shared, to, |_| disk.rename_new(from, to)))
     }
 
-    /// Does something in the directory of a path, which may be closed to its owner.
+    /// Runs `act` with write access to the parent directory of `path`, even if that directory is read-only.
     fn within<F: FileSystem, T>(
         &self,
         shared: &Shared<F>,
@@ -500,7 +501,7 @@ impl Installer {
         act: impl Fn(&F) -> io::Result<T>,
     ) -> io::Result<T> {
         let parent = path.parent().unwrap_or_default();
-        // Where the file system ignores case, the path could lead into another directory.
+        // On a case-insensitive file system, the path could resolve to a different directory.
         if !shared.disk.has_spelling(&parent)? {
             return Err(io::ErrorKind::NotFound.into());
         }

@@ -10,16 +10,16 @@ use super::shared::{ONE_BY_ONE, Shared};
 use crate::folder::{COPIES, FileSystem, copy_of, is_absent};
 use crate::merge::{ContentId, Entry, RelPath};
 
-/// The number of files that are copied before other work gets its turn.
+/// Maximum number of files that are copied before other work can run.
 const SOME: usize = 2000;
-/// The same in bytes, if copies take space.
+/// Number of bytes that are copied before other work can run. Does not apply to reflinks.
 const BYTES: u64 = 64 << 20;
-/// Larger files get no copy that takes space, because other work would have to wait for it.
+/// Larger files are only copied as reflinks, because a full copy would block other work for too long.
 const LARGEST: u64 = 1 << 30;
-/// After this number of failures without a success, the file system cannot share blocks.
+/// After this many failed copies without any success, the file system is assumed not to support reflinks.
 const FAILURES: usize = 10;
 
-/// Moves the copies of changed and deleted files to the store. Returns their contents.
+/// Moves the copies of changed and deleted files to the store. Returns their content ids.
 pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
     let mut stored = Vec::new();
     for content in shared.index.take_replaced() {
@@ -30,11 +30,11 @@ pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
             Ok(bytes) => {
                 shared.copies.contents.remove(&content);
                 shared.copies.retired += bytes;
-                shared.has_to_forget = true; // this content may be one that must be deleted everywhere
+                shared.has_to_forget = true; // a `forget` event may cover this content
                 stored.push(content);
             }
             Err(error) => {
-                shared.index.add_replaced(&BTreeSet::from([content])); // the next call tries it again
+                shared.index.add_replaced(&BTreeSet::from([content])); // the next call retries
                 shared.trouble(RelPath::private(COPIES), &error);
             }
         }
@@ -45,7 +45,7 @@ pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
 fn retire_one<F: FileSystem>(shared: &mut Shared<F>, content: ContentId) -> io::Result<u64> {
     let path = copy_of(content);
     let Some(stat) = shared.disk.find(&path)? else { return Ok(0) };
-    // If the store has this old version already, its time there begins again.
+    // If the store already has this version, restart its retention period and drop the copy.
     if shared.store.renew(&shared.disk, content)? {
         shared.disk.remove_file(&path)?;
     } else {
@@ -75,7 +75,7 @@ pub(super) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<boo
         match copy(shared, &path, &temp) {
             Ok(true) => made.push((temp, content)),
             copied => {
-                let _ = shared.disk.remove_file(&temp); // or else the next start removes it
+                let _ = shared.disk.remove_file(&temp); // on failure, the next run removes the file
                 shared.copies.skipped.insert(content);
                 failures += usize::from(copied.is_err());
                 if made.is_empty() && !shared.copies.has_made && failures == FAILURES {
@@ -102,7 +102,7 @@ pub(super) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<boo
     Ok(true)
 }
 
-/// Returns some files that have no copy, and whether these are all.
+/// Returns the next files that need a copy, and true if no more files remain.
 fn files_without_copy<F: FileSystem>(shared: &Shared<F>) -> (Vec<(RelPath, ContentId, u64)>, bool) {
     let (mut files, mut new, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
     let takes_space = shared.copies.wanted == Copies::Always;
@@ -121,14 +121,14 @@ fn files_without_copy<F: FileSystem>(shared: &Shared<F>) -> (Vec<(RelPath, Conte
     (files, true)
 }
 
-/// Copies use at most half of the space that was free before the first one.
+/// Returns true if a copy of this size fits. Copies may use at most half of the space that was free before the first copy.
 fn has_room<F: FileSystem>(shared: &mut Shared<F>, size: u64) -> io::Result<bool> {
     let space = shared.disk.space()?;
     let reserve = *shared.copies.reserve.get_or_insert(space / 2);
     Ok(space.saturating_sub(size) >= reserve)
 }
 
-/// Returns false if the file has changed since the index described it.
+/// Copies a file to `temp`. Returns false if the file has changed since it was indexed.
 fn copy<F: FileSystem>(shared: &Shared<F>, path: &RelPath, temp: &RelPath) -> io::Result<bool> {
     let Some(known) = shared.index.get(path) else { return Ok(false) };
     let Entry::File { mtime, size, .. } = known.is.entry else { return Ok(false) };
@@ -148,7 +148,7 @@ fn copy<F: FileSystem>(shared: &Shared<F>, path: &RelPath, temp: &RelPath) -> io
     is_same()
 }
 
-/// Makes copies durable, and gives them their names.
+/// Flushes new copies, and renames them to their final paths.
 fn keep<F: FileSystem>(shared: &mut Shared<F>, made: &[(RelPath, ContentId)]) -> io::Result<()> {
     match shared.disk.make_directory(&RelPath::private(COPIES), 0o700) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
@@ -172,7 +172,7 @@ fn stop<F: FileSystem>(shared: &mut Shared<F>, why: &str) {
     shared.notices.push_back(Notice::Skipped { path: RelPath::private(COPIES), why: why.to_owned() });
 }
 
-/// Removes the copies of unchanged files if they take space, because the disk is full. Returns false if there are none.
+/// Frees space on a full disk by removing the full copies of unchanged files. Returns false if nothing was removed.
 pub(super) fn make_room<F: FileSystem>(shared: &mut Shared<F>) -> bool {
     let has_removed = shared.copies.take_space() && remove_unneeded(shared);
     if has_removed {
@@ -181,7 +181,7 @@ pub(super) fn make_room<F: FileSystem>(shared: &mut Shared<F>) -> bool {
     has_removed
 }
 
-/// Removes the copies of files that still have this content on the disk. Other copies may be the only ones of an old version.
+/// Removes the copies of unchanged files. Other copies are kept, because they may be the only source of an old version.
 fn remove_unneeded<F: FileSystem>(shared: &mut Shared<F>) -> bool {
     let is_there = |path| matches!(shared.as_known(path), Ok(Some(_)));
     let is_unneeded = |content: &&ContentId| shared.index.with_content(**content).any(is_there);

@@ -1,14 +1,14 @@
-//! Writes to files that were replaced or deleted while a program had them open.
+//! Tracks late writes, which are writes by a program to an open file that the engine has already replaced or deleted.
 
 use std::collections::BTreeSet;
 
 use crate::merge::{Change, ContentId};
 
-/// The writes that are known or expected.
+/// Late writes that are not published yet.
 #[derive(Default)]
 pub(super) struct LateWrites {
-    /// Old content that a program may have written after it was replaced.
+    /// Ids of old contents whose file may have been modified after the engine replaced it.
     pub(super) written: BTreeSet<ContentId>,
-    /// Changes that are not published yet.
+    /// Confirmed late writes, as changes that are ready to publish.
     pub(super) changes: Vec<Change>,
 }

@@ -1,13 +1,13 @@
-//! The log: the batches as they came, one after the other, in `events.jsonl`.
+//! The event log, which stores batches in `events.jsonl` in their order of arrival.
 //!
-//! Once that is long and there is nothing else to do, what it says is packed to a quarter, in `events-000001.jsonl.zst` and so on, and it begins
-//! anew. Nothing is ever left out, so a peer that was away for a year is no stranger. All of it, as one text:
-//! `zstdcat events-*.jsonl.zst | cat - events.jsonl`.
+//! When that file is large and the engine is idle, its contents are compressed to about a quarter, into `events-000001.jsonl.zst` and so
+//! on. `events.jsonl` is then emptied. Events are never dropped, so a peer can catch up even after a year offline. To print the whole log,
+//! run `zstdcat events-*.jsonl.zst | cat - events.jsonl`.
 //!
-//! The log decides which files there are. The index and the manifests can be rebuilt from the log and the files.
+//! The log is the source of truth for which files exist. The index and the manifests can be rebuilt from the log and the files.
 //!
-//! A packed file is a row of zstd frames, each of whole batches, so that one can be read without the others. After a crash in between a batch may
-//! be there twice: it counts once.
+//! A compressed file is a sequence of zstd frames. Each frame holds whole batches, so it can be read independently. A crash during
+//! compression can store a batch twice, and the duplicate is ignored.
 
 use std::io;
 
@@ -18,58 +18,56 @@ use zstd::zstd_safe::{find_frame_compressed_size, get_error_name};
 use crate::folder::{FileSystem, is_absent};
 use crate::merge::{BadLog, History, MAX_BATCH, RelPath, batches};
 
-/// It is packed when it has so many bytes: some 10,000 events.
+/// Default size at which the active log file is compressed: about 10,000 events.
 const LONG: u64 = 4 << 20;
-/// A frame ends with the batch that makes its text so long.
+/// A frame ends after the batch that brings its uncompressed size to this number of bytes.
 const FRAME: usize = 1 << 20;
 
-/// The files, and where each batch is in them: by its number in the [`History`].
+/// The log files and the location of each batch. Batches have the same numbers as in the [`History`].
 pub(super) struct Log<F: FileSystem> {
     file: F::File,
     frames: Vec<Frame>,
-    /// Where a batch begins, in the text of its frame or in the file, and how long it is.
+    /// Offset and length of each batch, within its uncompressed frame or within the active file.
     batches: Vec<(u64, u32)>,
-    /// So many of them are packed.
+    /// Number of batches in compressed files.
     packed: usize,
-    /// How long the file is.
+    /// Length of the active file in bytes.
     len: u64,
-    /// What of it is sure to be there after a power cut.
+    /// Number of bytes of the active file that are flushed to disk.
     durable: u64,
-    /// The frame that was read last: who asks for one batch asks for the next.
+    /// Cache of the last decompressed frame, because batches are usually read in sequence.
     unpacked: Option<(usize, Bytes)>,
-    /// It is packed when it is so long.
+    /// Size at which the active file is compressed.
     pub(super) long: u64,
 }
 
-/// Batches that are packed together.
+/// Location of a group of batches that are compressed together.
 #[derive(Clone, Copy)]
 struct Frame {
-    /// The number of the first one.
+    /// Number of the first batch in the frame.
     first: usize,
-    /// In which packed file they are, from 1, and where.
+    /// Number of the compressed file, starting at 1.
     file: u32,
     at: u64,
     len: u32,
 }
 
-/// Why a log cannot be used.
+/// An error while opening or reading the log.
 #[derive(Debug, Error)]
 pub enum LogError {
-    /// The disk.
     #[error(transparent)]
     Disk(#[from] io::Error),
-    /// Something in it is wrong.
+    /// A log file is corrupt.
     #[error("{file}: {why}")]
     Damaged {
-        /// The file.
         file: RelPath,
-        /// What is wrong, and where.
+        /// Description and position of the damage.
         why: String,
     },
 }
 
 impl<F: FileSystem> Log<F> {
-    /// Reads it, and cuts off what was not written to its end. Gives how many bytes that were.
+    /// Loads the log into `history`, and truncates an incomplete last batch. Also returns the number of truncated bytes.
     pub(super) fn open(disk: &F, history: &mut History) -> Result<(Self, u64), LogError> {
         let (mut frames, mut batches) = (Vec::new(), Vec::new());
         each_frame(disk, |frame, text| {
@@ -92,15 +90,15 @@ impl<F: FileSystem> Log<F> {
         if cut > 0 {
             disk.set_len(&file, len as u64)?;
         }
-        disk.sync(&file)?; // a life that was killed may not have done that
+        disk.sync(&file)?; // the previous run may have been killed before flushing
         let len = len as u64;
         Ok((Self { file, frames, batches, packed, len, durable: len, unpacked: None, long: LONG }, cut as u64))
     }
 
-    /// Appends a batch. It gets the next number.
+    /// Appends a batch without flushing it.
     pub(super) fn append(&mut self, disk: &F, text: &[u8]) -> io::Result<()> {
         if let Err(error) = disk.write_at(&self.file, text, self.len) {
-            disk.set_len(&self.file, self.len)?; // what was written of it
+            disk.set_len(&self.file, self.len)?; // remove the partial write
             return Err(error);
         }
         self.batches.push((self.len, text.len() as u32));
@@ -108,7 +106,7 @@ impl<F: FileSystem> Log<F> {
         Ok(())
     }
 
-    /// Takes back what was appended last and is not durable: all from this batch on.
+    /// Removes `batch` and all later batches, which must not have been flushed.
     pub(super) fn take_back(&mut self, disk: &F, batch: usize) -> io::Result<()> {
         let Some((start, _)) = self.batches.get(batch) else { return Ok(()) };
         assert!(self.durable <= *start, "what is durable is not taken back");
@@ -117,7 +115,7 @@ impl<F: FileSystem> Log<F> {
         disk.set_len(&self.file, self.len)
     }
 
-    /// Makes all of it durable.
+    /// Flushes the log to disk.
     pub(super) fn sync(&mut self, disk: &F) -> io::Result<()> {
         if self.durable < self.len {
             disk.sync(&self.file)?;
@@ -126,12 +124,11 @@ impl<F: FileSystem> Log<F> {
         Ok(())
     }
 
-    /// How many batches it has.
     pub(super) fn batches(&self) -> usize {
         self.batches.len()
     }
 
-    /// The text of a batch.
+    /// Returns the text of the batch with the given number.
     pub(super) fn read(&mut self, disk: &F, batch: usize) -> io::Result<Bytes> {
         let (start, len) = self.batches[batch];
         if batch >= self.packed {
@@ -154,12 +151,12 @@ impl<F: FileSystem> Log<F> {
         };
         let range = start as usize..start as usize + len as usize;
         if range.end > text.len() {
-            return Err(io::ErrorKind::UnexpectedEof.into()); // somebody has changed the file
+            return Err(io::ErrorKind::UnexpectedEof.into()); // the file was modified externally
         }
         Ok(text.slice(range))
     }
 
-    /// Packs what is in the file, if that is long.
+    /// Moves the batches of the active file into a new compressed file, if the active file has reached `pack_threshold`.
     pub(super) fn pack(&mut self, disk: &F) -> io::Result<()> {
         if self.len < self.long {
             return Ok(());
@@ -195,13 +192,13 @@ impl<F: FileSystem> Log<F> {
     }
 }
 
-/// What the log of a directory says, for who only reads it: another process may work on it. With `is_strict` every signature is checked.
+/// Reads the log without modifying it, even while another process is writing it. If `is_strict` is true, verifies every signature.
 ///
 /// # Errors
-/// When the disk does not let it be read, or something in it is wrong.
+/// Fails if the log is damaged or cannot be read.
 pub fn read_log<F: FileSystem>(disk: &F, is_strict: bool) -> Result<History, LogError> {
     let (mut history, mut places, path) = (History::new(), Vec::new(), live());
-    // First the end of it: what is packed meanwhile is read twice, and not left out.
+    // Read the active file first. If it is compressed concurrently, its batches are then read twice instead of being missed.
     let text = match disk.open(&path) {
         Err(error) if is_absent(&error) => Vec::new(),
         file => read_all(disk, &file?)?,
@@ -212,17 +209,17 @@ pub fn read_log<F: FileSystem>(disk: &F, is_strict: bool) -> Result<History, Log
     Ok(history)
 }
 
-/// How many bytes the log of a directory takes.
+/// Returns the total size of the log files in bytes.
 ///
 /// # Errors
-/// Those of the disk.
+/// Returns disk errors.
 pub fn log_bytes<F: FileSystem>(disk: &F) -> io::Result<u64> {
     let packed = (1..).map_while(|number| disk.find(&packed(number)).transpose());
     let live = disk.find(&live()).transpose();
     packed.chain(live).map(|stat| Ok(stat?.size)).sum()
 }
 
-/// What it begins with is packed: gives each frame with its text.
+/// Calls `each` with every frame of the compressed files and its uncompressed text.
 fn each_frame<F: FileSystem>(
     disk: &F,
     mut each: impl FnMut(Frame, &[u8]) -> Result<(), LogError>,
@@ -248,7 +245,7 @@ fn unpack(frame: &[u8]) -> io::Result<Vec<u8>> {
     zstd::bulk::decompress(frame, FRAME + MAX_BATCH)
 }
 
-/// Adds what a text says, with more to come, and where each batch is in it. Gives where the last whole one ends.
+/// Adds the batches in `text` to `history`, and their positions to `places`. Returns the end offset of the last complete batch.
 fn add(
     file: &RelPath,
     text: &[u8],
@@ -276,7 +273,7 @@ fn add(
     Ok(text.len())
 }
 
-/// Adds a text that cannot have been cut off.
+/// Like `add`, but fails if the text ends with an incomplete batch.
 fn add_whole(
     file: &RelPath,
     text: &[u8],
@@ -290,7 +287,7 @@ fn add_whole(
     Ok(())
 }
 
-/// Puts a new file there with what `write` writes to it: all of that, or nothing.
+/// Creates the file at `path` atomically, with the data that `write` produces.
 fn write_at_once<F: FileSystem>(
     disk: &F,
     path: &RelPath,
@@ -299,12 +296,12 @@ fn write_at_once<F: FileSystem>(
     let next = RelPath::private("events.next");
     match disk.remove_file(&next) {
         Err(error) if !is_absent(&error) => return Err(error),
-        Ok(()) | Err(_) => {} // of a life that was killed
+        Ok(()) | Err(_) => {} // a killed run may have left this file
     }
     let file = disk.create(&next)?;
     let written = write(&file).and_then(|()| disk.sync(&file)).and_then(|()| disk.rename_over(&next, path));
     if written.is_err() {
-        let _ = disk.remove_file(&next); // or else the next attempt does it
+        let _ = disk.remove_file(&next); // on failure, the next attempt removes the file
     }
     written.and_then(|()| disk.sync_directory(&home()))
 }

@@ -1,4 +1,4 @@
-//! What peers say to each other.
+//! The messages between peers, and their wire format.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -6,68 +6,62 @@ use crate::folder::{Difference, MAX_CHUNK};
 use crate::merge::{ChunkId, ContentId, EventId, Known, MAX_BATCH};
 use netbelt_machines::wire::{Wire, WireError, take_sized};
 
-/// The longest message, in bytes.
+/// Maximum size of a message in bytes.
 pub const MAX_MESSAGE: usize = MAX_BATCH + 64;
 
-/// Events are text, and a third of it is enough: so many bytes of them are worth the work.
+/// Minimum size in bytes at which a batch is worth compressing. Events are text and shrink to about a third.
 const WORTH_IT: usize = 2048;
 
-/// One of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// "This is what I know." At the beginning, and whenever an answer did not fit: whoever hears it sends what is missing.
+    /// Summary of the events that the sender has. The receiver responds with the missing events. Sent after connecting and after a gap.
     Known(Known),
-    /// Events, as they stand in the log.
+    /// A batch of events, in the format of the log.
     Batch {
-        /// The lines, with their seal.
+        /// The event lines and their signature.
         text: Bytes,
-        /// Small contents of these events follow, up to [`Message::Followed`]: they need not be asked for.
+        /// True if the sender pushes the small contents of these events next, without a request. [`Message::Followed`] ends the push.
         contents_follow: bool,
     },
-    /// The contents of the batches before are all sent.
+    /// Marks the end of the pushed contents of the preceding batches.
     Followed,
-    /// "Give me this content", a small one, of one chunk.
+    /// Requests a small content, which consists of one chunk.
     GetContent(ContentId),
-    /// A small content.
+    /// The bytes of a small content.
     Content(Bytes),
-    /// "Of which chunks is this content?" Who has an older version says which, and hears only the difference.
+    /// Requests the manifest (the list of chunks) of a large content.
     GetManifest {
-        /// What is to be fetched.
         content: ContentId,
-        /// What is there, and something like it.
+        /// An older version that the requester has. The response then contains only the difference from this version.
         like: Option<ContentId>,
     },
-    /// The chunks of a content.
+    /// The manifest (the list of chunks) of a large content.
     Manifest {
-        /// Which.
         content: ContentId,
-        /// From this one; from nothing without one.
+        /// The version on which `difference` is based. `None` means an empty manifest.
         like: Option<ContentId>,
-        /// What is different.
         difference: Difference,
     },
-    /// "Give me this chunk."
+    /// Requests one chunk of a large content.
     GetChunk {
-        /// The content that it is in, which tells where to look.
+        /// The content that contains the chunk. The receiver uses it to find the file.
         content: ContentId,
-        /// Where it begins in it.
+        /// Byte offset of the chunk in the content.
         offset: u64,
-        /// The chunk.
         chunk: ChunkId,
-        /// Its length in bytes.
         len: u32,
     },
-    /// A chunk.
+    /// The bytes of a requested chunk.
     Chunk(Bytes),
-    /// "I have not got that any more."
+    /// Error response: the sender does not have the requested content.
     Lacking(ContentId),
-    /// "Nothing is left to do here": a hash over what is known, which is the same for everybody who knows the same; a hash over that
-    /// one, if the disk cannot have all of it.
+    /// Reports that the sender is idle. The value is a digest of the sender's events, so peers with the same events send the same value. If
+    /// the sender could not install everything, the value is the hash of that digest.
     Settled(EventId),
 }
 
 impl Message {
-    /// Its bytes, about: what it counts in a queue.
+    /// Returns the approximate size in bytes, which is used to limit queues.
     pub fn size(&self) -> usize {
         match self {
             Self::Batch { text: bytes, .. } | Self::Content(bytes) | Self::Chunk(bytes) => bytes.len() + 64,
@@ -206,14 +200,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_travel_packed_if_that_is_shorter_and_arrive_as_they_are() {
+    fn long_batch_is_compressed_and_decodes_unchanged() {
         let long = Bytes::from(b"{\"author\":\"5b0e\",\"path\":\"notes\"}\n".repeat(1000));
         for (text, most) in [(long.clone(), 1000), (long.slice(..100), 101)] {
             let (message, mut out) = (Message::Batch { text, contents_follow: true }, BytesMut::new());
             message.encode(&mut out);
             assert!(out.len() <= most, "{} bytes", out.len());
             assert_eq!(Message::decode(out.clone().freeze()), Ok(message));
-            // A length that is not the right one is no reason to believe it, nor to take memory for it.
+            // A wrong uncompressed length must be rejected, and must not cause a large allocation.
             if out[0] == 13 {
                 for len in [0, 1, u32::MAX] {
                     out[1..5].copy_from_slice(&len.to_be_bytes());

@@ -1,24 +1,24 @@
-//! The engine of sync-peer: it publishes the changes of the user as events, and installs the changes of the peers.
+//! The engine of sync-peer, which publishes local changes as events and installs the changes of peers.
 //!
-//! The engine does not wait for anything, and reads no clock. Its caller reports messages and paths that may have changed, takes messages for the
-//! peers, and calls [`Engine::work`] as long as there is work. The same code runs with a real directory and with a simulated one.
+//! The engine never waits and reads no clock. The caller passes in received messages and changed paths, sends the outgoing messages, and
+//! calls [`Engine::work`] until no work is left. The same code runs on a real disk and on a simulated disk.
 //!
-//! [`Engine`] decides the order of the work, which its parts do:
+//! [`Engine`] schedules the work of these modules:
 //!
 //! | part | job |
 //! |---|---|
-//! | `scan` | compares the disk with the `index`, and finds the changes of the user |
-//! | `publish` | writes these changes to the `log` as events, and sends them |
+//! | `scan` | compares the disk with the `index` to find local changes |
+//! | `publish` | appends local changes to the `log` as events, and sends the events |
 //! | `permissions` | combines a change of permissions with an edit by another peer |
-//! | `reconcile` | plans the steps after which the disk has the same files as the tree |
-//! | `install` | does these steps, and never overwrites a change that it does not know |
-//! | `fetch`, `serve` | get content from peers, and send content to them |
+//! | `reconcile` | plans the steps that make the disk match the tree (the result of all events) |
+//! | `install` | executes these steps without overwriting unscanned local changes |
+//! | `fetch`, `serve` | download content from peers, and send content to peers |
 //! | `deletes` | holds a mass deletion until the user confirms it |
-//! | `recovery` | separates the changes of the user from unfinished work, after a run that did not end in order |
-//! | `keep_copies` | keeps copies of the current files, which become old versions |
-//! | `restore`, `forget`, `clean` | bring old versions back, or remove them |
+//! | `recovery` | distinguishes local changes from unfinished installs after a crash |
+//! | `keep_copies` | keeps copies of the current files, which later become old versions |
+//! | `restore`, `forget`, `clean` | restore or remove old versions |
 //!
-//! The parts use each other only through `shared`, which has what all of them need, and the queues in `todo`.
+//! The modules communicate only through the state in `shared` and the queues in `todo`.
 
 mod assembly;
 mod clean;
@@ -76,27 +76,27 @@ pub use shared::{Clock, Keep};
 use shared::{Recovery, SAVE, Shared};
 use todo::{Todo, Wanted};
 
-/// Which life of a directory this is.
+/// Start-up parameters for one run of the engine.
 #[derive(Clone, Copy, Debug)]
 pub struct Life {
-    /// Under which incarnation its events are written.
+    /// Incarnation under which this directory writes its events.
     pub incarnation: u64,
-    /// Another random number, for when it turns out that others know more of that one than this directory does.
+    /// Spare random incarnation. The engine switches to it if a copy of this directory has also written events under `incarnation`.
     pub next: u64,
-    /// The machine was off since the last life, or may have been.
+    /// True if the computer may have lost power since the previous run.
     pub lost_power: bool,
 }
 
-/// What [`Engine::work`] leaves.
+/// Result of [`Engine::work`]: when to call it again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
-    /// More of it, at once.
+    /// More work is ready, so call again immediately.
     More,
-    /// None before this moment, unless something comes. None: not at all.
+    /// The engine is idle until this time or until new input arrives. `None` means that there is no deadline.
     Until(Option<Time>),
 }
 
-/// A directory that is being synchronised: the parts of the engine, and the order of their work.
+/// Synchronises one directory by scheduling the scan, publish, fetch and install work.
 pub struct Engine<F: FileSystem> {
     shared: Shared<F>,
     scanner: Scanner<F>,
@@ -106,31 +106,31 @@ pub struct Engine<F: FileSystem> {
     restorer: Restorer,
     rights: Rights,
     cleaning: Option<Cleaning>,
-    /// When peers are asked again for content that no peer had.
+    /// When to request missing content from the peers again.
     ask_at: Time,
-    /// When the engine looks again whether a program still has replaced files open.
+    /// When to check again whether a program still has replaced files open.
     twins_at: Time,
-    /// When the engine next forgets which files changed recently.
+    /// When to remove expired entries from the maps of recently changed files.
     tidy_at: Time,
-    /// The permission to delete files ends with the present scan.
+    /// True if the user's confirmation of deletions expires when the current scan ends.
     permits_until_scanned: bool,
     is_idle: bool,
     /// The versions of the index and of the log at the last [`Notice::Idle`].
     told_idle: Option<(u64, usize)>,
 }
 
-/// Contents that nobody had are asked for again after this.
+/// Interval between requests for content that has not arrived.
 const ASK: Duration = Duration::from_secs(5);
-/// After so long without a change all that was installed is made durable.
+/// Installed files are flushed to disk once nothing has changed for this time.
 const SETTLE: Duration = Duration::from_secs(3);
-/// The pause between two looks at replaced files that a program may have open.
+/// Interval between checks of replaced files that a program may still have open.
 const TWINS: Duration = Duration::from_secs(60);
 
 impl<F: FileSystem> Engine<F> {
-    /// Opens the directory. Everything in it is looked at first.
+    /// Opens the directory and schedules a full scan.
     ///
     /// # Errors
-    /// When the log is damaged, or the disk does not let it be read.
+    /// Fails if the log is damaged or cannot be read.
     pub fn open(disk: F, key: SigningKey, life: Life, clock: Clock) -> Result<Self, LogError> {
         let author = Author { device: DeviceId(key.verifying_key().to_bytes()), incarnation: life.incarnation };
         match disk.make_directory(&RelPath::private("tmp"), 0o700) {
@@ -150,16 +150,17 @@ impl<F: FileSystem> Engine<F> {
         let (rules, bad_rules) = IgnoreRules::read(&disk)?;
         let mut wanted = Wanted::default();
         wanted.extend(history.take_changed());
-        // A conflict copy that was there and is to go has no events of its own. Both are in the order of their paths.
+        // Also queue indexed paths that are not in the tree, because an obsolete conflict copy has no event that would queue it. The index
+        // and the tree are both sorted by path.
         let mut tree = history.tree().iter().map(|(path, _)| path).peekable();
         wanted.extend(index.range(&RelPath::root()).filter_map(|(path, known)| {
             while tree.next_if(|at| *at < path).is_some() {}
-            // An index from a backup may know more than the log: that file is nobody's to remove.
+            // An index from a backup may refer to events that the log lacks. Such a file must not be removed.
             let is_known = || known.is.base.iter().all(|id| history.get(id).is_some());
             (tree.peek() != Some(&path) && is_known()).then(|| path.clone())
         }));
         drop(tree);
-        // After the loss of the index, the engine knows as little of the disk as after a power failure.
+        // A lost index is treated like a power failure, because the state of the disk is unknown in both cases.
         let has_lost_index = !index.was_closed && index.noted.is_none() && history.count() > 0;
         let lost_power = life.lost_power || has_lost_index;
         if has_lost_index || index.has_no_home() {
@@ -226,7 +227,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(engine)
     }
 
-    /// What devices may do here, connected or not: others bring their events, too.
+    /// Sets the access rights of devices. The rights also apply to disconnected devices, because other peers relay their events.
     pub fn allow(&mut self, devices: BTreeMap<DeviceId, Access>) {
         self.rights.change(&mut self.shared, devices);
         if self.is_idle {
@@ -234,29 +235,29 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
-    /// Sets how long old versions stay. If this is short, mass deletions by peers need a confirmation here, too.
+    /// Sets how long old versions are kept. With a short retention, mass deletions by peers also need a local confirmation.
     pub const fn keep_old_versions(&mut self, keep: Keep) {
         self.shared.keep = keep;
     }
 
-    /// Sets which of the current files get a copy, which becomes an old version when the user changes or deletes the file.
+    /// Selects the files of which the engine keeps a copy. The copy becomes the old version when the user changes or deletes the file.
     pub const fn keep_copies(&mut self, wanted: Copies) {
         self.shared.copies.wanted = wanted;
     }
 
-    /// Confirms mass deletions up to this number of files that happened before this start. Later ones need another confirmation.
+    /// Confirms the deletion of up to `files` files that were deleted before this start. Later mass deletions need a new confirmation.
     pub const fn allow_deletes(&mut self, files: usize) {
         self.shared.deletes.allow(files);
     }
 
-    /// Scans everything, and confirms the deletion of up to this number of files that are found to be missing.
+    /// Starts a full scan, and confirms the deletion of up to `files` files that the scan finds missing.
     pub fn allow_missing(&mut self, files: usize) {
         self.shared.deletes.allow(files);
         self.permits_until_scanned = true;
         self.scan_all();
     }
 
-    /// Confirms the deletion of the files that are held now, if they are not more than this number.
+    /// Confirms the held mass deletion, unless it affects more than `files` files.
     pub fn allow_held(&mut self, files: usize) {
         if self.doubtful_deletes().is_some_and(|held| held <= files) {
             self.shared.deletes.confirm_held();
@@ -264,10 +265,10 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
-    /// Does one piece of work.
+    /// Performs one bounded unit of work.
     ///
     /// # Errors
-    /// When the log cannot be made durable: what was told to nobody must not be relied on either, so this is the end.
+    /// Fails if the log cannot be flushed. The error is fatal, because the engine must not rely on events that may be lost.
     pub fn work(&mut self, clock: Clock) -> io::Result<Work> {
         self.shared.clock = clock;
         self.shared.disk.forget_names();
@@ -305,27 +306,27 @@ impl<F: FileSystem> Engine<F> {
         Ok(has_published)
     }
 
-    /// Moves copies of changed and deleted files to the store, where other parts find their contents.
+    /// Moves the copies of changed and deleted files to the store, and wakes the paths that wait for their content.
     pub(super) fn retire_copies(&mut self) {
         let stored = keep_copies::retire(&mut self.shared);
         self.installer.available.extend(stored.into_iter().map(Available::Stored));
         self.report_available();
     }
 
-    /// What is ignored here may be different.
+    /// Notifies the engine that the ignore rules may have changed.
     pub const fn touch_rules(&mut self) {
         self.shared.has_new_rules = true;
     }
 
-    /// Reads the ignore rules. Ignored files stay unchanged, here and on the peers. Files to which no rule applies are scanned again: if
-    /// such a file is missing here, the user did not delete it, so the engine fetches it from a peer.
+    /// Reloads the ignore rules and starts a full scan. Ignored files stay unchanged on all peers. If a file stops being ignored and is
+    /// missing locally, the engine fetches the file and does not treat it as deleted.
     fn read_rules(&mut self) -> io::Result<()> {
         match IgnoreRules::read(&self.shared.disk) {
             Ok((rules, bad)) => {
                 self.shared.notices.extend(bad.into_iter().map(|why| Notice::BadRule { why }));
                 self.shared.rules = rules;
             }
-            // Those that were hold on: without them, all that was ignored would be published.
+            // Keep the previous rules. Without rules, all ignored files would be published.
             Err(error) => self.shared.notices.push_back(Notice::BadRule { why: error.to_string() }),
         }
         let root = RelPath::root();
@@ -349,7 +350,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(())
     }
 
-    /// Nothing is left to be done now. Returns true if this has led to more work.
+    /// Performs housekeeping while no other work is ready. Returns true if the housekeeping created more work.
     fn rest(&mut self) -> io::Result<bool> {
         let now = self.shared.clock.now;
         if self.shared.todo.looks.values().all(|look| look.tries > 0) {
@@ -386,7 +387,7 @@ impl<F: FileSystem> Engine<F> {
         if self.fetches.is_waiting() && now >= self.ask_at {
             self.ask_at = now + ASK;
             self.fetches.ask_again(&mut self.shared, &self.restorer.sought());
-            self.fetches.fetch_some(&mut self.shared, &self.restorer.sought())?; // and so for large ones
+            self.fetches.fetch_some(&mut self.shared, &self.restorer.sought())?; // also retries large files
         }
         if self.shared.store.has_twins() && now >= self.twins_at {
             self.twins_at = now + TWINS;
@@ -423,7 +424,7 @@ impl<F: FileSystem> Engine<F> {
         if self.is_idle && keep_copies::copy_some(&mut self.shared)? {
             return Ok(true);
         }
-        // A peer that has the same events knows no later change of these files.
+        // Combine permissions only while a peer is in sync, because that peer cannot have a later change of these files.
         if self.shared.peers.keys().any(|peer| self.is_in_step(*peer)) {
             let combined = permissions::combine(&self.shared);
             return Ok(!combined.is_empty() && self.shared.tell(combined)?.is_ok());
@@ -431,8 +432,8 @@ impl<F: FileSystem> Engine<F> {
         Ok(false)
     }
 
-    /// What could not be read since a power cut may have lost something. So nothing that is missing there, once it can be read, was deleted by
-    /// the user, and nothing that he has there replaces what others have.
+    /// Removes paths from the index that have been unreadable since a power failure, because they may have lost data. When such a path
+    /// becomes readable, a missing file does not count as deleted, and a local file does not overwrite the version of the peers.
     fn forget_what_is_unread(&mut self) {
         let unread: Vec<_> = self
             .shared
@@ -450,24 +451,24 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
-    /// Packs the log from now on when its last file has so many bytes, and there is nothing else to do.
+    /// Sets the size in bytes at which the active log file is compressed. Compression runs only while the engine is idle.
     pub fn pack_log_from(&mut self, bytes: u64) {
         self.shared.log.long = bytes;
     }
 
-    /// Returns true if all changes by users are known, except those of files that change all the time.
+    /// Returns true if all local changes have been scanned and published, except in files that change constantly.
     pub fn has_looked(&self) -> bool {
         self.scanner.has_looked(&self.shared)
     }
 
-    /// Returns true if so much content has arrived that it should be installed before more is taken.
+    /// Returns true if the receive buffer is filling up. The caller should then let the engine work before passing in more messages.
     pub fn has_enough(&self) -> bool {
         self.fetches.has_enough()
     }
 
-    /// Whether the disk is as the tree says, but for what cannot be.
+    /// Returns true if the disk matches the tree, except at paths that cannot be synchronised at present.
     pub fn is_settled(&self) -> bool {
-        // A directory that cannot be created here, because the file system ignores case, keeps its files away.
+        // If a directory cannot be created, for example because of a case conflict, the files below it cannot be installed either.
         let lacks = |at: RelPath| self.shared.troubles.contains_key(&at) && self.shared.index.get(&at).is_none();
         let cannot = |path: &RelPath| {
             self.shared.troubles.contains_key(path)
@@ -494,23 +495,23 @@ impl<F: FileSystem> Engine<F> {
         looks.chain(asks).chain(installs).chain(troubles).chain(settles).chain(saves).chain(twins).min()
     }
 
-    /// Ends this life in order.
+    /// Shuts the engine down cleanly.
     ///
     /// # Errors
-    /// Those of the disk. Then the next life looks at everything.
+    /// Returns disk errors. The next run then performs crash recovery.
     pub fn close(mut self) -> io::Result<()> {
         if self.installer.unsettled.is_some() && !self.shared.recovers {
             self.shared.settle()?;
         }
-        self.shared.index.save(&self.shared.disk, self.shared.noted(), !self.shared.recovers) // else the next life has to look at everything, too
+        self.shared.index.save(&self.shared.disk, self.shared.noted(), !self.shared.recovers) // the next run redoes an unfinished recovery
     }
 
-    /// The next thing to tell the user.
+    /// Returns the next notice for the user.
     pub fn next_notice(&mut self) -> Option<Notice> {
         self.shared.notices.pop_front()
     }
 
-    /// What it is about to do, for people who look for a mistake.
+    /// Describes the pending work, for debugging.
     pub fn state(&self) -> String {
         let Shared { todo, troubles, .. } = &self.shared;
         let Todo { looks, listings, found, wanted, .. } = todo;
@@ -524,36 +525,35 @@ impl<F: FileSystem> Engine<F> {
         )
     }
 
-    /// All that happened.
     pub const fn history(&self) -> &History {
         &self.shared.history
     }
 
-    /// What cannot be synchronised now, and why.
+    /// Returns the paths that cannot be synchronised at present, each with the reason.
     pub fn troubles(&self) -> impl Iterator<Item = (&RelPath, &str)> {
         let unavailable = self.fetches.unavailable.iter().filter(|path| !self.shared.troubles.contains_key(*path));
         let troubles = self.shared.troubles.iter().map(|(path, trouble)| (path, &*trouble.why));
         troubles.chain(unavailable.map(|path| (path, fetch::UNAVAILABLE)))
     }
 
-    /// Paths that lack something, in most cases a content that nobody has who is here.
+    /// Returns the paths whose install is blocked, usually because no connected peer has the content.
     pub fn waiting(&self) -> impl Iterator<Item = &RelPath> {
         self.shared.todo.wanted.waiting().iter()
     }
 
-    /// How many files are still to come, and how many bytes of them.
+    /// Returns the number of files that are not installed yet, and the number of bytes still to fetch.
     pub fn left(&self) -> (usize, u64) {
-        // A peer may say any size.
+        // Sizes come from peers and are not trusted, so the sum saturates.
         let add = |(files, bytes): (usize, u64), (_, left, _)| (files + 1, bytes.saturating_add(left));
         self.coming().fold((0, 0), add)
     }
 
-    /// How many files there are on the disk.
+    /// Returns the number of files on the disk.
     pub fn files(&self) -> usize {
         self.shared.index.files()
     }
 
-    /// Files that are still to come: each with how many bytes of it are, and its size.
+    /// Returns the path, the remaining bytes and the total size of each file that is not installed yet.
     pub fn coming(&self) -> impl Iterator<Item = (&RelPath, u64, u64)> {
         self.shared.todo.wanted.iter().filter_map(|path| match self.shared.history.tree().at(path)?.entry {
             Entry::File { content, size, .. } => Some((path, self.fetches.left(content).unwrap_or(size), size)),
@@ -561,15 +561,15 @@ impl<F: FileSystem> Engine<F> {
         })
     }
 
-    /// How many files are not deleted until somebody says that it is meant.
+    /// Returns the number of files whose deletion waits for the user's confirmation, or `None` if there are none.
     pub fn doubtful_deletes(&self) -> Option<usize> {
         let is_held = |path: &&RelPath| self.shared.index.get(path).is_some_and(|known| known.is_held);
         Some(self.shared.deletes.held.iter().filter(is_held).count()).filter(|files| *files > 0)
     }
 }
 
-/// Returns true if this device has written events, but only under other incarnations: the directory was copied or restored since then, or the log
-/// of another copy was longer.
+/// Returns true if this device has written events, but only under other incarnations. This happens if the directory was copied or restored,
+/// or if another copy had a longer log.
 fn continues_elsewhere(history: &History, author: Author) -> bool {
     history.tip(author).is_none() && history.events().any(|event| event.author.device == author.device)
 }

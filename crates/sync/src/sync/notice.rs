@@ -1,151 +1,120 @@
-//! What a user is told.
+//! Notifications from the engine to the user.
 
 use std::time::Duration;
 
 use crate::merge::{ContentId, DeviceId, RelPath};
 use netbelt_machines::protocol::Time;
 
-/// Something that has happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// The log ended in the middle of a batch, which is cut off: nobody has it.
+    /// The log ended with an incomplete batch, which was truncated. No peer had received that batch.
     Cut {
-        /// How long it was.
+        /// Number of bytes removed.
         bytes: u64,
     },
-    /// A change of the user's is an event now, which peers get.
+    /// A local change was published to the peers.
     Sent {
-        /// Where.
         path: RelPath,
-        /// How many bytes it has now; None: it is deleted.
+        /// New size of the file, or `None` if the path was deleted.
         bytes: Option<u64>,
     },
-    /// A change of somebody else's is on the disk.
+    /// A change from a peer was installed on the disk.
     Received {
-        /// Where.
         path: RelPath,
-        /// How many bytes it has now; None: it is deleted.
+        /// New size of the file, or `None` if the path was deleted.
         bytes: Option<u64>,
-        /// How long ago it was heard of.
+        /// Time between receiving the event and installing the change.
         after: Duration,
     },
-    /// Two have changed a file, and both contents are there.
+    /// Two peers changed a file concurrently, and both versions were kept.
     Conflict {
-        /// The file.
         path: RelPath,
-        /// The content that lost.
+        /// Path of the conflict copy, which holds the losing version.
         copy: RelPath,
     },
-    /// Somebody is writing it: later.
-    Busy {
-        /// The file.
-        path: RelPath,
-    },
-    /// It cannot be synchronised now.
+    /// A program is writing the file, so the scan will retry later.
+    Busy { path: RelPath },
+    /// A path cannot be synchronised at present.
     Skipped {
-        /// What.
         path: RelPath,
-        /// Why, and what to do about it.
+        /// The reason, and what the user can do.
         why: String,
     },
-    /// So many files are gone at once that nothing is deleted elsewhere before somebody says so.
+    /// A mass deletion is held until the user confirms it.
     Doubtful {
-        /// How many.
+        /// Number of files that would be deleted.
         files: usize,
-        /// Of how many.
+        /// Total number of files.
         of: usize,
     },
-    /// This directory is read-only for a peer, which ignores its changes.
-    ReadOnly {
-        /// The peer.
-        peer: DeviceId,
-    },
-    /// A peer says something that it must not. Its connection ends.
+    /// A peer treats this directory as read-only and ignores its changes.
+    ReadOnly { peer: DeviceId },
+    /// A peer violated the protocol and is disconnected.
     Offence {
-        /// Who.
         peer: DeviceId,
-        /// What.
+        /// Description of the violation.
         what: String,
     },
-    /// A device that may only read has written something, which is not taken.
-    Refused {
-        /// Which.
-        device: DeviceId,
-    },
-    /// A file with rules has a line that is none.
+    /// Changes from a read-only device were rejected.
+    Refused { device: DeviceId },
+    /// An ignore file contains an invalid rule.
     BadRule {
-        /// Which, and why.
+        /// The invalid line and the reason.
         why: String,
     },
-    /// Others know more of this directory's events than it does: it was restored, or copied. From now on it writes under this number.
-    Reborn {
-        /// The new number.
-        incarnation: u64,
-    },
-    /// All has been looked at since the machine lost its power. Until then a life that ends has not mended what that had broken.
+    /// The directory switched to a new incarnation. It was restored or copied, so peers have events of its old incarnation that it lacks.
+    Reborn { incarnation: u64 },
+    /// The full scan after a power failure is complete. If the engine stops before this notice, the next run must repeat the recovery.
     Recovered,
-    /// A file that somebody saved in the moment in which this process was killed before. It has lost its name.
+    /// A file was recovered that the user saved just as the previous run was killed. Its original name is lost.
     Rescued {
-        /// Where it is now.
+        /// New path of the file.
         path: RelPath,
     },
-    /// A path has again what it had.
-    Restored {
-        /// Which.
-        path: RelPath,
-    },
-    /// A path cannot have again what it had.
-    NotRestored {
-        /// Which.
-        path: RelPath,
-        /// Why.
-        why: String,
-    },
-    /// An old content that was looked for is in the store, or nobody has it who is here.
+    /// An old version was restored.
+    Restored { path: RelPath },
+    /// An old version could not be restored.
+    NotRestored { path: RelPath, why: String },
+    /// A request to fetch an old version into the store has finished.
     Brought {
-        /// Which.
         content: ContentId,
-        /// Whether it is.
+        /// True if the content is available locally, false if it could not be fetched.
         is_here: bool,
     },
-    /// Old contents were removed, or counted.
+    /// A clean-up of old versions has finished.
     Cleaned {
-        /// How many.
+        /// Number of old versions removed.
         contents: usize,
-        /// How many bytes they had.
+        /// Total size of the removed versions.
         bytes: u64,
-        /// How many bytes of old contents there are now.
+        /// Total size in bytes of the remaining old versions.
         left: u64,
-        /// They were only counted, and are still there.
+        /// True for a dry run, which only counts and removes nothing.
         is_dry: bool,
     },
-    /// Contents that somebody wanted to be nowhere are not here any more.
+    /// Contents were erased from the store because a user ran `forget`.
     Forgotten {
-        /// How many were.
+        /// Number of contents erased.
         contents: usize,
     },
-    /// An author has said two different things after the same event: his directory was copied, or restored. Both count.
-    Forked {
-        /// Whose device.
-        device: DeviceId,
-    },
-    /// Nothing is left to do.
+    /// An author wrote two different successors of one event, because its directory was copied or restored. Both branches are valid.
+    Forked { device: DeviceId },
+    /// The engine has no work left.
     Idle {
-        /// How many files there are.
+        /// Number of regular files.
         files: usize,
-        /// With directories and links.
+        /// Number of all paths, including directories and symlinks.
         paths: usize,
     },
 }
 
-/// Something that cannot be synchronised now.
+/// An error that prevents the synchronisation of a path, with its retry state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trouble {
-    /// Why.
     pub why: String,
-    /// How long it waits for the next attempt.
+    /// Current delay between retries.
     pub(super) pause: Duration,
     pub(super) again_at: Time,
-    /// It is that time.
+    /// True if the backoff has expired and the retry has started.
     pub(super) is_tried: bool,
 }

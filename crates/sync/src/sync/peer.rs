@@ -1,4 +1,4 @@
-//! What is known of a peer, and what waits to be sent to it.
+//! The state and the send queues of a connected peer.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
@@ -8,68 +8,66 @@ use super::message::Message;
 use crate::merge::{ChunkId, ContentId, EventId};
 use netbelt_machines::protocol::Time;
 
-/// What a peer may do here.
+/// The access rights of a peer to this directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// What it changes, changes here.
+    /// The peer receives all changes, and its own changes are accepted.
     ReadWrite,
-    /// It gets everything, and nothing that it wrote is taken.
+    /// The peer receives all changes, but its own changes are rejected.
     ReadOnly,
 }
 
-/// Each device has one, and another one for each time that it went on from a copy or a backup.
+/// Maximum number of rejected event chains per peer. An honest device has one chain, plus one for each restart from a copy or backup.
 const MOST_CHAINS: usize = 1000;
 
-/// Others are asked for what a peer was asked for, when it has said nothing for so long: it may be stopped.
+/// If a peer with open requests sends nothing for this time, it may be suspended, so the requests go to other peers.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A peer that is connected.
 #[derive(Default)]
 pub(super) struct Peer {
-    /// What goes first.
+    /// Short outgoing messages, which are sent before all others.
     pub(super) short: VecDeque<Message>,
-    /// What it has asked for, but for chunks.
+    /// The peer's unanswered requests for small contents and manifests.
     pub(super) questions: VecDeque<Question>,
     pub(super) parts: VecDeque<Part>,
-    /// Chunks that it has asked for: they go when nothing else does.
+    /// The peer's unanswered requests for chunks, which have the lowest priority.
     pub(super) chunks: VecDeque<(ContentId, u64, ChunkId, u32)>,
-    /// It has said what it knows, and gets what it lacks, and all news.
+    /// True once the peer has sent `Message::Known`. From then on, new batches are forwarded to the peer.
     pub(super) has_told: bool,
-    /// Small contents come without being asked for.
+    /// True while the peer is pushing small contents, so they need not be requested.
     pub(super) contents_follow: bool,
-    /// Contents that it has not got,
+    /// Contents that the peer cannot provide.
     lacks: BTreeSet<ContentId>,
-    /// and those that it should have sent by now.
+    /// Contents whose request to this peer timed out.
     late: BTreeSet<ContentId>,
-    /// Chains of events that it has and that are not taken here: what comes before each, and its end.
+    /// Chains of events from this peer that were rejected, each as (event before the chain, last event of the chain).
     pub(super) refused: Vec<(Option<EventId>, EventId)>,
-    /// Contents, and lists of their chunks, that it was asked for and has not sent.
+    /// Contents and manifests that were requested from the peer and have not arrived.
     owes: BTreeSet<ContentId>,
-    /// The same of chunks, with their lengths. They come in this order.
+    /// Chunks that were requested from the peer and have not arrived, with their lengths. The responses arrive in this order.
     owes_chunks: VecDeque<(ContentId, ChunkId, u64)>,
-    /// When it has said something last, or was asked something, owing nothing.
+    /// Start of the response timeout: the time of the peer's last message, or of the first open request if that is later.
     heard: Time,
-    /// What it has said to be on its disk when it had nothing left to do.
+    /// Digest from the peer's last `Message::Settled`.
     pub(super) settled: Option<EventId>,
-    /// It ignores the changes of this directory.
+    /// True if the peer treats this directory as read-only.
     pub(super) ignores_changes: bool,
-    /// What it was told last to be on this disk, and which version of the index that was.
+    /// Digest in the last `Message::Settled` sent to the peer, and the index version at that time.
     pub(super) told: Option<(EventId, u64)>,
 }
 
-/// Something to send, in order.
+/// An item in the ordered queue of data that is pushed to a peer.
 pub(super) enum Part {
     Batch {
         number: usize,
         contents: Vec<ContentId>,
         is_old: bool,
     },
-    /// A small content that nobody has asked for.
+    /// A small content that is sent without a request.
     Content(ContentId),
     Followed,
 }
 
-/// What a peer wants to have.
 #[derive(Clone, Copy)]
 pub(super) enum Question {
     Content(ContentId),
@@ -78,15 +76,15 @@ pub(super) enum Question {
 
 impl Peer {
     pub(super) fn say(&mut self, message: Message) {
-        // What is known now is told once, however often somebody wants to hear it.
+        // Only the newest `Known` message stays in the queue.
         if matches!(message, Message::Known(_)) {
             self.short.retain(|before| !matches!(before, Message::Known(_)));
-            self.refused.clear(); // it tells those again
+            self.refused.clear(); // the peer will resend these chains
         }
         self.short.push_back(message);
     }
 
-    /// Asks for a content or its list of chunks, unless it has not answered the same question yet.
+    /// Requests a content or its manifest, unless the same request is already in flight.
     pub(super) fn ask(&mut self, now: Time, content: ContentId, question: Message) {
         self.begin_to_wait(now);
         if self.owes.insert(content) {
@@ -94,7 +92,7 @@ impl Peer {
         }
     }
 
-    /// Asks for a chunk, the same way.
+    /// Requests a chunk, unless the same request is already in flight.
     pub(super) fn ask_chunk(&mut self, now: Time, content: ContentId, range: &Range<u64>, chunk: ChunkId) {
         self.begin_to_wait(now);
         let len = range.end - range.start;
@@ -104,7 +102,7 @@ impl Peer {
         }
     }
 
-    /// Bytes of chunks that are still to come.
+    /// Returns the total size of the chunks that were requested and have not arrived.
     pub(super) fn asked(&self) -> u64 {
         self.owes_chunks.iter().map(|(.., len)| len).sum()
     }
@@ -115,22 +113,23 @@ impl Peer {
         }
     }
 
-    /// It has said something.
+    /// Restarts the response timeout, because a message has arrived.
     pub(super) const fn hear(&mut self, now: Time) {
         self.heard = now;
     }
 
-    /// It has sent a content, or the list of its chunks.
+    /// Records that a requested content or manifest has arrived.
     pub(super) fn has_sent(&mut self, content: ContentId) {
         self.owes.remove(&content);
     }
 
-    /// It has sent a chunk. If that is another one than it was asked for, the disk has damaged its file: of this content.
+    /// Records that a chunk has arrived. If its hash differs from the request, the peer's file is damaged, and the id of that content is
+    /// returned.
     pub(super) fn has_sent_chunk(&mut self, chunk: ChunkId) -> Option<ContentId> {
         self.owes_chunks.pop_front().filter(|(_, asked, _)| *asked != chunk).map(|(content, ..)| content)
     }
 
-    /// It has not got a content, or a chunk of it.
+    /// Closes the request that the peer answered with `Message::Lacking`.
     pub(super) fn has_not(&mut self, content: ContentId) {
         if self.owes_chunks.front().is_some_and(|(of, ..)| *of == content) {
             self.owes_chunks.pop_front();
@@ -139,7 +138,7 @@ impl Peer {
         }
     }
 
-    /// It has said that it has not got it, or what it has is damaged.
+    /// Records that the peer lacks this content or has a damaged copy.
     pub(super) fn cannot_send(&mut self, content: ContentId) {
         self.lacks.insert(content);
     }
@@ -148,18 +147,18 @@ impl Peer {
         self.lacks.contains(content)
     }
 
-    /// Whether it is worth asking it for this.
+    /// Returns true unless an earlier request to this peer for the content failed or timed out.
     pub(super) fn may_send(&self, content: &ContentId) -> bool {
         !self.lacks.contains(content) && !self.late.contains(content)
     }
 
-    /// What it lacked a while ago, it may have by now.
+    /// Clears the failed requests, because the peer may have obtained those contents in the meantime.
     pub(super) fn may_have_more(&mut self) {
         self.lacks.clear();
         self.late.clear();
     }
 
-    /// Who has promised something, and has said nothing for so long, is not waited for any more. Whether there was such a thing.
+    /// Marks the open requests as timed out if the peer has sent nothing for `RESPONSE_TIMEOUT`. Returns true in that case.
     pub(super) fn gives_up_waiting(&mut self, now: Time) -> bool {
         let has_nothing_open = self.owes.is_empty() && self.owes_chunks.is_empty() && !self.contents_follow;
         let is_late = now >= self.heard + PATIENCE && !has_nothing_open;
@@ -170,7 +169,7 @@ impl Peer {
         is_late
     }
 
-    /// It has events that are not taken here. False: in more chains than anybody has.
+    /// Records a rejected batch of this peer. Returns false if the peer has exceeded `MAX_REJECTED_CHAINS`.
     pub(super) fn refuse(&mut self, before: Option<EventId>, end: EventId) -> bool {
         if let Some((_, last)) = self.refused.iter_mut().find(|(_, last)| before == Some(*last)) {
             *last = end;

@@ -1,7 +1,8 @@
-//! Combines a change of the permissions of a file with an edit of its content by another peer.
+//! Merges a permission change of a file with a concurrent edit by another peer.
 //!
-//! The tree treats both as changes of the same file, so one of them becomes a conflict copy. The peers that made these changes resolve this
-//! conflict with two events: the file gets the new content and the new permissions, and the copy is deleted.
+//! The tree treats the two changes as a conflict, so one of them becomes a conflict copy. The peers that made the changes resolve the
+//! conflict with two events. The first event gives the file the new content and the new permissions, and the second is a tombstone for the
+//! copy.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +10,8 @@ use super::shared::Shared;
 use crate::folder::FileSystem;
 use crate::merge::{Change, Entry, Event, RelPath};
 
-/// Returns the events for the conflicts that this peer has helped to cause. It must know all later changes of these files: otherwise, a combined
-/// event could bring a deleted file back.
+/// Returns the changes that resolve the permission conflicts involving this device. The history must contain all later changes of these
+/// files, or a merged event could resurrect a deleted file.
 pub(super) fn combine<F: FileSystem>(shared: &Shared<F>) -> Vec<Change> {
     let paths: BTreeSet<_> = shared.history.tree().conflicts().map(|(_, of)| of).collect();
     paths.into_iter().filter_map(|path| combine_at(shared, path)).flatten().collect()
@@ -36,7 +37,7 @@ fn combine_at<F: FileSystem>(shared: &Shared<F>, path: &RelPath) -> Option<[Chan
     Some([change(path, Some(combined)), change(copy, None)])
 }
 
-/// Returns the edited file with the permissions of the other event, if that event changed nothing else.
+/// Returns the edited file with the permissions from `other`, if `other` changed only the permissions.
 fn with_permissions<F: FileSystem>(shared: &Shared<F>, edit: &Event, other: &Event) -> Option<Entry> {
     let (Some(Entry::File { content, size, mode, mtime }), Some(after)) = (&edit.change.entry, &other.change.entry)
     else {
@@ -47,8 +48,8 @@ fn with_permissions<F: FileSystem>(shared: &Shared<F>, edit: &Event, other: &Eve
         let before = &event.change.entry;
         matches!(before, Some(before @ Entry::File { mode: old, .. }) if before.is_alike(after) && old == mode && old != new_mode)
     };
-    // The other peer may have saved the file several times. An event that replaces different contents has replaced only one of them: the
-    // others stay as conflict copies.
+    // Walk back through the history, because the editing peer may have saved several times. Stop at an event that replaces different
+    // contents, because it is based on only one of them, and the others must stay as conflict copies.
     let mut replaced = edit.change.replaces.clone();
     loop {
         let versions: Vec<_> = replaced.iter().filter_map(|id| shared.history.get(id)).collect();

@@ -1,4 +1,4 @@
-//! The user's changes become events: in the log, durable, and then on their way to the peers.
+//! Publishes local changes: appends them to the log as events, flushes the log, and queues the events for the peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -12,26 +12,27 @@ use crate::folder::{FileSystem, IgnoreRules, is_absent};
 use crate::merge::{Batch, Change, Entry, Node, OnDisk, RelPath};
 use netbelt_machines::mutant;
 
-/// So many changes are told without waiting for more.
+/// Once this many local changes are queued, they are published without waiting for the scan to finish.
 pub(super) const MANY: usize = 1000;
-/// The first change of a file is told at once; the next one after this, and then after twice as long each time, up to the longest.
+/// Minimum interval between two published changes of one file. While the file keeps changing, the interval doubles up to `MAX_INTERVAL`.
 const PACE: Duration = Duration::from_secs(1);
 const SLOWEST: Duration = Duration::from_secs(10);
 
-/// The changes that were found. The two halves of a rename are neighbours, so that they get into the same batch.
+/// Orders the changes so that the new path of a rename and the tombstone of its old path are adjacent and end up in the same batch.
 fn in_pairs(found: &BTreeMap<RelPath, Found>) -> Vec<(&RelPath, &Found)> {
     let is_gone = |path: &RelPath| found.get_key_value(path).filter(|(_, found)| found.entry.is_none());
     let source = |found: &Found| found.from.as_ref().and_then(is_gone);
     let sources: BTreeSet<_> = found.values().filter_map(source).map(|(path, _)| path).collect();
     let rest = found.iter().filter(|(path, _)| !sources.contains(path));
-    // A file may have come with several names, and gone with one.
+    // Several hard links can have the same old path, so emit each tombstone only once.
     let mut told = BTreeSet::new();
     let mut first = |found| source(found).filter(|(path, _)| told.insert(*path));
     rest.flat_map(|(path, found)| [Some((path, found)), first(found)]).flatten().collect()
 }
 
-/// Makes the changes durable before other peers learn of them. If a new file were missing after a power failure, it would seem to be deleted.
-/// If a rename were undone, the new name would seem to be deleted, and the other peers have deleted the old name already.
+/// Flushes the changed files and directories before their events are published. Otherwise, a new file that is lost in a power failure would
+/// appear deleted. A reverted rename would also lose the file, because the new name would appear deleted and the peers have already deleted
+/// the old name.
 fn sync_found<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, Found>) -> io::Result<()> {
     let is_new = |found: &Found| matches!(found.entry, Some(Entry::File { .. })) && found.from.is_none();
     let files: Vec<_> = found.iter().filter(|(_, found)| is_new(found)).map(|(path, _)| path).collect();
@@ -40,7 +41,7 @@ fn sync_found<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, Found
     if files.len() + directories.len() > ONE_BY_ONE {
         return shared.disk.sync_all();
     }
-    // A file that cannot be opened has changed again, and the next scan finds it.
+    // A file that cannot be opened has changed again, and the next scan will detect that change.
     for path in files {
         if let Ok(file) = shared.disk.open(path) {
             shared.disk.sync(&file)?;
@@ -59,24 +60,24 @@ fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &Found) -> C
     assert!(!path.is_private(), "{path} is not the user's");
     let tree = shared.history.tree();
     let replaces = match shared.index.get(path) {
-        // An index from a backup may know more than the log.
+        // An index from a backup may refer to events that the log lacks.
         Some(known) => {
             let base = known.is.base.iter().copied().filter(|id| shared.history.get(id).is_some());
-            // Other peers may have saved the same text, or changed its permissions, and the index may lack those events. An edit
-            // that replaces the text replaces all of them.
+            // Peers may have saved the same content or changed its permissions, in events that the index lacks. An edit replaces these
+            // events too.
             let is_alike = |node: &Node| found.entry.is_some() && node.entry.is_alike(&known.is.entry);
             let alike = tree.at(path).filter(|node| is_alike(node)).map(|_| tree.heads(path));
             let replaces: BTreeSet<_> = base.chain(alike.into_iter().flatten()).collect();
             replaces.into_iter().collect()
         }
-        None if tree.at(path).is_none() && !shared.recovery.are_apart.contains(path) => tree.heads(path), // it was deleted, and is there again
+        None if tree.at(path).is_none() && !shared.recovery.are_apart.contains(path) => tree.heads(path), // replaces tombstones
         None => Vec::new(),
     };
     let entry = with_new_permissions(shared, path, found);
     Change { path: path.clone(), entry, replaces, moved_from: found.from.clone(), forgets: false }
 }
 
-/// Returns what the user has saved. If a peer has changed the permissions of the same version, and the user has not, the peer's are taken.
+/// Returns the entry to publish. If only a peer changed the permissions of the edited version, the entry takes the peer's permissions.
 fn with_new_permissions<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &Found) -> Option<Entry> {
     let mut entry = found.entry.clone();
     let known = shared.index.get(path).map(|known| &known.is.entry);
@@ -91,13 +92,13 @@ fn with_new_permissions<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found
     entry
 }
 
-/// False when there is nothing to tell.
+/// Publishes the queued local changes. Returns false if there are none.
 pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool> {
     if shared.todo.found.is_empty() {
         return Ok(false);
     }
     let found = std::mem::take(&mut shared.todo.found);
-    // First the files: an event of a content that a power cut has taken would have everybody wait for it.
+    // Flush the files first. If a power failure destroyed published content, the peers would wait for it forever.
     if !mutant!("sync_told_before_durable") {
         sync_found(shared, &found)?;
     }
@@ -107,7 +108,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
         Ok(batches) => batches,
         Err(error) => {
             found.into_keys().for_each(|path| shared.trouble(path, &error));
-            shared.todo.install_at = shared.clock.now + PAUSE; // else it would be found at once, by who wants to replace it
+            shared.todo.install_at = shared.clock.now + PAUSE; // an install would rescan the paths at once
             return Ok(true);
         }
     };
@@ -123,7 +124,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
     Ok(true)
 }
 
-/// The disk has what the batch says. Gives the small contents that nobody else can have.
+/// Updates the index with a published batch. Returns the new small contents, which are pushed to the peers.
 fn note<F: FileSystem>(
     shared: &mut Shared<F>,
     batch: &Batch,
@@ -151,14 +152,14 @@ fn note<F: FileSystem>(
             let is_new = moved_from.is_none() && shared.index.with_content(*content).next().is_none();
             contents.extend((is_new && *size > 0 && *size <= crate::folder::WHOLE).then_some(*content));
         }
-        shared.deletes.confirmed.remove(path); // the next deletion is another one
-        // The disk gets the permissions of a peer later.
+        shared.deletes.confirmed.remove(path); // a later deletion needs a new confirmation
+        // If the event took a peer's permissions, they still have to be installed on the disk.
         let on_disk = found.entry.unwrap_or_else(|| entry.clone());
         if on_disk != *entry {
             shared.todo.wanted.insert(path.clone());
         }
         let is = OnDisk { entry: on_disk, base: vec![event.id] };
-        // A write changes a file under all of its names, but was found only under this one.
+        // A write changes all hard links of a file, so check the other links too.
         let names = found.stamp.into_iter().flat_map(|stamp| shared.index.with_inode(stamp.inode));
         let others: Vec<_> =
             names.filter(|other| *other != path && !moved_from.iter().any(|from| from == *other)).cloned().collect();

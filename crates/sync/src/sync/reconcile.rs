@@ -1,4 +1,4 @@
-//! Reconciliation: plans how the disk follows the tree, prepares the content, and lets the installer do one step after the other.
+//! Reconciles the disk with the tree: plans the steps, stages the content, and passes each step to the installer.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -14,31 +14,32 @@ use crate::folder::{FileSystem, WHOLE, is_absent};
 use crate::merge::{Entry, RelPath, Step, plan};
 use netbelt_machines::mutant;
 
-/// The number of steps without a break for other work. Tests use a small number, so that other work happens between the steps.
+/// Maximum number of install steps before other work can run. Tests use a small number to interleave the steps with other work.
 const STEPS: usize = if cfg!(test) { 3 } else { 1000 };
-/// A user notices a mistake within this time. Deletions by peers need no confirmation if the old versions stay at least as long.
+/// Time within which a user is expected to notice a mistake. If old versions are kept at least this long, deletions by peers need no
+/// confirmation.
 const SAFE_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
-/// Up to this number, new files are made durable one by one. For more files, one sync of the whole file system is faster.
+/// Maximum number of staged files that are flushed individually. For more files, flushing the whole file system is faster.
 const ONE_BY_ONE: usize = 16;
 
-/// Steps that lead to what the tree was when they were planned. Later changes of the tree are planned after these steps.
+/// The steps that make the disk match the tree as it was at planning time. Later changes of the tree go into the next plan.
 #[derive(Default)]
 pub(super) struct Planned {
     steps: VecDeque<Step>,
-    /// All paths of the plan. After the steps, the disk has there what the tree has, except at the paths in the next two sets.
+    /// All paths that the plan covers. After the last step, they match the tree, except for the paths in `incomplete` and `changed`.
     paths: BTreeSet<RelPath>,
-    /// Paths whose step could not be done.
+    /// Paths whose step could not be executed.
     left: BTreeSet<RelPath>,
-    /// Paths where the tree has changed since.
+    /// Paths that changed in the tree after planning.
     changed: BTreeSet<RelPath>,
-    /// The version of the index on which the steps are based. If another part has changed the index, the plan is outdated.
+    /// Index version on which the steps are based. The plan is stale if another part of the engine has changed the index.
     index: u64,
 }
 
 impl<F: FileSystem> Engine<F> {
-    /// Does the next steps. Returns false if there is nothing to do now.
+    /// Executes the next install steps. Returns false if no step is ready.
     pub(super) fn install_some(&mut self) -> io::Result<bool> {
-        // The engine must know what the disk has before it replaces anything.
+        // Finish scanning before replacing any file.
         if self.shared.clock.now < self.shared.todo.install_at
             || !self.shared.todo.listings.is_empty()
             || self.shared.recovers && !self.scanner.hashing.is_empty()
@@ -62,7 +63,7 @@ impl<F: FileSystem> Engine<F> {
             if let Step::Move { from, .. } = step
                 && !matches!(done, Ok(Done::Yes))
             {
-                self.planned.left.insert(from.clone()); // the next plan contains another step for it
+                self.planned.left.insert(from.clone()); // the next plan handles the source path
             }
             if !is_left && !self.has_ended(path, done) {
                 return Ok(true);
@@ -79,7 +80,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(true)
     }
 
-    /// Adds the paths where the tree has changed.
+    /// Queues the paths that have changed in the tree for install.
     fn want_changes(&mut self) {
         for path in self.shared.history.take_changed() {
             self.installer.heard.entry(path.clone()).or_insert(self.shared.clock.now);
@@ -93,9 +94,9 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
-    /// Records in the index which paths the steps are about to change. Returns false if this is not possible.
+    /// Records in the index which paths the steps are about to change. Returns false if the index cannot be written.
     fn begin(&mut self, steps: &[Step]) -> bool {
-        // These two steps change only the index or the attributes of a file.
+        // `Know` and `Touch` steps change only the index or the attributes of a file.
         let is_change = |step: &&Step| !matches!(step, Step::Know { .. } | Step::Touch { .. });
         let changing: BTreeSet<_> = steps.iter().filter(is_change).flat_map(paths_of).cloned().collect();
         if changing.is_empty() {
@@ -109,11 +110,11 @@ impl<F: FileSystem> Engine<F> {
             self.shared.todo.wanted.wait(&path);
         }
         self.planned = Planned::default();
-        self.shared.todo.install_at = self.shared.clock.now + PAUSE; // the files of a directory are planned again together with it
+        self.shared.todo.install_at = self.shared.clock.now + PAUSE; // avoid replanning the same paths at once
         false
     }
 
-    /// Records the result of a step. Returns false if the later steps of the plan may depend on something that is not true.
+    /// Records the result of a step. Returns false if the rest of the plan has become invalid.
     fn has_ended(&mut self, path: &RelPath, done: io::Result<Done>) -> bool {
         match done {
             Ok(Done::Yes) => {
@@ -122,7 +123,7 @@ impl<F: FileSystem> Engine<F> {
             }
             Ok(Done::Waits) => {
                 if !self.planned.changed.contains(path) {
-                    self.shared.todo.wanted.wait(path); // another step may bring the content
+                    self.shared.todo.wanted.wait(path); // another step may provide the content
                 }
                 self.planned.left.insert(path.clone());
             }
@@ -134,7 +135,7 @@ impl<F: FileSystem> Engine<F> {
                 let is_hopeless = self.shared.deletes.held.contains(&path)
                     || self.shared.troubles.get(&path).is_some_and(|trouble| !trouble.is_tried);
                 if self.shared.todo.looks.contains_key(&path) || is_hopeless {
-                    self.shared.todo.install_at = self.shared.clock.now + PAUSE; // the scanner looks at it when it is due
+                    self.shared.todo.install_at = self.shared.clock.now + PAUSE; // wait for the scheduled check
                 } else {
                     self.shared.look_again(path);
                 }
@@ -143,10 +144,11 @@ impl<F: FileSystem> Engine<F> {
             }
             Err(error) => {
                 if is_absent(&error) {
-                    // A parent directory is gone. Looks that are already due keep their time: otherwise, each attempt would postpone them.
+                    // A parent directory is missing, so check the ancestors. Keep checks that are already scheduled, or each attempt would
+                    // postpone them.
                     let gone = path.ancestors().filter(|at| !at.is_root() && !self.shared.todo.looks.contains_key(at));
                     gone.collect::<Vec<_>>().into_iter().for_each(|at| self.shared.look_again(at));
-                    self.shared.troubles.remove(path); // the pause begins again, because this is over soon
+                    self.shared.troubles.remove(path); // reset the backoff, because the error is temporary
                 }
                 self.shared.trouble(path.clone(), &error);
                 self.shared.todo.wanted.wait(path);
@@ -160,13 +162,13 @@ impl<F: FileSystem> Engine<F> {
         true
     }
 
-    /// Plans the next steps. Returns false if nothing can be done now.
+    /// Plans the next steps. Returns false if no path is ready.
     fn plan(&mut self) -> io::Result<bool> {
         if self.doubtful_deletes().is_none() {
-            self.shared.judge_held_again(); // no held file is left, so there is no question to the user
+            self.shared.judge_held_again(); // no held file is left, so no confirmation is needed
         }
         self.bring_directories_back();
-        // If a directory cannot be listed, other permissions may be the remedy.
+        // Allow permission changes on a directory that cannot be listed, because they may make it readable.
         let gets_permissions = |path: &RelPath| {
             let node = self.shared.history.tree().at(path);
             node.zip(self.shared.index.get(path)).is_some_and(|(node, known)| {
@@ -181,7 +183,7 @@ impl<F: FileSystem> Engine<F> {
                 && !self.scanner.is_hidden(path)
                 && (self.shared.troubles.get(path).is_none_or(|trouble| trouble.is_tried) || gets_permissions(path))
         };
-        // If a parent directory is missing, the engine must know what is at its path before it creates the directory.
+        // A missing parent directory can only be created after its path has been scanned.
         let has_directory = |path: &RelPath| {
             let is_there = |at: &RelPath| self.shared.index.get(at).is_some_and(|known| known.is.entry.is_directory());
             path.ancestors().take_while(|at| !at.is_root() && !is_there(at)).all(|at| is_free(&at))
@@ -197,7 +199,7 @@ impl<F: FileSystem> Engine<F> {
         if judge_removals(&mut self.shared, &steps) == Verdict::Hold {
             left.extend(steps.extract_if(.., |step| self.shared.deletes.held.contains(path_of(step))));
         }
-        // A file that would have moved to such a path needs another step.
+        // If a rename was dropped from the plan, its source path needs a new step.
         let moved = |step| if let Step::Move { from, .. } = step { Some(from) } else { None };
         let left = left.into_iter().filter_map(moved).collect();
         self.planned =
@@ -205,7 +207,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(true)
     }
 
-    /// If a peer adds a file below a directory whose deletion is held, the directory is created again for this file.
+    /// Recreates a directory whose deletion is held if a peer has added a file below it.
     fn bring_directories_back(&mut self) {
         let shared = &mut self.shared;
         if shared.deletes.held.is_empty() {
@@ -224,7 +226,7 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
-    /// Does a step, unless its content is not ready.
+    /// Executes a step, unless its content is not ready.
     fn carry_out(&mut self, step: &Step) -> io::Result<Done> {
         if let Step::Install { path, entry, instead_of, .. } = step
             && let Some(missing) = self.is_missing(path, entry, instead_of.as_ref())
@@ -236,24 +238,24 @@ impl<F: FileSystem> Engine<F> {
         done
     }
 
-    /// Returns why something cannot be installed at a path yet.
+    /// Returns the reason why the entry cannot be installed yet, or `None` if it is ready.
     fn is_missing(&self, path: &RelPath, entry: &Entry, instead_of: Option<&Entry>) -> Option<Done> {
         if let Some(Entry::File { content, .. }) = instead_of
             && (self.fetches.is_needed_elsewhere(&self.shared.history, path, *content) || self.restorer.seeks(*content))
         {
-            return Some(Done::Later); // another path copies the old content first
+            return Some(Done::Later); // another path must copy the old content first
         }
         let Entry::File { content, .. } = entry else { return None };
         if self.installer.staged.contains_key(path) {
             return None;
         }
-        // The content came with another file of this pass, or went to the store with another file.
+        // The content may have become available during this pass, in another installed file or in the store.
         let is_here = self.shared.index.with_content(*content).next().is_some()
             || !self.fetches.waits_for(*content) && !self.shared.troubles.contains_key(path);
         Some(if is_here { Done::Later } else { Done::Waits })
     }
 
-    /// Paths that wait for content can be installed when it is on this machine.
+    /// Wakes the paths that wait for content that has become available locally.
     pub(super) fn report_available(&mut self) {
         for available in std::mem::take(&mut self.installer.available) {
             match available {
@@ -266,7 +268,7 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
-    /// Writes the content of new files to temporary files, and makes them durable together. Content that is not here is requested from peers.
+    /// Writes the content of new files to temporary files, and flushes them together. Missing content is requested from peers.
     fn stage(&mut self, steps: &[Step]) -> io::Result<()> {
         let stale =
             self.installer.staged.iter().filter(|(path, staged)| !self.shared.lacks_content(path, staged.content));
@@ -279,7 +281,7 @@ impl<F: FileSystem> Engine<F> {
             self.unstage(path);
             let other = if *size > WHOLE { self.installer.staged_with(*content).cloned() } else { None };
             let is_staged = other.as_ref().is_some_and(|other| steps.iter().any(|step| path_of(step) == other));
-            // The other path may never be installed, for example because the disk ignores case. So this path gets its content.
+            // Take over the staged file of the other path, because that path may never be installed, for example after a case conflict.
             if let Some(other) = other.filter(|_| !is_staged) {
                 self.fetches.wait_for(path, *content);
                 self.unstage(&other);
@@ -308,7 +310,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(())
     }
 
-    /// Removes a temporary file that its path does not need any more, unless another path waits for the same content.
+    /// Discards the staged file of a path, or passes it on if another path waits for the same content.
     fn unstage(&mut self, path: &RelPath) {
         let Some(Staged { temp, content, .. }) = self.installer.staged.remove(path) else { return };
         if !self.fetches.hand_over(&mut self.shared, content, &temp) {
@@ -317,8 +319,8 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
-/// Asks the guard whether the files that peers have deleted may be deleted here. If the old versions stay for a while, nothing is lost, and the
-/// user has confirmed a mass deletion where it happened. Deletions that an earlier run has held stay held.
+/// Decides whether deletions by peers may be applied locally. They need no confirmation if the old versions are kept long enough, because
+/// the user already confirmed them on the deleting peer. Deletions that an earlier run held remain held.
 fn judge_removals<F: FileSystem>(shared: &mut Shared<F>, steps: &[Step]) -> Verdict {
     let removes =
         steps.iter().filter_map(|step| if let Step::Remove { path, was } = step { Some((path, was)) } else { None });
@@ -344,7 +346,7 @@ fn judge_removals<F: FileSystem>(shared: &mut Shared<F>, steps: &[Step]) -> Verd
     verdict
 }
 
-/// Returns true if the step must not be done: the path is ignored here, or its deletion is held.
+/// Returns true if the step must be skipped, because the path is ignored locally or its deletion is held.
 fn is_left_alone<F: FileSystem>(shared: &Shared<F>, step: &Step) -> bool {
     let entry = match step {
         Step::Know { .. } => return false,
@@ -355,7 +357,7 @@ fn is_left_alone<F: FileSystem>(shared: &Shared<F>, step: &Step) -> bool {
     shared.deletes.held.contains(path) || shared.rules.is_ignored(path, entry.is_directory())
 }
 
-/// The paths that a step changes.
+/// Returns the paths that a step changes.
 fn paths_of(step: &Step) -> impl Iterator<Item = &RelPath> {
     let from = if let Step::Move { from, .. } = step { Some(from) } else { None };
     [path_of(step)].into_iter().chain(from)

@@ -1,4 +1,4 @@
-//! After a life that ended in the middle: what the disk has may be older than what is known, or than what the user has seen.
+//! Recovers from a crash, after which the disk, the index and the log may disagree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -10,8 +10,8 @@ use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
 use crate::merge::{Change, Entry, Event, OnDisk, RelPath};
 use netbelt_machines::mutant;
 
-/// What a life that ended in the middle had taken out of the tree. The log knows it, or else it is a change that nobody has seen: it comes
-/// back under another name.
+/// Rescues a file that the crashed run had moved aside. Content that the log knows moves to the store. Any other content is an unpublished
+/// local change, and is renamed to `rescued-N`.
 fn rescue<F: FileSystem>(shared: &mut Shared<F>, aside: &RelPath) -> io::Result<()> {
     let Stat { size, mtime, .. } = shared.disk.stat(aside)?;
     if let Some(manifest) = shared.read_manifest(aside, size)?
@@ -34,7 +34,7 @@ fn rescue<F: FileSystem>(shared: &mut Shared<F>, aside: &RelPath) -> io::Result<
     Ok(())
 }
 
-/// What the last life was about to install goes, but for large contents that are there in part: they are gone on with.
+/// Cleans up the temporary files of the previous run. Partial downloads that are still needed are kept, so that they can resume.
 pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<()> {
     let directory = RelPath::private("tmp");
     for (name, stat) in shared.disk.list(&directory)? {
@@ -58,7 +58,7 @@ pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<(
     Ok(())
 }
 
-/// What the last life did and had not noted.
+/// Updates the index with the changes that the crashed run made but did not record.
 pub(super) fn remember<F: FileSystem>(shared: &mut Shared<F>) {
     if shared.lost_power {
         shared.recovery.old_paths = shared.history.paths().into_iter().map(|path| (path, Vec::new())).collect();
@@ -66,7 +66,7 @@ pub(super) fn remember<F: FileSystem>(shared: &mut Shared<F>) {
     remember_own_events(shared);
     let (begun, mut placed) = (shared.index.begun.clone(), std::mem::take(&mut shared.index.placed));
     if shared.lost_power {
-        placed.clear(); // the file may be newer than what it says of the disk
+        placed.clear(); // the index file may be ahead of the disk
     }
     for path in &begun {
         let new = placed.get(path);
@@ -77,33 +77,33 @@ pub(super) fn remember<F: FileSystem>(shared: &mut Shared<F>) {
             let is_taken = !is_there
                 && (is_kept(shared, path, &known).unwrap_or(true) || is_moved(shared, path, &known, &begun, &placed));
             if !is_taken || mutant!("sync_trusts_the_index_after_a_kill") {
-                // The peer did not replace this text, or the user had changed it just before. In the second case the user has
-                // seen both texts.
+                // Either the engine did not replace this file, or the user changed it just before the install. In the second case, the user
+                // has seen both versions.
                 let seen = new.into_iter().flat_map(|new| &new.is.base);
                 let base: BTreeSet<_> = known.is.base.iter().chain(seen).copied().collect();
                 let is = OnDisk { base: base.into_iter().collect(), ..known.is };
                 shared.index.put(path.clone(), Known { is, ..known });
                 continue;
             }
-            // The peer has taken it away. Whatever the user has done there since, he has not done it to that.
+            // The engine moved this version away, so later local changes at the path are not based on it.
             shared.index.take_away(path);
             shared.index.record_origin(&shared.history, path, &known);
             shared.todo.wanted.insert(path.clone());
-            // No listing tells what is gone from a directory that is not known.
+            // Check the paths explicitly, because a listing cannot detect deletions in a directory that is not indexed.
             shared.with_all_below(path).into_iter().for_each(|below| shared.look_again(below));
         }
         if let Some(new) = new {
-            // The user has seen what got its place there. So a text that is there now replaces it.
+            // The install completed and the user could see it, so a later local change replaces the installed version.
             shared.index.put(path.clone(), new.clone());
             shared.todo.wanted.insert(path.clone());
-            shared.look_again(path.clone()); // no listing tells that it is gone if its directory is not known
+            shared.look_again(path.clone()); // a listing misses deletions in an unindexed directory
             continue;
         }
         shared.recovery.old_paths.entry(path.clone()).or_insert(base);
     }
 }
 
-/// What this device has told was on its disk then, or was not there any more.
+/// Applies this device's latest events to the index, because they describe the state of the disk when they were published.
 fn remember_own_events<F: FileSystem>(shared: &mut Shared<F>) {
     let noted = shared.index.noted.map_or(usize::MAX, |noted| usize::try_from(noted).unwrap_or(usize::MAX));
     let own: Vec<_> = shared.history.events_from(noted).filter(|event| event.author == shared.author).collect();
@@ -113,15 +113,15 @@ fn remember_own_events<F: FileSystem>(shared: &mut Shared<F>) {
         }
         shared.todo.wanted.insert(path.clone());
         shared.index.begun.remove(&path);
-        let Some(entry) = entry else { continue }; // if something is there again, it is new
+        let Some(entry) = entry else { continue }; // after a tombstone, any file at the path is new
         let is = OnDisk { entry, base: vec![id] };
         shared.index.put(path.clone(), Known { is, stamp: None, is_fresh: true, is_unsure: true, is_held: false });
-        shared.look_again(path); // no listing tells that it is gone if its directory is not known
+        shared.look_again(path); // a listing misses deletions in an unindexed directory
     }
 }
 
-/// Whether what was at a path is in the store: then it was the peer that took it away. Of a large content, that has only what its successors
-/// lack.
+/// Returns true if the indexed version is in the store, which shows that the engine replaced or deleted the file. For a large file, the
+/// store holds only the chunks that the newer versions lack.
 fn is_kept<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &Known) -> io::Result<bool> {
     let Entry::File { content, size, .. } = known.is.entry else { return Ok(true) };
     let is_whole = shared.store.has_content(&shared.disk, content)?;
@@ -133,7 +133,7 @@ fn is_kept<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &Known) -> 
     for event in shared.history.events_of(path) {
         let Some(Entry::File { content: newer, size, .. }) = event.change.entry else { continue };
         if newer != content && size > WHOLE && !seen.contains(&event.id) {
-            // Without a manifest, this content was never here, and so replaced nothing.
+            // A content without a local manifest was never installed, so it replaced nothing.
             let newer = shared.store.manifest(&shared.disk, newer)?;
             living.extend(newer.into_iter().flat_map(|newer| newer.chunks).map(|(chunk, _)| chunk));
         }
@@ -142,7 +142,7 @@ fn is_kept<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &Known) -> 
     gone.try_fold(true, |is_kept, (chunk, _)| Ok(is_kept && shared.store.has_chunk(&shared.disk, *chunk)?))
 }
 
-/// Whether what was at a path is at another one of these: the peer has moved it.
+/// Returns true if the engine moved the indexed file to another path in `begun`.
 fn is_moved<F: FileSystem>(
     shared: &mut Shared<F>,
     path: &RelPath,

@@ -1,7 +1,7 @@
-//! Old versions come back.
+//! Restores old versions of files, and publishes late writes to replaced files.
 //!
-//! That a path has again what it had is an event like any other, which the disk follows, here and elsewhere. So it is told only once the content is
-//! here: in the store, or fetched from a peer that has kept it.
+//! A restore is an ordinary event that all peers install. It is therefore published only after the content is available locally, either in
+//! the store or fetched from a peer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,27 +11,26 @@ use super::{Engine, Notice};
 use crate::folder::{FileSystem, Manifest, Stat};
 use crate::merge::{Change, ContentId, Entry, EventId, OnDisk, RelPath};
 
-/// The number of old contents that are checked for late writes before other work gets its turn.
+/// Maximum number of old contents that are checked for late writes before other work can run.
 const LATE: usize = 100;
 
-/// Something that is to be restored.
+/// The state of a restore in progress.
 pub(super) enum Restore {
-    /// Its content is looked for.
+    /// The restore is waiting for its content.
     Sought(Entry),
-    /// There is an event for it, and the disk has to follow.
+    /// The event is published, and the install is pending.
     Told,
-    /// Only the store is to have it.
+    /// The content is only fetched into the store, without changing a file.
     Wanted(Entry),
 }
 
-/// Old versions that are to come back, and old files that a program has still written.
 #[derive(Default)]
 pub(super) struct Restorer {
     pub(super) restores: BTreeMap<RelPath, Restore>,
 }
 
 impl Restorer {
-    /// Contents that something is to have again.
+    /// Returns the contents that pending restores need.
     pub(super) fn sought(&self) -> BTreeSet<ContentId> {
         let content = |restore: &Restore| match restore {
             Restore::Sought(Entry::File { content, .. }) | Restore::Wanted(Entry::File { content, .. }) => {
@@ -42,7 +41,7 @@ impl Restorer {
         self.restores.values().filter_map(content).collect()
     }
 
-    /// Whether something is to have this content again.
+    /// Returns true if a pending restore needs this content.
     pub(super) fn seeks(&self, content: ContentId) -> bool {
         let is_it = |entry: &Entry| matches!(entry, Entry::File { content: other, .. } if *other == content);
         self.restores
@@ -52,13 +51,13 @@ impl Restorer {
 }
 
 impl<F: FileSystem> Engine<F> {
-    /// Lets a path have what it had once. How it ends is told as [`Notice::Restored`] or [`Notice::NotRestored`].
+    /// Starts restoring `path` to the old version `entry`. The result is reported as [`Notice::Restored`] or [`Notice::NotRestored`].
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Returns disk errors.
     pub fn restore(&mut self, path: RelPath, entry: Entry) -> io::Result<()> {
         if self.is_held_back(&path) {
-            // That it is gone was not meant, and is not told.
+            // The deletion was a mistake, so cancel it without publishing a tombstone.
             self.shared.deletes.held.remove(&path);
             self.shared.index.remove(&path);
             self.shared.todo.wanted.insert(path.clone());
@@ -73,10 +72,11 @@ impl<F: FileSystem> Engine<F> {
         Ok(())
     }
 
-    /// What a path is to have, if its file seems to have that and has not: the disk has damaged it, and that is nobody's change.
+    /// Checks a file for silent corruption, where the metadata is unchanged but the hash differs. Returns the correct entry if the file is
+    /// corrupt. Corruption is not published as a change.
     ///
     /// # Errors
-    /// When the store fails.
+    /// Fails if the store cannot be written.
     pub fn find_damage(&mut self, path: &RelPath) -> io::Result<Option<Entry>> {
         let Some(known) = self.shared.as_known(path).ok().flatten() else { return Ok(None) };
         let Entry::File { content, size, mode, mtime } = known.is.entry else { return Ok(None) };
@@ -91,7 +91,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(self.shared.history.tree().at(path).map(|node| node.entry.clone()))
     }
 
-    /// What is gone at a path and below it, and is not told because so much is gone: with what was there.
+    /// Returns the locally deleted paths at or below `path` that are held as part of a mass deletion, with their last entries.
     pub fn held_back(&self, path: &RelPath) -> Vec<(RelPath, Entry)> {
         let is_there = |held: &RelPath| held == path || held.ancestors().any(|at| at == *path);
         let held = self.shared.deletes.held.iter().filter(|held| is_there(held) && self.is_held_back(held));
@@ -104,13 +104,13 @@ impl<F: FileSystem> Engine<F> {
             && matches!(self.shared.disk.find(path), Ok(None))
     }
 
-    /// Lets the store have an old content, if a peer has kept it. How it ends is told as [`Notice::Brought`].
+    /// Starts fetching an old content from a peer into the store. The result is reported as [`Notice::Brought`].
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Returns disk errors.
     pub fn bring(&mut self, content: ContentId, size: u64) -> io::Result<()> {
         let entry = Entry::File { content, size, mode: 0o600, mtime: self.shared.clock.wall };
-        let path = RelPath::private(&format!("brought/{content}")); // which nothing ever has
+        let path = RelPath::private(&format!("brought/{content}")); // a placeholder that never exists on the disk
         if !self.shared.is_here(content, size)? {
             self.fetches.look_for(&mut self.shared, &path, &entry)?;
         }
@@ -118,13 +118,13 @@ impl<F: FileSystem> Engine<F> {
         Ok(())
     }
 
-    /// Somebody has written what was replaced or deleted under his hand, and has closed it: what is kept as this content.
+    /// Notifies the engine that a program wrote and closed a replaced or deleted file, which the store holds as `content`.
     pub fn touch_old(&mut self, content: ContentId) {
         self.shared.late.written.insert(content);
     }
 
-    /// Publishes writes to replaced and deleted files as changes of the version that the program had open, as if another device had made them.
-    /// Returns false if there are none.
+    /// Publishes writes to files that were already replaced or deleted. Each write becomes a change of the version that the program had
+    /// open, as if another device had made it. Returns false if there are no such writes.
     pub(super) fn tell_late_changes(&mut self) -> io::Result<bool> {
         let mut some = std::mem::take(&mut self.shared.late.written);
         if let Some(next) = some.iter().nth(LATE).copied() {
@@ -134,7 +134,7 @@ impl<F: FileSystem> Engine<F> {
         for old in some {
             let mut written = Vec::new();
             if let Err(error) = self.shared.store.rename_written(&self.shared.disk, old, &mut written) {
-                self.shared.late.written.insert(old); // there may be room later
+                self.shared.late.written.insert(old); // retry when space may be available
                 self.shared.trouble(RelPath::private("chunks"), &error);
             }
             let changes = written.into_iter().filter_map(|(manifest, stat)| self.late_change(old, &manifest, &stat));
@@ -153,11 +153,11 @@ impl<F: FileSystem> Engine<F> {
         Ok(true)
     }
 
-    /// The change that a program has made to a file that had the content `old`.
+    /// Builds the change for a late write to a replaced file whose content was `old`.
     fn late_change(&self, old: ContentId, manifest: &Manifest, stat: &Stat) -> Option<Change> {
         let history = &self.shared.history;
         let has_old = |entry: &Entry| matches!(entry, Entry::File { content, .. } if *content == old);
-        // Without an origin, the best guess is the latest event with this content whose file was replaced.
+        // Without an `Origin` record, guess the latest event that has this content and whose file was replaced.
         let by_content = || {
             let is_replaced =
                 |path: &RelPath| !self.shared.index.get(path).is_some_and(|known| has_old(&known.is.entry));
@@ -172,7 +172,7 @@ impl<F: FileSystem> Engine<F> {
         Some(Change { path, entry: Some(entry), replaces: vec![id], moved_from: None, forgets: false })
     }
 
-    /// False when there is nothing that can be done now.
+    /// Advances the pending restores. Returns true if it tried to publish events.
     pub(super) fn restore_some(&mut self) -> io::Result<bool> {
         let (mut found, mut brought, mut ended) = (Vec::new(), Vec::new(), Vec::new());
         for (path, restore) in &self.restorer.restores {
@@ -228,7 +228,7 @@ impl<F: FileSystem> Engine<F> {
                 Some(why) => Notice::NotRestored { path, why },
             });
         }
-        // What the tree has is to be on the disk anyway.
+        // If the tree already has the requested version, install it without a new event.
         let has_it = |(path, entry): &mut (RelPath, Entry)| {
             self.shared.history.tree().at(path).is_some_and(|node| node.entry == *entry)
         };

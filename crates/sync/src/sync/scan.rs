@@ -1,10 +1,11 @@
-//! Finds the changes that the user has made on the disk.
+//! Scans the disk for local changes.
 //!
-//! - After a file was read, its time stamp is checked. If the file has changed meanwhile, it is read again later. An open file is read after
-//!   its writer has closed it, so that other peers never get half of a change.
-//! - A file counts as deleted if it is missing for a while and a listing of its directory does not contain it: editors save by renaming, and a
-//!   directory that cannot be read may still contain the file. A file that was only renamed is not read again.
-//! - After a crash, files that sync-peer itself had written do not count as changes of the user.
+//! - A file's timestamps are checked after each read. If the file changed during the read, it is read again later. An open file is read
+//!   after its writer has closed it, so that peers never receive a partial change.
+//! - A file counts as deleted only if it stays missing for a while and is absent from a listing of its directory. Editors save by renaming,
+//!   and an unreadable directory may still contain the file.
+//! - A file that was only renamed is not read again.
+//! - After a crash, files that sync-peer itself wrote do not count as local changes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -19,27 +20,27 @@ use crate::merge::{Entry, OnDisk, PRIVATE, RelPath, WallTime};
 use netbelt_machines::mutant;
 use netbelt_machines::protocol::Time;
 
-/// The message for a directory whose file system was unmounted, or over which another one is mounted.
+/// Error message for a directory whose file system was unmounted or hidden by another mount.
 const NO_DISK: &str = "it is on another file system than before, and its files are missing, so it is not synchronised until they are \
                                  back. To delete them everywhere, remove the directory";
-/// As long as more files disappear, all of them are judged together, but only for this time.
+/// Maximum time to wait for more files to disappear, so that related deletions are evaluated together.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// The same if so many files are gone that this may become a mass deletion.
+/// Replaces `DELETE_WINDOW` once `MANY_MISSING` files are missing, because a mass deletion may be in progress.
 const LONG_PATIENCE: Duration = Duration::from_secs(60);
 const MANY: usize = 10;
-/// It is waited for so long at the most: some never rest.
+/// Maximum time to wait for a program to finish writing a file, because some programs never stop.
 const LONGEST: Duration = Duration::from_secs(10);
-/// Within this time the system tells what was renamed.
+/// Time within which the watcher is expected to report a rename.
 pub(super) const TOLD: Duration = Duration::from_secs(1);
-/// A file system may give two writes in a row the same time.
+/// Two writes within this time may get the same timestamp from the file system.
 const SAME_TIME: Duration = Duration::from_secs(2);
-/// Files of up to this size are read at once; others piece by piece, between other work.
+/// Files up to this size are hashed in one step. Larger files are hashed incrementally, between other work.
 const SMALL: u64 = 1 << 20;
 const PIECE: usize = 4 << 20;
-/// The number of paths that are checked before other work gets its turn.
+/// Maximum number of paths that are checked before other work can run.
 const PATHS: usize = 256;
 
-/// A large file that is being read.
+/// A large file that is being hashed.
 pub(super) struct Hashing<F: FileSystem> {
     path: RelPath,
     file: F::File,
@@ -48,12 +49,11 @@ pub(super) struct Hashing<F: FileSystem> {
     look: Look,
 }
 
-/// What the scanner remembers between two pieces of work.
 pub(super) struct Scanner<F: FileSystem> {
-    /// Directories that cannot be listed, so the files in them are unknown.
+    /// Directories that cannot be listed, so their contents are unknown.
     pub(super) unlisted: BTreeSet<RelPath>,
     pub(super) hashing: VecDeque<Hashing<F>>,
-    /// Paths that have disappeared, and since when there are such paths.
+    /// Missing paths that are not treated as deleted yet.
     pub(super) gone: BTreeSet<RelPath>,
     gone_since: Option<Time>,
 }
@@ -72,18 +72,18 @@ impl<F: FileSystem> Hashing<F> {
 }
 
 impl<F: FileSystem> Scanner<F> {
-    /// Whether it is a directory that could not be listed, or one of them is in it: then it cannot be removed either.
+    /// Returns true if the path is, or contains, a directory that could not be listed. Such a path cannot be removed.
     pub(super) fn hides(&self, path: &RelPath) -> bool {
         self.unlisted.range(path..).next().is_some_and(|at| at == path || at.is_below(path))
     }
 
-    /// Whether nobody knows what is there now, for its directory could not be listed.
+    /// Returns true if the path is below a directory that could not be listed, so its state is unknown.
     pub(super) fn is_hidden(&self, path: &RelPath) -> bool {
         !self.unlisted.is_empty() && path.ancestors().any(|at| self.unlisted.contains(&at))
     }
 
-    /// Returns the previous path of a renamed file, what it had there, and whether that is certain. Otherwise the file must be read: it was read
-    /// right after its last change, and another change may have the same time.
+    /// Detects a rename by inode. Returns the old path, the entry, and whether the content is certainly unchanged. The content is uncertain
+    /// if the file was indexed so soon after a write that a second write could have the same timestamp.
     fn moved_here(&self, shared: &Shared<F>, path: &RelPath, stamp: &Stamp) -> Option<(RelPath, Entry, bool)> {
         shared.index.with_inode(stamp.inode).filter(|from| *from != path).find_map(|from| {
             let known = shared.index.get(from)?;
@@ -94,7 +94,7 @@ impl<F: FileSystem> Scanner<F> {
         })
     }
 
-    /// Publishes a rename as one change. Otherwise, peers would delete the file at one path and fetch it for the other.
+    /// Records a rename as one change. Otherwise, peers would delete the file at the old path and fetch it again for the new path.
     fn judge_moved(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: Entry, stamp: Stamp, from: RelPath) {
         if shared.index.get(&from).is_some() {
             self.gone.remove(&from);
@@ -104,7 +104,7 @@ impl<F: FileSystem> Scanner<F> {
         self.judge(shared, path, entry, stamp, Some(from));
     }
 
-    /// Records that the entry on the disk is not a change of the user. If the tree contains another entry, the disk gets that one.
+    /// Indexes an entry without publishing it, because it is not a local change. The path is then reconciled with the tree.
     fn have_seen(&mut self, shared: &mut Shared<F>, path: &RelPath, is: OnDisk, stamp: Stamp, is_fresh: bool) {
         if !is.entry.is_directory() {
             for below in shared.with_all_below(path).split_off(1) {
@@ -116,7 +116,7 @@ impl<F: FileSystem> Scanner<F> {
         shared.todo.wanted.insert(path.clone());
     }
 
-    /// Removes the problem of a path that can be read. If an entry waits to be installed there, the next attempt is made at once.
+    /// Clears the error of a readable path. If an install is pending at the path, retries the install immediately instead.
     fn untrouble(&mut self, shared: &mut Shared<F>, path: &RelPath) {
         if !shared.todo.wanted.contains(path) {
             shared.troubles.remove(path);
@@ -136,7 +136,7 @@ impl<F: FileSystem> Scanner<F> {
                 shared.todo.looks.insert(directory.clone(), look);
                 return Ok(());
             }
-            // The content of the directory is unknown, so none of its files count as deleted.
+            // The contents of the directory are unknown, so none of its files count as deleted.
             Err(error) => {
                 self.unlisted.insert(directory.clone());
                 shared.trouble(directory.clone(), &error);
@@ -146,7 +146,7 @@ impl<F: FileSystem> Scanner<F> {
         if directory.is_root() && names.iter().all(|(name, _)| **name != *PRIVATE) {
             return Err(no_home());
         }
-        // Other peers must learn of the directory before its files. A file of the same name may have been here before.
+        // Publish the directory before its files. The directory may have replaced a file of the same name.
         let is_directory = |entry: Option<&Entry>| entry.is_some_and(Entry::is_directory);
         if !directory.is_root()
             && !is_directory(shared.index.get(directory).map(|known| &known.is.entry))
@@ -171,7 +171,7 @@ impl<F: FileSystem> Scanner<F> {
                     if stat.kind == Kind::Directory && !shared.rules.is_ignored(&path, true) {
                         shared.todo.listings.insert(path.clone());
                     }
-                    // If the path already waits for its writer, a check here would start this wait again with each listing.
+                    // Skip a path that is waiting for its writer, because each listing would otherwise restart the wait.
                     if shared.todo.looks.get(&path).is_none_or(|look| look.patience.is_none()) {
                         self.see(shared, &path, stat, look)?;
                     }
@@ -195,13 +195,13 @@ impl<F: FileSystem> Scanner<F> {
         Ok(())
     }
 
-    /// Something is there.
+    /// Checks a path that exists on the disk.
     fn see(&mut self, shared: &mut Shared<F>, path: &RelPath, stat: &Stat, look: Look) -> io::Result<()> {
         let is_directory = stat.kind == Kind::Directory;
         if !path.is_root() && shared.rules.is_ignored(path, is_directory) || self.is_hidden(path) {
             return Ok(());
         }
-        // It may be the first thing that is seen of another file system.
+        // A changed device number may be the first sign that the parent directory was unmounted.
         if let Some(parent) = path.parent()
             && shared.index.get(&parent).and_then(|known| known.stamp).is_some_and(|known| known.device != stat.device)
             && shared.lacks_disk(&parent)
@@ -210,12 +210,12 @@ impl<F: FileSystem> Scanner<F> {
             return Ok(());
         }
         if shared.deletes.held.remove(path) {
-            shared.todo.wanted.insert(path.clone()); // others have deleted it: it is judged anew
+            shared.todo.wanted.insert(path.clone()); // re-evaluate a deletion by a peer
         }
         if let Some(known) = shared.index.get(path).filter(|known| known.is_held).cloned()
             && shared.history.tree().at(path).is_some()
         {
-            shared.index.put(path.clone(), Known { is_held: false, ..known }); // it is there again
+            shared.index.put(path.clone(), Known { is_held: false, ..known }); // the file has reappeared
             shared.deletes.confirmed.remove(path);
         }
         if !is_directory {
@@ -225,7 +225,7 @@ impl<F: FileSystem> Scanner<F> {
             return Ok(());
         }
         if is_directory && shared.troubles.contains_key(path) {
-            shared.todo.listings.insert(path.clone()); // which finds out whether it is over
+            shared.todo.listings.insert(path.clone()); // a successful listing clears the error
         }
         let stamp = Stamp::of(stat);
         let known = shared.index.get(path);
@@ -244,7 +244,7 @@ impl<F: FileSystem> Scanner<F> {
                 Err(error) if is_absent(&error) => shared.todo.looks.extend([(path.clone(), look)]),
                 Err(error) => shared.trouble(path.clone(), &error),
             },
-            Kind::Directory if shared.lacks_disk(path) => drop(shared.todo.listings.insert(path.clone())), // which says so
+            Kind::Directory if shared.lacks_disk(path) => drop(shared.todo.listings.insert(path.clone())), // the listing reports the error
             Kind::Directory => {
                 if !known.is_some_and(|known| known.is.entry.is_directory()) {
                     shared.todo.listings.insert(path.clone());
@@ -284,12 +284,12 @@ impl<F: FileSystem> Scanner<F> {
             return Ok(());
         }
         if self.hashing.iter().any(|hashing| hashing.path == *path) {
-            return Ok(()); // who reads it looks again at the end
+            return Ok(()); // `finish_hashing` detects further changes
         }
         let file = match shared.disk.open(path) {
             Ok(file) => file,
             Err(error) if is_absent(&error) || error.kind() == io::ErrorKind::InvalidInput => {
-                shared.todo.looks.insert(path.clone(), look); // it is something else by now
+                shared.todo.looks.insert(path.clone(), look); // the path was removed or changed its type
                 return Ok(());
             }
             Err(error) => {
@@ -320,7 +320,8 @@ impl<F: FileSystem> Scanner<F> {
         self.have_read(shared, hashing)
     }
 
-    /// What this is: what was there, what the tree says, what the last life was about to do, or a change of the user's.
+    /// Classifies a scanned entry as unchanged, equal to the tree, left over from a crash, or a local change. Only local changes are
+    /// published.
     fn judge(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: Entry, stamp: Stamp, from: Option<RelPath>) {
         if !entry.is_directory() {
             self.untrouble(shared, path);
@@ -336,7 +337,7 @@ impl<F: FileSystem> Scanner<F> {
                 before.mode != stamp.mode && !matches!(entry, Entry::Symlink { .. })
                     || before.mtime != stamp.mtime && matches!(entry, Entry::File { .. })
             });
-            // Where another content is on its way, permissions and time come with it.
+            // If different content is about to be installed, do not publish the attributes, because the install overwrites them.
             if !is_touched || wanted.is_none_or(|wanted| !wanted.is_alike(&entry)) {
                 let is = OnDisk { entry: if is_touched { entry } else { known.is.entry.clone() }, ..known.is.clone() };
                 shared.index.put(
@@ -345,16 +346,17 @@ impl<F: FileSystem> Scanner<F> {
                 );
                 return;
             }
-            // A power cut may have lost them. Or they are as they are to be: somebody else has done the same, or the last life did it.
+            // During recovery, new attributes are not a local change if a power failure may have reverted them, or if they already match
+            // the tree.
             if shared.recovers && (shared.lost_power || wanted == Some(&entry)) {
                 let is = OnDisk { entry, base: known.is.base.clone() };
                 self.have_seen(shared, path, is, stamp, is_fresh);
                 return;
             }
         } else if !shared.may_have_lost() && known.as_ref().is_some_and(|known| shared.stands_beside(known)) {
-            // The user has replaced what he had. It would come back as a conflict copy if nobody told of that.
+            // The user replaced a version that is still in the tree. Publish the change, or that version would return as a conflict copy.
         } else if wanted.is_some_and(|wanted| wanted.is_alike(&entry)) {
-            // Another peer has made the same change, or sync-peer wrote this entry and crashed before it recorded that.
+            // Another peer made the same change, or sync-peer installed this entry and crashed before updating the index.
             let is = OnDisk { entry, base: tree.heads(path) };
             self.have_seen(shared, path, is, stamp, is_fresh);
             return;
@@ -373,7 +375,8 @@ impl<F: FileSystem> Scanner<F> {
         }
         let is_apart = shared.may_have_lost();
         if !entry.is_directory() {
-            // A file has replaced a directory, so everything below the directory is gone. Or the user never had these files.
+            // If a file replaced a directory, the paths below it were deleted. After a power failure, those paths may instead have been
+            // lost.
             let below = shared.with_all_below(path).split_off(1);
             if is_apart {
                 for below in below {
@@ -386,26 +389,26 @@ impl<F: FileSystem> Scanner<F> {
             }
         }
         if is_apart {
-            // The disk may have lost what was installed last, or the index what it noted. So nobody knows what the user has seen and replaced.
+            // The disk or the index may have lost recent writes, so it is unknown which version the user replaced.
             shared.index.remove(path);
             shared.recovery.are_apart.insert(path.clone());
         }
         shared.todo.found.insert(path.clone(), Found { entry: Some(entry), stamp: Some(stamp), is_fresh, from });
     }
 
-    /// Nothing is there.
+    /// Checks a path that does not exist on the disk.
     fn miss(&mut self, shared: &mut Shared<F>, path: &RelPath, look: Look) {
         self.unlisted.remove(path);
         if self.is_hidden(path) {
             return;
         }
-        // The disk may have changed the name that the system reported. The listing of the directory contains the new name.
+        // The file system may store the reported name with a different spelling. Listing the parent finds that spelling.
         if !look.is_held && shared.disk.stat(path).is_ok() {
             shared.todo.listings.extend(path.parent());
         }
         let tree = shared.history.tree();
         let Some(known) = shared.index.get(path) else {
-            // It was there for a moment, with all that was in it, and nobody was told.
+            // The path was created and removed before it was published, so drop the unpublished changes at and below it.
             let there = shared.todo.found.range(path..).take_while(|(at, _)| *at == path || at.is_below(path));
             let there: Vec<_> = there.filter(|(_, found)| found.entry.is_some()).map(|(at, _)| at.clone()).collect();
             there.iter().for_each(|at| drop(shared.todo.found.remove(at)));
@@ -414,11 +417,12 @@ impl<F: FileSystem> Scanner<F> {
         if shared.rules.is_ignored(path, known.is.entry.is_directory()) {
             return;
         }
-        // A power failure may have taken a new file, and a backup may lack it: then it is fetched again. If it was durable before, the user has
-        // deleted it. Where others have deleted it, there is nothing to tell, unless it stands beside what they deleted.
+        // Fetch the file again if it may be missing because of an incomplete backup, or because it was not flushed before a power failure.
+        // Also publish no tombstone if peers have already deleted the path, unless the local version is still in the tree as a conflict
+        // copy.
         let is_lost = shared.is_copy || shared.may_have_lost() && known.is_unsure;
         if is_lost || tree.at(path).is_none() && !shared.stands_beside(known) {
-            // What was in a directory is judged by itself: the user may have deleted it.
+            // Check the children separately, because the user may have deleted them.
             for below in shared.with_all_below(path).split_off(1) {
                 shared.todo.looks.entry(below).or_insert(look);
             }
@@ -433,7 +437,7 @@ impl<F: FileSystem> Scanner<F> {
         }
     }
 
-    /// All of a file has been read. If it is still the same, what was read is its content.
+    /// Classifies a fully hashed file. If the file changed during the read, schedules a retry instead.
     fn have_read(&mut self, shared: &mut Shared<F>, hashing: Hashing<F>) -> io::Result<()> {
         let Hashing { path, hasher, stamp, look, .. } = hashing;
         let is_same = matches!(shared.disk.find(&path), Ok(Some(stat)) if Stamp::of(&stat) == stamp);
@@ -447,7 +451,7 @@ impl<F: FileSystem> Scanner<F> {
             return Ok(());
         };
         let entry = Entry::File { content: manifest.content(), size: stamp.size, mode: stamp.mode, mtime: stamp.mtime };
-        // Without that nobody could fetch it.
+        // Peers cannot fetch the file without its manifest.
         if let Err(error) = shared.store.put_manifest(&shared.disk, &manifest) {
             shared.trouble(path, &error);
             return Ok(());
@@ -459,7 +463,7 @@ impl<F: FileSystem> Scanner<F> {
         Ok(())
     }
 
-    /// Reads on in a large file. False when there is none.
+    /// Hashes the next part of a large file. Returns false if no file is being hashed.
     pub(super) fn read_on(&mut self, shared: &mut Shared<F>) -> io::Result<bool> {
         let Some(mut hashing) = self.hashing.pop_front() else { return Ok(false) };
         for _ in 0..PIECE / shared.buffer.len() {
@@ -479,26 +483,26 @@ impl<F: FileSystem> Scanner<F> {
         Ok(true)
     }
 
-    /// What has been gone for a while is deleted, unless its directory cannot be listed, or it is there again.
+    /// Treats the missing paths as deleted, unless they have reappeared or their directory cannot be listed.
     fn believe_what_is_gone(&mut self, shared: &mut Shared<F>) -> io::Result<()> {
         if self.gone.is_empty() {
             return Ok(());
         }
-        // Those that are gone together are judged together.
+        // Wait while more files are disappearing, so that the whole deletion is evaluated at once.
         let (now, since) = (shared.clock.now, *self.gone_since.get_or_insert(shared.clock.now));
         let patience = if self.gone.len() >= MANY { LONG_PATIENCE } else { PATIENCE };
         if now < since + patience && shared.todo.looks.values().any(|look| look.is_held && look.due <= now + HOLD) {
             return Ok(());
         }
         if shared.disk.find(&RelPath::private("events.jsonl"))?.is_none() {
-            return Err(no_home()); // somebody removes all of it, and that is no change of its files
+            return Err(no_home()); // removing the whole synchronised directory must not delete files on peers
         }
         self.gone_since = None;
         let mut lists = BTreeMap::new();
         let mut gone = BTreeSet::new();
         for path in std::mem::take(&mut self.gone) {
             let is_missing = |at: &RelPath| !at.is_root() && matches!(shared.disk.find(at), Ok(None));
-            // Its directory may be gone as well, and known no more.
+            // Find the topmost missing ancestor, because parent directories may be missing too.
             let top = path.ancestors().take_while(is_missing).last().unwrap_or_else(|| path.clone());
             let parent = top.parent().unwrap_or_default();
             if gone.contains(&top) || gone.contains(&parent) {
@@ -523,7 +527,8 @@ impl<F: FileSystem> Scanner<F> {
                 }
             }
         }
-        // The user has deleted or renamed a directory. A power failure may have taken a new file in it before, which is fetched again.
+        // Unflushed files in a deleted or renamed directory may have been lost in the power failure before the user's change. Fetch them
+        // again.
         let is_lost = |path: &RelPath| {
             shared.may_have_lost()
                 && shared.index.get(path).is_some_and(|known| known.is_unsure)
@@ -541,7 +546,7 @@ impl<F: FileSystem> Scanner<F> {
         shared.todo.looks.insert(path, Look { due: shared.clock.now + after, ..look });
     }
 
-    /// Whether all that users have changed is known, but for files that change all the time.
+    /// Returns true if all local changes have been scanned and published, except in files that change constantly.
     pub(super) fn has_looked(&self, shared: &Shared<F>) -> bool {
         let is_busy = |look: &Look| look.tries > 0;
         shared.todo.listings.is_empty()
@@ -552,24 +557,24 @@ impl<F: FileSystem> Scanner<F> {
 }
 
 impl<F: FileSystem> Engine<F> {
-    /// Something has happened at this path. `is_closed` is true if a program has written the file and closed it.
+    /// Notifies the engine that a path may have changed. `is_closed` is true if a program wrote the file and closed it.
     pub fn touch(&mut self, path: RelPath, is_closed: bool) {
-        self.shared.has_new_rules |= is_closed && IgnoreRules::are_at(&path); // they count for files that are created right after them
+        self.shared.has_new_rules |= is_closed && IgnoreRules::are_at(&path); // new rules must apply to files created right afterwards
         let writer = if is_closed { Writer::Closed(None) } else { Writer::MayWrite };
         self.shared.todo.hear(self.shared.clock.now, path, writer);
     }
 
-    /// Looks at everything.
+    /// Schedules a scan of the whole directory.
     pub fn scan_all(&mut self) {
         self.scan(RelPath::root());
     }
 
-    /// Looks at a directory and at everything in it.
+    /// Schedules a recursive scan of a directory.
     pub fn scan(&mut self, directory: RelPath) {
         self.shared.todo.scan(self.shared.clock.now, directory);
     }
 
-    /// Somebody had written the file at this path, and closed it or put it there, by this time.
+    /// Notifies the engine that a file was closed after writing, or renamed to this path, no later than `by`.
     pub fn touch_closed(&mut self, path: RelPath, by: WallTime) {
         self.shared.has_new_rules |= IgnoreRules::are_at(&path);
         let now = self.shared.clock.now;
@@ -581,7 +586,7 @@ impl<F: FileSystem> Engine<F> {
         );
     }
 
-    /// What changes all the time is looked at now, and not when it is its turn.
+    /// Cancels the rate limits of constantly changing files, so that these files are checked immediately.
     pub fn hurry(&mut self) {
         self.shared.todo.paces.clear();
         let is_paced = |look: &&mut Look| look.tries == 0 && !look.is_held && look.patience.is_none();
@@ -593,14 +598,14 @@ impl<F: FileSystem> Engine<F> {
             .for_each(|look| look.due = look.due.min(self.shared.clock.now));
     }
 
-    /// False when there is nothing to look at now.
+    /// Lists one directory, or checks some paths that are due. Returns false if nothing is due.
     pub(super) fn look_at_some(&mut self) -> io::Result<bool> {
         if let Some(directory) = self.shared.todo.listings.pop_first() {
             self.scanner.list(&mut self.shared, &directory)?;
             return Ok(true);
         }
         let now = self.shared.clock.now;
-        // What was tried again, and did not fail since, is over.
+        // Drop the errors of internal files whose retry did not fail.
         self.shared.troubles.retain(|path, trouble| !path.is_private() || trouble.again_at > now || !trouble.is_tried);
         let mut is_own_due = false;
         for (path, trouble) in &mut self.shared.troubles {
@@ -619,7 +624,7 @@ impl<F: FileSystem> Engine<F> {
         if is_own_due {
             self.installer.keep_asides(&mut self.shared);
             self.report_available();
-            // The log had no room: what came meanwhile is asked for again.
+            // If the log was full, received batches were dropped, so request them again.
             let known = self.shared.history.known();
             self.shared.peers.values_mut().for_each(|peer| peer.say(Message::Known(known.clone())));
         }
@@ -643,7 +648,7 @@ fn no_home() -> io::Error {
     io::Error::new(io::ErrorKind::NotFound, why)
 }
 
-/// After a life that ended in the middle: what the disk has there, if that is no change of the user's.
+/// Returns the state to index if the scanned entry is left over from a crash. Returns `None` if the entry is a local change.
 fn what_was_undone<F: FileSystem>(
     shared: &Shared<F>,
     path: &RelPath,
@@ -652,7 +657,7 @@ fn what_was_undone<F: FileSystem>(
     stamp: &Stamp,
 ) -> Option<OnDisk> {
     let base = known.map(|known| &known.is.base[..]).unwrap_or_default();
-    // The last life put it there, or a power cut has brought an older state back.
+    // The previous run installed this version, or a power failure reverted the file to it.
     if (shared.lost_power || known.is_none())
         && let Some(had) = shared.recovery.old_paths.get(path)
         && let Some(event) = shared.history.find(path, entry)
@@ -660,7 +665,7 @@ fn what_was_undone<F: FileSystem>(
     {
         return Some(OnDisk { entry: entry.clone(), base: vec![event] });
     }
-    // A power cut leaves files without the bytes that were written last.
+    // A power failure can leave a recently written file empty or filled with zeros.
     let had_bytes = known.is_some_and(|known| matches!(known.is.entry, Entry::File { size: 1.., .. }));
     let is_hollow = || matches!(entry, Entry::File { size: 0, .. }) || has_only_zeros(shared, path, stamp);
     let is_undone = shared.lost_power && had_bytes && is_hollow() && !mutant!("sync_hollow_file_published");

@@ -1,4 +1,4 @@
-//! Peers: what they are told, what they ask, and what they say.
+//! Handles messages from peers, and produces the messages for peers.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,18 +13,19 @@ use crate::folder::{FileSystem, Manifest, WHOLE};
 use crate::merge::{Author, Batch, ChunkId, ContentId, DeviceId, Entry, Event, EventId, NotAdded, RelPath};
 use netbelt_machines::mutant;
 
-/// What devices may do here, connected or not, because other peers bring their events, too.
+/// The access rights of devices. They also cover disconnected devices, because other peers relay their events.
 #[derive(Default)]
 pub(super) struct Rights {
     access: BTreeMap<DeviceId, Access>,
-    /// Events of read-only devices, with their authors and numbers.
+    /// Rejected events of read-only devices, with their authors and sequence numbers.
     refused: BTreeMap<EventId, (Author, u64)>,
-    /// The last event of each author that counts although it was refused, because a device that may write has built on it.
+    /// For each read-only author, the sequence number up to which its events are accepted, because a device with write access built on
+    /// them.
     adopted: BTreeMap<Author, u64>,
 }
 
 impl Rights {
-    /// The device that may only read, if these events are not taken because of it.
+    /// Returns the read-only device because of which the batch is rejected, or `None` if the batch is allowed.
     fn whose_is_refused<F: FileSystem>(&self, shared: &Shared<F>, from: DeviceId, batch: &Batch) -> Option<DeviceId> {
         let Event { author, seq, .. } = &batch.events[0];
         let may_only_read = |device| self.access.get(&device) == Some(&Access::ReadOnly);
@@ -34,12 +35,12 @@ impl Rights {
         if may_only_read(author.device) {
             return Some(author.device);
         }
-        // Who may only read could write under a new name.
+        // A read-only peer could sign with a new key, so reject events of unknown authors that it relays.
         let is_known = author.device == shared.author.device || self.access.contains_key(&author.device);
         (may_only_read(from) && !is_known).then_some(from)
     }
 
-    /// Sets what devices may do, and tells the connected ones for which that has changed.
+    /// Sets the access rights, and notifies each connected peer whose rights changed.
     pub(super) fn change<F: FileSystem>(&mut self, shared: &mut Shared<F>, access: BTreeMap<DeviceId, Access>) {
         let before = std::mem::replace(&mut self.access, access);
         if before == self.access {
@@ -50,7 +51,7 @@ impl Rights {
             let access = of(&self.access, id);
             if access != of(&before, id) {
                 peer.say(Message::Settled(access_mark(access)));
-                peer.told = None; // a peer of the first release takes the mark for the state of this disk
+                peer.told = None; // resend the state: first-release peers mistake the mark for it
             }
         }
         if !self.refused.is_empty() {
@@ -58,7 +59,7 @@ impl Rights {
         }
     }
 
-    /// All that was refused is heard again: some of it may be taken now.
+    /// Requests the rejected events again, because some of them may have become acceptable.
     fn hear_refused_again<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
         self.refused.clear();
         let known = shared.history.known();
@@ -91,7 +92,7 @@ impl Rights {
             shared.notices.push_back(Notice::Refused { device: of });
             return Ok(Ok(()));
         }
-        // Who may write has gone on from something that was refused. So it counts, with what it builds on.
+        // If a device with write access built on rejected events, accept those events and their predecessors.
         let replaced = batch.events.iter().flat_map(|event| &event.change.replaces);
         let adopted: Vec<_> =
             batch.events[0].prev.iter().chain(replaced).filter_map(|id| self.refused.get(id)).collect();
@@ -107,17 +108,17 @@ impl Rights {
         if shared.history.get(&last).is_some() {
             return Ok(Ok(()));
         }
-        // The directory may have come here as a copy, or its log was lost.
+        // The disk may already hold these versions, because the directory may be a copy or may have lost its log.
         if shared.recovers && (shared.lost_power || shared.index.noted.is_none()) {
             let paths = batch.events.iter().map(|event| event.change.path.clone());
             shared.recovery.old_paths.extend(paths.map(|path| (path, Vec::new())));
         }
         let log = RelPath::private("events.jsonl");
-        // The log is never to have what does not follow: with that no life could begin.
+        // Validate the batch before appending it, because an inconsistent log would prevent the next start.
         match shared.history.check(&batch) {
             Ok(()) => {}
             Err(NotAdded::Gap { .. }) => {
-                // Where the one before it had no room, all is asked for when there may be some.
+                // Request the missing batches. If the log was full, wait until its retry is due.
                 if shared.troubles.get(&log).is_none_or(|trouble| trouble.is_tried) {
                     let known = Message::Known(shared.history.known());
                     shared.peers.get_mut(&from).expect("it is there").say(known);
@@ -128,7 +129,7 @@ impl Rights {
         }
         let (number, ids) = (shared.log.batches(), batch.events.iter().map(|event| event.id).collect::<Vec<_>>());
         if let Err(error) = shared.log.append(&shared.disk, text) {
-            // It is asked for again when there is room.
+            // The batch is requested again when space is available.
             shared.trouble(log, &error);
             return Ok(Ok(()));
         }
@@ -140,17 +141,17 @@ impl Rights {
             self.go_on_as_another(shared);
         }
         shared.has_to_forget = true;
-        // Somebody else has brought them, or they are taken now.
+        // These events may have been rejected earlier, so remove them from the lists of rejected events.
         self.refused.retain(|id, _| !ids.contains(id));
         shared.peers.values_mut().for_each(|peer| peer.refused.retain(|(_, end)| !ids.contains(end)));
         if shared.troubles.get(&log).is_some_and(|trouble| trouble.is_tried) {
-            shared.troubles.remove(&log); // there is room again
+            shared.troubles.remove(&log); // the log is writable again
         }
         shared.announce(number, Some(from), &[]);
         Ok(Ok(()))
     }
 
-    /// Others know changes of this directory that it does not know itself: it was restored, or copied.
+    /// Switches to a new incarnation. This directory was restored or copied, so peers have events of the current incarnation that it lacks.
     fn go_on_as_another<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
         shared.author.incarnation = shared.next_life;
         shared.notices.push_back(Notice::Reborn { incarnation: shared.next_life });
@@ -158,15 +159,15 @@ impl Rights {
 }
 
 impl<F: FileSystem> Engine<F> {
-    /// Returns the next message for a peer, small ones first. Call it only when the peer can take a message.
+    /// Returns the next message for a peer, short messages first. Call this only when the connection is ready to send.
     ///
     /// # Errors
-    /// The log cannot be read.
+    /// Fails if the log cannot be read.
     pub fn next_message(&mut self, to: DeviceId) -> io::Result<Option<Message>> {
         next_message(&mut self.shared, to)
     }
 
-    /// A peer is connected. The first message tells it what is known here.
+    /// Registers a newly connected peer, and queues a summary of the local events as the first message.
     pub fn join(&mut self, peer: DeviceId) {
         let mut joined = Peer::default();
         joined.say(Message::Known(self.shared.history.known()));
@@ -180,21 +181,21 @@ impl<F: FileSystem> Engine<F> {
         self.fetches.ask_for_what_did_not_follow(&mut self.shared);
     }
 
-    /// A peer is gone.
+    /// Removes a disconnected peer, and moves its open requests to other peers.
     pub fn leave(&mut self, peer: DeviceId) {
         self.shared.peers.remove(&peer);
         self.fetches.ask_others(&mut self.shared, peer, None);
         self.fetches.ask_for_what_did_not_follow(&mut self.shared);
     }
 
-    /// Whether a peer has the same on its disk as this one, but for what it has written and is not taken.
+    /// Returns true if both directories are idle and have the same files, apart from rejected changes of the peer.
     pub fn is_in_step(&self, peer: DeviceId) -> bool {
         self.is_idle
             && has_all(&self.shared)
             && self.shared.peers.get(&peer).is_some_and(|peer| knows_all(&self.shared, peer))
     }
 
-    /// Whether a peer has nothing left to do, and yet one of the two cannot have all of it, or is not to delete so much.
+    /// Returns true if the peer is idle and has the same events, but one side could not install everything or holds a mass deletion.
     pub fn is_lacking(&self, peer: DeviceId) -> bool {
         let cannot = |peer: &Peer| peer.settled == Some(not_all(self.shared.history.digest_with(&peer.refused)));
         let lacks =
@@ -202,20 +203,20 @@ impl<F: FileSystem> Engine<F> {
         self.shared.peers.get(&peer).is_some_and(lacks)
     }
 
-    /// Whether a peer has written something that is not taken.
+    /// Returns true if changes sent by this peer were rejected.
     pub fn is_refused(&self, peer: DeviceId) -> bool {
         self.shared.peers.get(&peer).is_some_and(|peer| !peer.refused.is_empty())
     }
 
-    /// Returns true if a peer ignores the changes of this directory, because the directory is read-only for it.
+    /// Returns true if the peer treats this directory as read-only and ignores its changes.
     pub fn is_read_only_for(&self, peer: DeviceId) -> bool {
         self.shared.peers.get(&peer).is_some_and(|peer| peer.ignores_changes)
     }
 
-    /// A peer has said something.
+    /// Handles a message from a peer.
     ///
     /// # Errors
-    /// The outer one is this disk's: the end. The inner one is the peer's: what it did wrong. Its connection is to be ended.
+    /// The outer error is a fatal local disk error. The inner error is a protocol violation, and the caller must disconnect the peer.
     pub fn receive(&mut self, from: DeviceId, message: Message) -> io::Result<Result<(), String>> {
         if !self.shared.peers.contains_key(&from) {
             return Ok(Ok(()));
@@ -225,7 +226,7 @@ impl<F: FileSystem> Engine<F> {
         match message {
             Message::Known(theirs) => {
                 peer.has_told = true;
-                // It may wait for contents that were promised: they do not follow any more, and it has to hear that.
+                // Clearing the queue cancels the pushed contents. Keep the `Followed` marker, or the peer would keep waiting for them.
                 let has_promised = peer.parts.iter().any(|part| matches!(part, Part::Followed));
                 peer.parts.clear();
                 peer.parts.extend(has_promised.then_some(Part::Followed));
@@ -288,7 +289,7 @@ impl<F: FileSystem> Engine<F> {
             }
             Message::Settled(digest) => {
                 peer.settled = Some(digest);
-                // What it lacked a moment ago, it may have by now.
+                // The peer may have obtained contents that it lacked before.
                 peer.may_have_more();
                 self.fetches.ask_for_what_did_not_follow(&mut self.shared);
             }
@@ -297,8 +298,8 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
-/// Tells a peer what it may do here. This travels as the hash of a state that no directory has, because a peer of the first release rejects
-/// messages that it does not know. Such a peer only learns that the two directories are different, until the next real state follows.
+/// Returns the special `Settled` digest that notifies a peer of its access rights. A new message type is not possible, because peers of the
+/// first release reject unknown messages. Those peers only see a digest mismatch until the next real digest arrives.
 fn access_mark(access: Access) -> EventId {
     let text = match access {
         Access::ReadWrite => "netbelt sync-peer: your changes are accepted",
@@ -307,22 +308,22 @@ fn access_mark(access: Access) -> EventId {
     EventId(blake3::hash(text.as_bytes()).into())
 }
 
-/// What somebody says to have on his disk who knows as much, and cannot have all of it.
+/// Returns the digest that a peer sends if it has the events in `digest` but could not install all of them.
 fn not_all(digest: EventId) -> EventId {
     EventId(blake3::hash(&digest.0).into())
 }
 
-/// A peer has no more questions open than this.
+/// Maximum number of open content and manifest requests from one peer.
 const MOST_QUESTIONS: usize = 1 << 20;
-/// So many events are remembered that are not taken.
+/// Maximum number of rejected events that are remembered.
 const MOST_REFUSED: usize = 1 << 20;
-/// The same of questions for chunks.
+/// Maximum number of open chunk requests from one peer.
 const MOST_ASKED: usize = 4096;
 
-/// What a peer is to hear next, small things first. Asked only when it takes more.
+/// Returns the next message for a peer, in this order of priority: short messages, responses, batches, chunks.
 ///
 /// # Errors
-/// When the log cannot be read.
+/// Fails if the log cannot be read.
 fn next_message<F: FileSystem>(shared: &mut Shared<F>, to: DeviceId) -> io::Result<Option<Message>> {
     loop {
         let Some(peer) = shared.peers.get_mut(&to) else { return Ok(None) };
@@ -370,7 +371,7 @@ fn answer<F: FileSystem>(shared: &mut Shared<F>, question: Question) -> io::Resu
     }
 }
 
-/// Small contents that these events have brought and that are still there. Who lacks the events lacks them, too.
+/// Returns the small contents of a batch that local files still have. A peer that lacks the batch is assumed to lack these contents too.
 fn small_contents<F: FileSystem>(shared: &Shared<F>, text: &[u8]) -> Vec<ContentId> {
     let batch = Batch::read(text).expect("it was read before it was written");
     let content = |event: Event| match event.change.entry? {
@@ -431,13 +432,13 @@ fn manifest_for<F: FileSystem>(
     like: Option<ContentId>,
 ) -> io::Result<Message> {
     let Some(manifest) = shared.store.manifest(&shared.disk, content)? else {
-        // A power cut may have taken it from a file that is there. It is read again before the peer asks again.
+        // A power failure may have destroyed the manifest of an existing file. Rehash the file before the peer retries.
         let path = shared.index.with_content(content).next().cloned();
         if let Some((path, known)) = path.and_then(|path| shared.index.get(&path).cloned().map(|known| (path, known)))
             && !shared.troubles.contains_key(&path)
         {
             shared.index.put(path.clone(), Known { is_fresh: true, ..known });
-            shared.touch(path); // a program may be writing it
+            shared.touch(path); // a program may be writing the file
         }
         return Ok(Message::Lacking(content));
     };
@@ -450,13 +451,13 @@ pub(super) fn knows_all<F: FileSystem>(shared: &Shared<F>, peer: &Peer) -> bool 
     peer.settled == Some(shared.history.digest_with(&peer.refused))
 }
 
-/// Whether the disk has all that it is to have, and what is gone from it is told.
+/// Returns true if every change is installed and no deletion is held.
 pub(super) fn has_all<F: FileSystem>(shared: &Shared<F>) -> bool {
     shared.todo.wanted.is_empty() && shared.deletes.held.is_empty()
 }
 
-/// Tells peers that nothing is left to do, if something is there that they were not told of: whoever hears it asks again for what was missing
-/// here, and two who lack something must not go on like that for ever.
+/// Sends `Settled` to each peer if the state has changed since the last `Settled`. The receiver retries its failed requests, so repeating
+/// an unchanged state would make two peers that lack the same content loop forever.
 pub(super) fn tell_settled<F: FileSystem>(shared: &mut Shared<F>) {
     let (has_all, version) = (has_all(shared), shared.index.version());
     for peer in shared.peers.values_mut() {

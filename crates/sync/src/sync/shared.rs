@@ -1,4 +1,4 @@
-//! What all parts of the engine need: the disk, the clock, and what is known of both sides.
+//! The state that all parts of the engine share, including the disk, the clock, the history and the index.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -20,98 +20,98 @@ use crate::merge::{Author, Batch, Change, ContentId, DeviceId, Entry, EventId, H
 use netbelt_machines::mutant;
 use netbelt_machines::protocol::Time;
 
-/// The engine tries again what has failed after this pause. Each further failure doubles the pause.
+/// Delay before the first retry of a failed path. Each further failure doubles the delay.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
-/// The index is saved when there is nothing else to do, but not more often than this.
+/// Minimum interval between periodic saves of the index.
 pub(super) const SAVE: Duration = Duration::from_millis(200);
-/// Up to this number of files are made durable one by one; more of them together with everything else on the file system.
+/// Maximum number of files that are flushed individually. For more files, the whole file system is flushed.
 pub(super) const ONE_BY_ONE: usize = 16;
-/// If the index cannot be saved, the next attempt follows after this time.
+/// Delay before a failed save of the index is retried.
 const SAVE_AGAIN: Duration = Duration::from_secs(5);
 
-/// How much of the history stays.
+/// Retention limits for old versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Keep {
-    /// For so long after it was replaced or deleted.
+    /// How long a version is kept after it was replaced or deleted.
     pub age: Duration,
-    /// So many bytes at the most, the latest first.
+    /// Maximum total size of the old versions. The oldest are removed first.
     pub bytes: u64,
 }
 
-/// What time it is.
+/// The current time, as supplied by the caller.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Clock {
-    /// For what is due.
+    /// Monotonic time, for deadlines.
     pub now: Time,
-    /// For what is told to others.
+    /// Wall-clock time, for the timestamps of events.
     pub wall: WallTime,
 }
 
-/// What is known of the last run if it did not end in order.
+/// State of the recovery after a crash.
 #[derive(Default)]
 pub(super) struct Recovery {
-    /// Paths where the disk may have something that an earlier run installed, with the versions that it had before, if they are known.
+    /// Paths that may hold a version installed by an earlier run. The value lists the events of the previous version, if they are known.
     pub(super) old_paths: BTreeMap<RelPath, Vec<EventId>>,
-    /// Paths that could not be read since a power failure. The index has forgotten them.
+    /// Paths that were removed from the index because they were unreadable after a power failure.
     pub(super) unread: BTreeSet<RelPath>,
-    /// Paths where the user's version may not be based on the version that is known.
+    /// Paths whose local change has an unknown base version, and therefore must not replace any other version.
     pub(super) are_apart: BTreeSet<RelPath>,
 }
 
-/// What all parts of the engine need. The parts use each other only through it, or through the engine.
+/// State shared by all parts of the engine. The parts communicate only through this struct or through the engine.
 pub(super) struct Shared<F: FileSystem> {
     pub(super) disk: F,
     pub(super) clock: Clock,
     pub(super) key: SigningKey,
     pub(super) author: Author,
-    /// All events, and the tree of files that follows from them.
+    /// All events, and the file tree that results from them.
     pub(super) history: History,
     pub(super) log: Log<F>,
-    /// What the disk has.
+    /// The last scanned state of the disk.
     pub(super) index: Index<F>,
     /// Old versions.
     pub(super) store: Store,
     pub(super) rules: IgnoreRules,
     pub(super) buffer: Vec<u8>,
-    /// Paths that cannot be synchronised now.
+    /// Paths that cannot be synchronised at present, with their errors.
     pub(super) troubles: BTreeMap<RelPath, Trouble>,
     pub(super) notices: VecDeque<Notice>,
     pub(super) todo: Todo,
     pub(super) deletes: Deletes,
-    /// How long old versions stay.
     pub(super) keep: Keep,
-    /// Bytes of files that peers have deleted since the last cleaning.
+    /// Total size of the files that peers have deleted since the last clean-up.
     pub(super) removed: u64,
     pub(super) recovery: Recovery,
-    /// The disk was full, so old versions must make room.
+    /// True if the disk was full, so old versions must be removed to free space.
     pub(super) needs_room: bool,
-    /// Old versions are not removed for this reason before this time.
+    /// Earliest time for the next attempt to free space.
     pub(super) room_at: Time,
     pub(super) late: LateWrites,
     pub(super) copies: OwnCopies,
     pub(super) has_new_rules: bool,
-    /// The store may have content that must be deleted everywhere.
+    /// True if the store may hold content that a `forget` event requires to be erased.
     pub(super) has_to_forget: bool,
-    /// When the index is saved.
+    /// Earliest time for the next periodic save of the index.
     pub(super) save_at: Time,
-    /// The next incarnation of `author`, for when a copy of this directory has used the present one.
+    /// Spare incarnation for `author`, used if a copy of this directory has written events under the current incarnation.
     pub(super) next_life: u64,
-    /// Connected peers, with the messages that wait for them.
+    /// Connected peers and their send queues.
     pub(super) peers: BTreeMap<DeviceId, Peer>,
-    /// The last run did not end in order, and the first scan after it is not complete.
+    /// True from a start after a crash until the first full scan is complete.
     pub(super) recovers: bool,
-    /// The machine may have lost its power since the last run, so files may lack what was written last.
+    /// True if the computer may have lost power since the previous run, so recent writes may be missing from the disk.
     pub(super) lost_power: bool,
-    /// The directory was copied, or restored from a backup, and not everything has been looked at since. Files may be missing.
+    /// True if the directory was copied or restored from a backup, and the first full scan is not complete. Files may be missing.
     pub(super) is_copy: bool,
     pub(super) next_temp: u64,
 }
 
 impl<F: FileSystem> Shared<F> {
-    /// Records that something cannot be done at a path now. The user is told once, and the engine tries again later.
+    /// Records an error at a path and schedules a retry. The user is notified once per distinct error.
     pub(super) fn trouble(&mut self, path: RelPath, why: &io::Error) {
-        // Only the system knows that the disk is full. If a file is too large for it, old versions would not help.
+        // Free space only if the OS reported a full disk, or if copies use space. Removing old versions does not help a file that is too
+        // large for the disk.
         let is_full = matches!(why.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         self.needs_room |= is_full && (why.raw_os_error().is_some() || self.copies.take_space());
         match why.kind() {
@@ -122,7 +122,7 @@ impl<F: FileSystem> Shared<F> {
         }
     }
 
-    /// Like [`Self::trouble`], with a reason that is no error of the disk.
+    /// Like [`Self::trouble`], but takes a message instead of an I/O error.
     pub(super) fn trouble_because(&mut self, path: RelPath, why: impl Into<String>) {
         let (now, why) = (self.clock.now, why.into());
         let before = self.troubles.get(&path);
@@ -131,7 +131,7 @@ impl<F: FileSystem> Shared<F> {
         }
         let (pause, again_at) = match before {
             None => (SHORTEST_PAUSE, now + SHORTEST_PAUSE),
-            // The next attempt is still to come, so there is nothing new.
+            // A retry is already scheduled, so keep the current backoff.
             Some(before) if !before.is_tried => (before.pause, before.again_at),
             Some(before) => {
                 let pause = (2 * before.pause).min(LONGEST_PAUSE);
@@ -141,19 +141,20 @@ impl<F: FileSystem> Shared<F> {
         self.troubles.insert(path, Trouble { why, pause, again_at, is_tried: false });
     }
 
-    /// Returns an unused path for a file or directory that is being prepared.
+    /// Returns an unused temporary path for staging a file or directory.
     pub(super) fn new_temp(&mut self) -> RelPath {
         self.next_temp += 1;
         RelPath::private(&format!("tmp/{}", self.next_temp))
     }
 
-    /// Returns an unused path for something that a user had, until it is in the store. After a kill, the next start rescues what it finds there.
+    /// Returns an unused path that holds a replaced user file until it moves to the store. After a crash, the next run rescues files at
+    /// such paths.
     pub(super) fn new_aside(&mut self) -> RelPath {
         self.next_temp += 1;
         RelPath::private(&format!("tmp/x{}", self.next_temp))
     }
 
-    /// Reads a whole file. Returns `None` if the file does not have this size.
+    /// Hashes a whole file into a manifest. Returns `None` if the file's size differs from `size`.
     pub(super) fn read_manifest(&mut self, path: &RelPath, size: u64) -> io::Result<Option<Manifest>> {
         let (file, mut hasher) = (self.disk.open(path)?, FileHasher::new(size, &Manifest::default()));
         while hasher.work(&self.disk, &file, &mut self.buffer)? {}
@@ -165,13 +166,13 @@ impl<F: FileSystem> Shared<F> {
         Ok(self.read_manifest(path, size)?.is_some_and(|manifest| manifest.content() == content))
     }
 
-    /// Returns the path and all known paths below it.
+    /// Returns the path and all indexed paths below it.
     pub(super) fn with_all_below(&self, path: &RelPath) -> Vec<RelPath> {
         let below = self.index.range(path).map(|(path, _)| path.clone());
         [path.clone()].into_iter().chain(below).collect()
     }
 
-    /// Returns what the index has for a path, if the disk still has the same.
+    /// Returns the index entry of a path, or `None` if the path has changed on the disk since it was indexed.
     pub(super) fn as_known(&self, path: &RelPath) -> io::Result<Option<Known>> {
         let Some(known) = self.index.get(path) else { return Ok(None) };
         let stat = self.disk.find(path)?.map(|stat| Stamp::of(&stat));
@@ -190,8 +191,8 @@ impl<F: FileSystem> Shared<F> {
             && !self.index.get(path).is_some_and(|known| has_it(&known.is.entry))
     }
 
-    /// Returns true if the directory is on another file system than before, and all of its files are missing: a disk is not mounted, or another
-    /// one is mounted over it. The device number alone is no proof, because it can change with each start of the system.
+    /// Returns true if the directory is on a different device than before and its files are missing. This means that a disk was unmounted,
+    /// or that another disk was mounted over it. The device number alone proves nothing, because it can change with each boot.
     pub(super) fn lacks_disk(&self, directory: &RelPath) -> bool {
         let Some(before) = self.index.get(directory).and_then(|known| known.stamp) else { return false };
         let Ok(now) = self.disk.stat(directory) else { return false };
@@ -209,12 +210,13 @@ impl<F: FileSystem> Shared<F> {
         known().any(is_missing) && !known().any(is_same)
     }
 
-    /// Returns true if the tree still contains this version, at its path or in a conflict copy.
+    /// Returns true if the tree still contains this version, at its path or as a conflict copy.
     pub(super) fn stands_beside(&self, known: &Known) -> bool {
         known.is.base.iter().any(|event| self.history.counts(event))
     }
 
-    /// Appends changes to the log, as events that no peer knows yet. The inner error means that the disk is full, and that the log is unchanged.
+    /// Appends changes to the log as new events, without sending them. The inner error means that the disk is full and the log is
+    /// unchanged.
     pub(super) fn write_events(&mut self, mut changes: Vec<Change>) -> io::Result<Result<Vec<Batch>, io::Error>> {
         let (before, mut after, mut batches) = (self.log.batches(), self.history.tip(self.author), Vec::new());
         if mutant!("sync_sequence_used_twice") {
@@ -235,7 +237,7 @@ impl<F: FileSystem> Shared<F> {
         Ok(Ok(batches))
     }
 
-    /// Returns true if this content is in a file or in the store.
+    /// Returns true if the content is available locally, in a file or in the store.
     pub(super) fn is_here(&self, content: ContentId, size: u64) -> io::Result<bool> {
         // The index may still have files whose deletion is not published yet.
         let is_there = |path| matches!(self.disk.find(path), Ok(Some(_)));
@@ -244,7 +246,7 @@ impl<F: FileSystem> Shared<F> {
             || self.store.has_content(&self.disk, content)?)
     }
 
-    /// Copies a part of a file into a hole of another file. Holes stay holes.
+    /// Copies a byte range of `from` to `offset` in `to`, skipping holes. The target range must be a hole.
     pub(super) fn copy_data(&self, from: &F::File, range: Range<u64>, to: &F::File, offset: u64) -> io::Result<()> {
         let mut at = range.start;
         while let Some(data) = self.disk.next_data(from, at)?.filter(|data| data.start < range.end) {
@@ -256,42 +258,42 @@ impl<F: FileSystem> Shared<F> {
         Ok(())
     }
 
-    /// Looks at a path again.
     pub(super) fn look_again(&mut self, path: RelPath) {
         self.todo.look_again(self.clock.now, path);
     }
 
-    /// Looks at a path that a program may be writing, unless that is due already: otherwise, each attempt to copy the file would begin the look
-    /// anew, and it would never end.
+    /// Schedules a check of a path that a program may be writing. An existing check is left alone, because otherwise each attempt to copy
+    /// the file would restart the check, and it would never finish.
     pub(super) fn touch(&mut self, path: RelPath) {
         if !self.todo.looks.contains_key(&path) {
             self.todo.hear(self.clock.now, path, Writer::MayWrite);
         }
     }
 
-    /// Looks at a path when something else has happened, which takes a while.
+    /// Schedules a check of a path after a short delay, so that other work can finish first.
     pub(super) fn look_soon(&mut self, path: RelPath) {
         self.todo.look_soon(self.clock.now, path);
     }
 
-    /// Returns true if the disk may lack what was written last: the machine lost its power, and not everything has been looked at since.
+    /// Returns true between a power failure and the end of the next full scan. During this time, recent writes may be missing from the
+    /// disk.
     pub(super) const fn may_have_lost(&self) -> bool {
         self.recovers && self.lost_power
     }
 
-    /// The number of log events whose changes are in the index. Unknown after a power failure, until everything has been looked at.
+    /// Returns the number of log events that the index reflects, or `None` during the recovery from a power failure.
     pub(super) fn noted(&self) -> Option<usize> {
         (!self.may_have_lost()).then(|| self.history.count())
     }
 
-    /// Sends a new batch to all peers except the one from which it came.
+    /// Queues a new batch for all peers except `from`, the peer that sent the batch.
     pub(super) fn announce(&mut self, number: usize, from: Option<DeviceId>, contents: &[ContentId]) {
         for (_, peer) in self.peers.iter_mut().filter(|(id, peer)| Some(**id) != from && peer.has_told) {
             peer.parts.push_back(Part::Batch { number, contents: contents.to_vec(), is_old: false });
         }
     }
 
-    /// Makes all files durable, and records this in the index.
+    /// Flushes all files to disk, and marks them as flushed in the index.
     pub(super) fn settle(&mut self) -> io::Result<()> {
         self.disk.sync_all()?;
         while !self.index.settle_some() {
@@ -314,9 +316,10 @@ impl<F: FileSystem> Shared<F> {
         }
     }
 
-    /// Tells what the disk is to have: it follows. When there is no room, nothing has happened: that is the inner error.
+    /// Publishes changes that are not on the disk yet and will be installed later. The inner error means that the disk is full and nothing
+    /// was published.
     pub(super) fn tell(&mut self, changes: Vec<Change>) -> io::Result<io::Result<()>> {
-        // These events say what the disk will have. Should this life end now, the next one is not to think that it had that.
+        // Mark the index first. Otherwise, recovery after a crash would assume that these events had already been applied to the disk.
         if let Err(error) = self.index.save(&self.disk, self.noted().and(Some(usize::MAX)), false) {
             return Ok(Err(error));
         }
@@ -337,7 +340,7 @@ impl<F: FileSystem> Shared<F> {
         Ok(Ok(()))
     }
 
-    /// Publishes that these paths are gone, with everything below them. Returns false if the deletion is held.
+    /// Queues tombstones for the missing paths. Returns false if the deletion is held for the user's confirmation.
     pub(super) fn delete(&mut self, gone: BTreeSet<RelPath>) -> bool {
         if gone.is_empty() {
             return true;
@@ -347,7 +350,7 @@ impl<F: FileSystem> Shared<F> {
             self.index.get(path).is_some_and(|known| matches!(known.is.entry, Entry::File { .. }))
                 && !moved.contains(path)
         };
-        // Its objects are gone, and git is there: it has packed them.
+        // If a git object is missing but its repository still exists, git has packed the object.
         let is_packed = |path: &RelPath| {
             let head = git_of(path).and_then(|git| git.join(b"HEAD").ok());
             head.is_some_and(|head| matches!(self.disk.find(&head), Ok(Some(_))))
@@ -361,13 +364,13 @@ impl<F: FileSystem> Shared<F> {
         }
         self.deletes.record(self.clock.now, self.index.files_that_count());
         for path in gone {
-            self.deletes.held.remove(&path); // it may have been, until now
+            self.deletes.held.remove(&path); // the deletion may have been held
             self.todo.found.insert(path, Found { entry: None, stamp: None, is_fresh: false, from: None });
         }
         true
     }
 
-    /// Asks the guard whether these files may be deleted, here or on the peers. If not, the index remembers that, and the user is asked.
+    /// Decides whether deleting the files in `gone` needs confirmation. If so, marks the files as held in the index and notifies the user.
     pub(super) fn judge_deletion(&mut self, gone: &BTreeSet<RelPath>, files: usize) -> Verdict {
         let was_held = gone.iter().any(|path| self.index.get(path).is_some_and(|known| known.is_held));
         let verdict = self.deletes.judge(self.clock.now, gone, files, was_held);
@@ -382,7 +385,7 @@ impl<F: FileSystem> Shared<F> {
         verdict
     }
 
-    /// Judges all held deletions again, and together, because a part of them may be few enough to pass.
+    /// Re-evaluates all held deletions together, because a subset could fall below the threshold for a mass deletion.
     pub(super) fn judge_held_again(&mut self) {
         for path in std::mem::take(&mut self.deletes.held) {
             self.look_again(path.clone());

@@ -1,4 +1,4 @@
-//! Paths that wait for work. The parts of the engine give each other work only through these queues.
+//! The work queues through which the parts of the engine pass paths to each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,37 +7,36 @@ use super::index::Stamp;
 use crate::merge::{Entry, RelPath, WallTime};
 use netbelt_machines::protocol::Time;
 
-/// A path that is gone may come back within this time, because many editors save a file by replacing it.
+/// Delay before a missing path counts as deleted, because many editors save a file by replacing it.
 pub(super) const HOLD: Duration = Duration::from_millis(300);
-/// A file that changes while it is read is read again after this time. The pause doubles with each attempt.
+/// Initial delay before a file is read again if it changed during the read. The delay doubles with each attempt.
 pub(super) const BUSY: Duration = Duration::from_millis(200);
-/// An open file that a program may still write is read when it has not changed for this time.
+/// A file that may still be open for writing is read once it has been unchanged for this time.
 const WRITES: Duration = Duration::from_secs(2);
 
-/// The engine tries again after this time if a path has changed since it was scanned.
+/// Delay before an install is retried if the path has changed since its scan.
 pub(super) const PAUSE: Duration = Duration::from_millis(200);
 
-/// The queues.
 #[derive(Default)]
 pub(super) struct Todo {
     /// Paths to compare with the index.
     pub(super) looks: BTreeMap<RelPath, Look>,
     /// Directories to list.
     pub(super) listings: BTreeSet<RelPath>,
-    /// Changes by the user that are not published yet.
+    /// Local changes that are not published yet.
     pub(super) found: BTreeMap<RelPath, Found>,
     pub(super) wanted: Wanted,
-    /// Nothing is installed before this time.
+    /// Earliest time for the next install.
     pub(super) install_at: Time,
-    /// Files that have changed recently, and when their next change is published.
+    /// Rate limits for publishing files that have changed recently.
     pub(super) paces: BTreeMap<RelPath, Pace>,
 }
 
-/// Paths where the disk differs from the tree. Plans consider only those that are ready, because thousands of others may wait.
+/// Paths where the disk differs from the tree. Only the ready paths are planned, because thousands of paths may be waiting.
 #[derive(Debug, Default)]
 pub(super) struct Wanted {
     ready: BTreeSet<RelPath>,
-    /// Paths that lack something, in most cases content.
+    /// Paths whose install is blocked, usually by missing content.
     waiting: BTreeSet<RelPath>,
 }
 
@@ -73,14 +72,14 @@ impl Wanted {
         &self.waiting
     }
 
-    /// The path lacks something. Plans leave it out until [`Self::wake`].
+    /// Marks a path as blocked. Planning skips the path until [`Self::wake`] is called.
     pub(super) fn wait(&mut self, path: &RelPath) {
         if let Some(path) = self.ready.take(path) {
             self.waiting.insert(path);
         }
     }
 
-    /// What the path lacks may be there.
+    /// Marks a blocked path as ready for another attempt.
     pub(super) fn wake(&mut self, path: &RelPath) {
         if let Some(path) = self.waiting.take(path) {
             self.ready.insert(path);
@@ -94,16 +93,16 @@ impl Extend<RelPath> for Wanted {
     }
 }
 
-/// A path to compare with the index.
+/// A scheduled comparison of a path with the index.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Look {
     pub(super) due: Time,
     pub(super) writer: Writer,
-    /// True if the path was gone or renamed at the first look. If it still is, the change counts.
+    /// True if a previous check found the path missing or renamed. If this check finds the same, the change is accepted.
     pub(super) is_held: bool,
-    /// How often the file changed while it was read.
+    /// Number of reads that failed because the file changed during the read.
     pub(super) tries: u32,
-    /// From this time on, the file is read even if a program still writes it.
+    /// Time after which the file is read even if a program is still writing it.
     pub(super) patience: Option<Time>,
 }
 
@@ -113,19 +112,19 @@ impl Look {
     }
 }
 
-/// Whether a program writes a file.
+/// Whether a program may still be writing a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Writer {
     Unknown,
-    /// The file has changed, and the system has not reported that it was closed.
+    /// The file has changed, and the watcher has not reported a close yet.
     MayWrite,
-    /// The program has closed the file, at this time if it is known. If the file has changed since, it is being written again.
+    /// The writer closed the file, at the given time if known. A later change means that the file is being written again.
     Closed(Option<WallTime>),
 }
 
 impl Writer {
-    /// Returns how long the file must be unchanged before it is read. A known file that changed without a report is being written in place:
-    /// the system reports when it is closed.
+    /// Returns how long the file must be unchanged before it is read. If an indexed file changed without a watcher event, it is assumed to
+    /// be open for writing, because the watcher would have reported a close.
     pub(super) fn rest(self, stamp: &Stamp, is_known: bool) -> Duration {
         match self {
             Self::Closed(at) if at.is_none_or(|at| stamp.ctime <= at) => Duration::ZERO,
@@ -135,9 +134,9 @@ impl Writer {
     }
 }
 
-/// A change by the user that is not published yet.
+/// A local change that is not published yet.
 pub(super) struct Found {
-    /// `None` if the path is gone.
+    /// The new entry, or `None` if the path was deleted.
     pub(super) entry: Option<Entry>,
     pub(super) stamp: Option<Stamp>,
     pub(super) is_fresh: bool,
@@ -145,7 +144,7 @@ pub(super) struct Found {
     pub(super) from: Option<RelPath>,
 }
 
-/// How often a file is told that changes all the time.
+/// Limits how often a constantly changing file is published.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pace {
     pub(super) next: Time,
@@ -153,25 +152,25 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Whether the file has been quiet for so long that its next change goes at once.
+    /// Returns true if the file has been unchanged for long enough that its next change can be published immediately.
     pub(super) fn is_over(&self, now: Time) -> bool {
         now > self.next + self.pause
     }
 }
 
 impl Todo {
-    /// Looks at a path soon, because something has happened there.
+    /// Schedules a check of a path that may have changed.
     pub(super) fn hear(&mut self, now: Time, path: RelPath, writer: Writer) {
         if path.is_root() {
-            return self.scan(now, path); // the root itself has no entry, but the paths in it have
+            return self.scan(now, path); // the root has no entry, so check its children
         }
         let look = Look::at(now, writer);
         let sooner = |before: &mut Look| {
-            // A file that changes whenever it is read keeps its pause.
+            // Keep the backoff of a file that changed during a previous read.
             if before.tries == 0 {
                 before.due = before.due.min(look.due);
             }
-            before.is_held = false; // what has happened is newer than the first look
+            before.is_held = false; // the new change invalidates the first check
             if matches!(writer, Writer::Closed(_)) {
                 before.writer = writer;
             }
@@ -179,18 +178,17 @@ impl Todo {
         self.looks.entry(path).and_modify(sooner).or_insert(look);
     }
 
-    /// Looks at a path again.
     pub(super) fn look_again(&mut self, now: Time, path: RelPath) {
         self.hear(now, path, Writer::Unknown);
     }
 
-    /// Looks at a path after a short pause, because something else must happen first.
+    /// Schedules a check of a path after a short delay, so that other work can finish first.
     pub(super) fn look_soon(&mut self, now: Time, path: RelPath) {
         let look = Look::at(now + BUSY, Writer::Unknown);
         self.looks.entry(path).and_modify(|before| before.due = before.due.max(look.due)).or_insert(look);
     }
 
-    /// Looks at a directory and at everything in it.
+    /// Schedules a recursive scan of a directory.
     pub(super) fn scan(&mut self, now: Time, directory: RelPath) {
         if !directory.is_root() {
             self.looks.entry(directory.clone()).or_insert(Look::at(now, Writer::Unknown));

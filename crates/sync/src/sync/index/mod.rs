@@ -1,10 +1,12 @@
-//! What the disk has, as it was seen last: so that only what has changed is read again, and a change is known from what was installed.
+//! The index records the last scanned state of the disk. With it, the scan reads only changed files, and can distinguish local changes from
+//! installed files.
 //!
-//! It is kept in a file of its own, to which every change of it is appended a little later; after a while the file is written anew. A life that
-//! ends in the middle leaves the last changes out. So the file names the paths where the disk is to follow the tree [before that
-//! happens](Index::begin): what the next life finds there may be no change of the user's. It also names each file [that is about to get its
-//! place](Index::begin_placement), because the user may replace that file before the index has it. And it says how much of the log it knows:
-//! what was told after that was on the disk.
+//! Changes are appended to the index file with a short delay, and the file is compacted when it grows too large. A crash can therefore lose
+//! the latest changes. The file stores three more things for recovery:
+//!
+//! - The paths that an install is about to change, so that the next run does not mistake the result for a local change.
+//! - Each file that is about to be renamed into place, because the user may replace that file before it is indexed.
+//! - The number of log events that the index reflects. Local events after that number describe changes that were already on the disk.
 
 mod record;
 
@@ -19,51 +21,52 @@ use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath};
 pub(super) use record::{Known, Placement, Stamp};
 use record::{Origin, Record, next_frame, put_frame, put_origin, put_placement, put_record, put_state, take_record};
 
-/// A frame is written when so many bytes have come together, or when there is time.
+/// Target size in bytes of a frame when many records are written at once.
 const FRAME: usize = 1 << 20;
-/// The file is written anew when it is this many times as long as it has to be.
+/// The index file is rewritten when it exceeds its estimated minimum size by this factor.
 const LOOSE: u64 = 3;
-/// The number of replaced and deleted files whose origin the index keeps. For older files, the engine finds the event by the content.
+/// Maximum number of `Origin` records. For older replaced files, the engine finds the event by content instead.
 const MOST_ORIGINS: usize = 10_000;
-/// What begins the file: its format.
+/// First bytes of the index file, which identify its format.
 const MAGIC: &[u8; 8] = b"nbindex1";
-/// What ends it, after a life that ended in order.
+/// Last frame of the index file after a clean shutdown.
 const END: &[u8] = b"end";
 
-/// All that is on the disk.
+/// The last scanned state of every synchronised path.
 pub(super) struct Index<F: FileSystem> {
     paths: BTreeMap<RelPath, Known>,
     contents: BTreeSet<(ContentId, RelPath)>,
-    /// Contents that a path had until it was changed or removed.
+    /// Previous contents of paths that were changed or removed.
     replaced: Vec<ContentId>,
-    /// A file may have several names.
+    /// Paths by inode. A file with hard links has several paths.
     inodes: BTreeSet<(u64, RelPath)>,
-    /// The latest files that the engine replaced or deleted, from the oldest to the newest.
+    /// The files that the engine most recently replaced or deleted, oldest first.
     origins: VecDeque<Origin>,
-    /// Files of which git makes a single one now and then, by itself.
+    /// Number of files in `.git/objects`, which git may pack and delete at any time.
     packed: usize,
-    /// Grows with every change.
+    /// Counter that increases with every change of the index.
     version: u64,
     file: F::File,
     len: u64,
-    /// What is not in the file yet.
+    /// Encoded records that are not written to the file yet.
     news: BytesMut,
-    /// Whether the last life ended in order.
+    /// True if the previous run shut down cleanly.
     pub(super) was_closed: bool,
-    /// Where the last life had begun to change the disk, and nobody knows how that ended.
+    /// Paths where the previous run started an install whose result is unknown.
     pub(super) begun: BTreeSet<RelPath>,
-    /// Files that the last life put in their places, but did not record as known there.
+    /// Files that the previous run renamed into place but did not index.
     pub(super) placed: BTreeMap<RelPath, Known>,
-    /// Where the frame of the last placement begins in the file.
+    /// File offset of the frame that holds the last `Placement`.
     placement_at: u64,
-    /// How many events of the log it had noted. None: the file did not say.
+    /// Number of log events that the index reflected when it was opened, or `None` if the file did not record the number.
     pub(super) noted: Option<u64>,
-    /// What the file says about how much of the log is noted is not true now.
+    /// True if the number of indexed events in the file is out of date.
     is_wrong: bool,
-    /// The inode of the log, and the one that the file names. The file keeps the old one until everything has been looked at.
+    /// Current inode of the log file.
     home: u64,
+    /// Inode of the log as recorded in the index file. The old value is kept until the first full scan is complete.
     old_home: Option<u64>,
-    /// The device of the log. A sync of the file system does not include other devices.
+    /// Device that holds the log. Flushing that file system does not flush files on other devices.
     device: u64,
 }
 
@@ -78,10 +81,10 @@ impl<F: FileSystem> Disk for Index<F> {
 }
 
 impl<F: FileSystem> Index<F> {
-    /// Reads it. What is damaged is forgotten, and read from the disk again.
+    /// Loads the index file. Damaged records are dropped, so their paths are scanned again.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Returns disk errors.
     pub(super) fn open(disk: &F) -> io::Result<Self> {
         let path = file();
         let (file, bytes) = match disk.find(&path)? {
@@ -122,7 +125,7 @@ impl<F: FileSystem> Index<F> {
             if placement.is_done(disk)? {
                 index.placed.insert(path, placement.known);
             } else if index.placement_at == last_frame {
-                index.len = last_frame; // otherwise the next start would take this placement for done
+                index.len = last_frame; // drop the record, or the next run would treat it as completed
             }
         }
         if index.len == 0 {
@@ -130,13 +133,13 @@ impl<F: FileSystem> Index<F> {
             disk.write_at(&index.file, MAGIC, 0)?;
             index.len = MAGIC.len() as u64;
         }
-        // Whatever happens to this life, the file does not say any more that one has ended in order.
+        // Remove the end marker, so that a crash of this run is not mistaken for a clean shutdown.
         disk.set_len(&index.file, index.len)?;
         disk.sync(&index.file)?;
         Ok(index)
     }
 
-    /// Returns the offset of the last frame.
+    /// Replays the records of the index file. Returns the offset of the last frame.
     fn read(
         &mut self,
         mut bytes: Bytes,
@@ -152,7 +155,7 @@ impl<F: FileSystem> Index<F> {
         while let Some(frame) = next_frame(&mut bytes) {
             self.was_closed = frame == END;
             if self.was_closed {
-                break; // and it is written over by what comes next
+                break; // the next frame overwrites the end marker
             }
             last_frame = self.len;
             self.len += 8 + frame.len() as u64;
@@ -184,7 +187,7 @@ impl<F: FileSystem> Index<F> {
         last_frame
     }
 
-    /// Takes what the file said. The paths move, or all of the file would stay in memory.
+    /// Builds the lookup tables. The paths are copied, because they would otherwise keep the buffer of the whole file in memory.
     fn fill(&mut self, paths: BTreeMap<RelPath, Known>) {
         let mut pool = BytesMut::new();
         self.paths = paths.into_iter().map(|(path, known)| (path.copied_to(&mut pool), known)).collect();
@@ -194,18 +197,18 @@ impl<F: FileSystem> Index<F> {
         self.packed = self.contents.iter().filter(|(_, path)| git_of(path).is_some()).count();
     }
 
-    /// Nothing proves any more that the disk still has these files.
+    /// Marks all entries as unflushed, so that missing files are treated as lost and not as deleted.
     pub(super) fn doubt_all(&mut self) {
         self.paths.values_mut().for_each(|known| known.is_unsure = true);
     }
 
-    /// Returns true if the directory was restored from a backup, or copied, since the index was written. Files that are missing then were not
-    /// deleted by the user.
+    /// Returns true if the directory was copied or restored from a backup since the index was written. In that case, missing files do not
+    /// count as deleted by the user.
     pub(super) fn was_copied(&self) -> bool {
         self.old_home.is_some_and(|inode| inode != self.home)
     }
 
-    /// Returns true if an older version has written the index, which did not record whether the directory was copied.
+    /// Returns true if the file does not record the inode of the log, as in indexes from older versions of sync-peer.
     pub(super) const fn has_no_home(&self) -> bool {
         self.old_home.is_none()
     }
@@ -214,34 +217,33 @@ impl<F: FileSystem> Index<F> {
         self.paths.get(path)
     }
 
-    /// All that is below a directory, at any depth.
+    /// Returns all entries below a directory, at any depth.
     pub(super) fn range(&self, directory: &RelPath) -> impl Iterator<Item = (&RelPath, &Known)> {
         let after = self.paths.range((Bound::Excluded(directory), Bound::Unbounded));
         after.take_while(|(path, _)| path.is_below(directory))
     }
 
-    /// How many regular files there are.
+    /// Returns the number of regular files.
     pub(super) fn files(&self) -> usize {
         self.contents.len()
     }
 
-    /// How many of them are the user's matter: git packs its objects without being asked.
+    /// Returns the number of files that count towards a mass deletion. Git objects are excluded, because git packs them automatically.
     pub(super) fn files_that_count(&self) -> usize {
         self.files() - self.packed
     }
 
-    /// How many paths there are.
     pub(super) fn len(&self) -> usize {
         self.paths.len()
     }
 
-    /// A file that has this content.
+    /// Returns the paths of the files that have this content.
     pub(super) fn with_content(&self, content: ContentId) -> impl Iterator<Item = &RelPath> {
         let from = (content, RelPath::root());
         self.contents.range(from..).take_while(move |(other, _)| *other == content).map(|(_, path)| path)
     }
 
-    /// Where this file was seen last, under each of its names.
+    /// Returns all indexed paths that have this inode.
     pub(super) fn with_inode(&self, inode: u64) -> impl Iterator<Item = &RelPath> {
         let from = (inode, RelPath::root());
         self.inodes.range(from..).take_while(move |(other, _)| *other == inode).map(|(_, path)| path)
@@ -272,19 +274,19 @@ impl<F: FileSystem> Index<F> {
         self.origins.iter().rev().find(|origin| origin.inode == inode)
     }
 
-    /// Returns the contents that a path had until it was changed or removed, since the last call. Another path may still have them.
+    /// Returns the contents that were replaced or removed since the last call. Other paths may still have these contents.
     pub(super) fn take_replaced(&mut self) -> Vec<ContentId> {
         std::mem::take(&mut self.replaced)
     }
 
-    /// Adds those of these contents that no path has.
+    /// Queues the given contents for `take_replaced`, except those that a path still has.
     pub(super) fn add_replaced(&mut self, contents: &BTreeSet<ContentId>) {
         let is_replaced = |content: &ContentId| self.with_content(*content).next().is_none();
         let replaced: Vec<_> = contents.iter().copied().filter(is_replaced).collect();
         self.replaced.extend(replaced);
     }
 
-    /// Another one whenever something has changed.
+    /// Returns a counter that increases with every change of the index.
     pub(super) const fn version(&self) -> u64 {
         self.version
     }
@@ -324,8 +326,8 @@ impl<F: FileSystem> Index<F> {
         Some(known)
     }
 
-    /// Records that the files are durable. Returns false if the index must be saved before the next call continues with the remaining files.
-    /// Otherwise, the records of all files would be in memory at once.
+    /// Marks entries as flushed, up to one frame of records per call to limit memory use. Returns false if entries remain. The caller must
+    /// then save the index and call again.
     pub(super) fn settle_some(&mut self) -> bool {
         let limit = self.news.len() + FRAME;
         let is_elsewhere = |known: &Known| known.stamp.is_some_and(|stamp| stamp.device != self.device);
@@ -341,30 +343,30 @@ impl<F: FileSystem> Index<F> {
         true
     }
 
-    /// Whether there is something to write.
+    /// Returns true if the index has changes that are not written to its file.
     pub(super) fn has_news(&self) -> bool {
         self.is_wrong || !self.news.is_empty()
     }
 
-    /// The disk is about to follow the tree at these paths: the file says so first.
+    /// Records in the index file that an install is about to change these paths.
     ///
     /// # Errors
-    /// Those of the disk. Then nothing is to change there.
+    /// Returns disk errors. The caller must then leave the paths unchanged.
     pub(super) fn begin(&mut self, disk: &F, noted: Option<usize>, paths: &BTreeSet<RelPath>) -> io::Result<()> {
         self.begun.extend(paths.iter().cloned());
         let written = self.append(disk, noted, false);
         self.begun.retain(|path| !paths.contains(path));
         written?;
-        // It may not come to that. Then this still holds.
+        // Queue the current entries again, because they stay valid if the install does not happen.
         paths.iter().for_each(|path| put_record(&mut self.news, path, self.paths.get(path)));
         Ok(())
     }
 
-    /// Records in the file that something is about to get its place. If this life is killed right after that, the next one knows what the user
-    /// has seen there. Results of earlier steps are not written here, because they would end what [`Self::begin`] has written.
+    /// Records in the index file that an entry is about to be renamed into place. After a crash, this record shows which version the user
+    /// could have seen. Unsaved records are not written here, because they would cancel the markers from `begin_install`.
     ///
     /// # Errors
-    /// Those of the disk. Then nothing is to change there.
+    /// Returns disk errors. The caller must then leave the path unchanged.
     pub(super) fn begin_placement(&mut self, disk: &F, path: &RelPath, placement: &Placement) -> io::Result<()> {
         let (mut record, mut frame) = (BytesMut::new(), BytesMut::new());
         put_placement(&mut record, path, placement);
@@ -375,23 +377,24 @@ impl<F: FileSystem> Index<F> {
         Ok(())
     }
 
-    /// It did not get its place. This has to be called before its temporary name is free: else the next life would take it for done.
+    /// Removes the last placement record after a failed rename. Call this before removing the temporary file, or recovery would treat the
+    /// placement as completed.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Returns disk errors.
     pub(super) fn cancel_placement(&mut self, disk: &F) -> io::Result<()> {
         disk.set_len(&self.file, self.placement_at)?;
         self.len = self.placement_at;
         Ok(())
     }
 
-    /// The last life has taken it away, and nobody knows what is there now.
+    /// Removes the entry of a file that the previous run moved away, and marks the state of the path as unknown.
     pub(super) fn take_away(&mut self, path: &RelPath) {
         self.remove(path);
         self.begun.insert(path.clone());
     }
 
-    /// All has been looked at: nothing is left of what the last life had begun.
+    /// Clears the markers of unfinished installs after the recovery scan.
     pub(super) fn end_recovery(&mut self) {
         self.old_home = Some(self.home);
         for path in std::mem::take(&mut self.begun) {
@@ -400,11 +403,11 @@ impl<F: FileSystem> Index<F> {
         self.is_wrong = true;
     }
 
-    /// Writes what is new. All that the first `noted` events of the log say has been noted; None: nobody knows. With `ends` the life ends here, in
-    /// order.
+    /// Writes the unsaved changes to the index file. `noted` is the number of log events that the index reflects, if known. If `ends` is
+    /// true, also writes the marker for a clean shutdown.
     ///
     /// # Errors
-    /// Those of the disk. Then it is tried again the next time.
+    /// Returns disk errors. The next call then retries the write.
     pub(super) fn save(&mut self, disk: &F, noted: Option<usize>, ends: bool) -> io::Result<()> {
         let needed = (self.paths.len() + self.origins.len()) as u64 * 200;
         if self.len > LOOSE * (needed + FRAME as u64) {
@@ -429,7 +432,7 @@ impl<F: FileSystem> Index<F> {
 
     fn has_written(&mut self, noted: Option<usize>) {
         self.is_wrong = noted.map_or(self.is_wrong, |events| events == usize::MAX);
-        self.news = BytesMut::new(); // it may have been long
+        self.news = BytesMut::new(); // release the buffer, which may be large
     }
 
     fn rewrite(&mut self, disk: &F, noted: Option<usize>, ends: bool) -> io::Result<()> {
@@ -464,7 +467,7 @@ impl<F: FileSystem> Index<F> {
     }
 }
 
-/// The directory of git's in which this is one of the objects.
+/// Returns the enclosing `.git` directory if the path is below `.git/objects`.
 pub(super) fn git_of(path: &RelPath) -> Option<RelPath> {
     let objects = b".git/objects/";
     let at = path.as_bytes().windows(objects.len()).position(|part| part == objects)?;

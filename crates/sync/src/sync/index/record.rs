@@ -1,4 +1,4 @@
-//! The records of the index, and their format in its file.
+//! The records of the index file, and their encoding.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -9,19 +9,18 @@ use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, WallTime};
 use netbelt_machines::wire::{WireError, put_sized, take_sized};
 
-/// What the file says of a path.
 pub(super) enum Record {
     Gone,
     There(Known),
-    /// The disk was about to follow the tree there.
+    /// An install was about to change the path.
     Begun,
-    /// Something was about to get its place there.
+    /// An entry was about to be renamed to the path.
     Placement(Placement),
-    /// The number of log events whose changes are in the index.
+    /// Number of log events that the index reflects.
     Noted(u64),
-    /// The log has this inode. A restored or copied directory has another one.
+    /// Inode of the log file. The inode changes when the directory is copied or restored.
     Home(u64),
-    /// The engine replaced or deleted the file with this inode, which this event describes.
+    /// Inode and event of a file that the engine replaced or deleted.
     Origin(u64, EventId),
 }
 const GONE: u8 = 0;
@@ -32,7 +31,7 @@ const PLACEMENT: u8 = 4;
 const HOME: u8 = 5;
 const ORIGIN: u8 = 6;
 
-/// How a file looked: while that is the same, so is its content.
+/// File metadata for change detection. While the stamp is unchanged, the content is assumed to be unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::sync) struct Stamp {
     pub(in crate::sync) size: u64,
@@ -51,28 +50,28 @@ impl Stamp {
         Self { size, mode: mode & 0o777, mtime, ctime, inode, device, is_directory }
     }
 
-    /// Whether it is the same file with the same content, under another name perhaps: a rename changes only the time of change.
+    /// Returns true if the stamps are equal except for the ctime, which a rename changes.
     pub(in crate::sync) fn is_moved(&self, other: &Self) -> bool {
         Self { ctime: other.ctime, ..*self } == *other
     }
 }
 
-/// Something on the disk.
+/// The indexed state of one path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::sync) struct Known {
     pub(in crate::sync) is: OnDisk,
-    /// None: it has to be read before anything is said about it.
+    /// Metadata at the last scan, or `None` if the file must be read again.
     pub(in crate::sync) stamp: Option<Stamp>,
-    /// It was read so soon after its last change that another one may have the same time.
+    /// True if the file was read so soon after a write that a second write could have the same timestamp ("racily clean" in git).
     pub(in crate::sync) is_fresh: bool,
-    /// A power cut may still undo it.
+    /// True if the entry is not flushed yet, so a power failure could undo it.
     pub(in crate::sync) is_unsure: bool,
-    /// That it is gone, or to go, is not believed until somebody says so.
+    /// True if the deletion of this file waits for the user's confirmation.
     pub(in crate::sync) is_held: bool,
 }
 
 impl Known {
-    /// The content of a file.
+    /// Returns the content id if the entry is a regular file.
     pub(super) const fn content(&self) -> Option<ContentId> {
         match self.is.entry {
             Entry::File { content, .. } => Some(content),
@@ -81,17 +80,17 @@ impl Known {
     }
 }
 
-/// A file, symlink or directory that one rename or exchange puts in its place.
+/// A staged file, symlink or directory that is about to be renamed into place.
 #[derive(Clone, Debug)]
 pub(in crate::sync) struct Placement {
-    /// Its name before that. Afterwards the name is free, or has what was at the place before.
+    /// Temporary path of the staged entry. After the rename, this path is free or holds the replaced entry.
     pub(in crate::sync) temp: RelPath,
-    /// What the place has afterwards.
+    /// Index entry of the target path after the rename.
     pub(in crate::sync) known: Known,
 }
 
 impl Placement {
-    /// Returns true if it has got its place. A backup copies files to other inodes, so that only size and time identify what has the name.
+    /// Returns true if the rename has happened. Compares size and mtime, not inodes, because a restored backup has different inodes.
     pub(super) fn is_done<F: FileSystem>(&self, disk: &F) -> io::Result<bool> {
         let look = |stamp: Stamp| (stamp.is_directory, stamp.size, stamp.mtime);
         let there = disk.find(&self.temp)?.map(|stat| look(Stamp::of(&stat)));
@@ -99,15 +98,16 @@ impl Placement {
     }
 }
 
-/// The version and the path of a file that the engine replaced or deleted. A program may still write to this file. The content does not
-/// identify the file, because several files can have the same content, and a conflict copy has another path than its event.
+/// The version and the path of a file that the engine replaced or deleted, and that a program may still write to. The content id is not
+/// enough to identify the file, because several files can have the same content. The path is needed because a conflict copy has a different
+/// path from its event.
 pub(in crate::sync) struct Origin {
     pub(in crate::sync) inode: u64,
     pub(in crate::sync) event: EventId,
     pub(in crate::sync) path: RelPath,
 }
 
-/// Length, checksum, and what stands in it.
+/// Encodes a frame as length, checksum and body.
 pub(super) fn put_frame(out: &mut BytesMut, body: &[u8]) {
     out.put_u32(body.len() as u32);
     out.put_u32(crc32c::crc32c(body));
@@ -122,7 +122,7 @@ pub(super) fn next_frame(from: &mut Bytes) -> Option<Bytes> {
     (crc32c::crc32c(&body) == sum).then_some(body)
 }
 
-/// Writes what does not belong to a single path: where something was begun, how much of the log is noted, and the inode of the log.
+/// Encodes the global state: the inode of the log, the unfinished installs, and the number of indexed events.
 pub(super) fn put_state(out: &mut BytesMut, begun: &BTreeSet<RelPath>, noted: Option<usize>, home: u64) {
     put_sized(out, &[]);
     out.put_u8(HOME);
@@ -132,7 +132,7 @@ pub(super) fn put_state(out: &mut BytesMut, begun: &BTreeSet<RelPath>, noted: Op
         out.put_u8(BEGUN);
     }
     if let Some(events) = noted {
-        put_sized(out, &[]); // it is of no path
+        put_sized(out, &[]); // this record has no path
         out.put_u8(NOTED);
         out.put_u64(events as u64);
     }

@@ -1,4 +1,4 @@
-//! Peers that are killed, or lose power, and what their next life knows.
+//! Tests of the recovery after a kill or a power failure.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::sim::net::{Net, path};
 
 use super::{LONG, WHILE, files};
 
-/// Two have changed a file at once. The first peer has just got the other one's text in place of its own, and has not noted it.
+/// Creates a conflict that peer 0 loses. Returns just after peer 0 has installed the winning version, before it saves its index.
 fn lost_a_conflict() -> Net {
     let mut net = Net::new(2);
     net.save(0, "a", "old");
@@ -25,9 +25,9 @@ fn lost_a_conflict() -> Net {
     net
 }
 
-/// A batch was in the log before anybody had seen that the one before it was missing. Who was killed in that moment never started again.
+/// Regression: a batch was logged before the gap in front of it was detected. A peer that was killed at that moment could never restart.
 #[test]
-fn who_is_killed_while_a_batch_is_missing_starts_again() {
+fn peer_killed_while_a_batch_is_missing_can_restart() {
     for calls in 0..20 {
         let mut net = Net::new(2);
         net.run(WHILE);
@@ -47,7 +47,7 @@ fn who_is_killed_while_a_batch_is_missing_starts_again() {
 }
 
 #[test]
-fn a_file_that_a_power_cut_has_emptied_is_fetched_again() {
+fn file_emptied_by_power_failure_is_fetched_again() {
     let mut net = Net::new(2);
     net.save(0, "a", "text");
     net.run(Duration::from_secs(5));
@@ -62,7 +62,7 @@ fn a_file_that_a_power_cut_has_emptied_is_fetched_again() {
 }
 
 #[test]
-fn who_saves_a_file_where_a_power_cut_undid_a_directory_deletes_nothing_of_that() {
+fn directory_lost_in_power_failure_survives_edit_at_its_path() {
     let mut undone = 0;
     for seed in 0..20 {
         let mut net = Net::new(2);
@@ -87,9 +87,9 @@ fn who_saves_a_file_where_a_power_cut_undid_a_directory_deletes_nothing_of_that(
     assert!(undone > 2, "{undone}");
 }
 
-/// The index is written a moment after the disk has changed. Who was killed in between took what he saved for older than it was.
+/// Regression: after a kill between an install and the save of the index, the user's next edit was based on the wrong version.
 #[test]
-fn who_is_killed_right_after_a_conflict_keeps_both_texts_whatever_is_saved_then() {
+fn edit_after_kill_during_conflict_keeps_the_losing_version() {
     let mut net = lost_a_conflict();
     net.stop(0, false);
     net.save(0, "a", "two");
@@ -100,10 +100,10 @@ fn who_is_killed_right_after_a_conflict_keeps_both_texts_whatever_is_saved_then(
     assert!(["zero", "two"].iter().all(|text| all.values().any(|other| other == text)), "{all:?}");
 }
 
-/// His copy took the place of the text that others had deleted, and was wanted again when he had saved something there. Nobody had noted that it was
-/// away. So the next life told that he had deleted it.
+/// Regression: a conflict copy moved to the original path when the winner was deleted, and became a conflict copy again after a local edit.
+/// The index had not recorded the move, so the next run published a tombstone for the copy.
 #[test]
-fn a_copy_that_goes_and_comes_back_is_deleted_by_nobody_when_its_peer_is_killed() {
+fn conflict_copy_moved_just_before_a_kill_is_not_deleted() {
     for heard_after in (0..30).map(|number| 20 * number) {
         let mut net = Net::new(3);
         (1..3).for_each(|other| net.cut(0, other));
@@ -111,17 +111,17 @@ fn a_copy_that_goes_and_comes_back_is_deleted_by_nobody_when_its_peer_is_killed(
         net.save(1, "a", "one");
         assert!(net.run_until(LONG, |net| net.tree(2).contains_key("a") && net.has_told(0)));
         net.cut(1, 2);
-        net.remove(1, "a"); // who has never heard of the other text
+        net.remove(1, "a"); // peer 1 never received the version of peer 0
         net.connect(0, 2);
         assert!(net.run_until(LONG, |net| net.tree(0).len() == 2));
         net.run(Duration::from_millis(300));
-        net.save(0, "a", "two"); // which is told a while after the last change
+        net.save(0, "a", "two"); // rate limiting delays this change
         net.peers[0].told.clear();
         for moment in (0..2000).step_by(20) {
             if moment == heard_after {
                 net.connect(0, 1);
             }
-            net.save(2, &format!("{moment}"), "text"); // so that there is always something to note
+            net.save(2, &format!("{moment}"), "text"); // keeps the index of peer 0 dirty
             if net.run_until(Duration::from_millis(20), |net| net.has_told(0)) {
                 break;
             }
@@ -135,7 +135,7 @@ fn a_copy_that_goes_and_comes_back_is_deleted_by_nobody_when_its_peer_is_killed(
     }
 }
 
-/// Lets a peer note what it has, so that the next thing is noted a while later.
+/// Makes a peer save its index, so that the next save is delayed by the save interval.
 fn let_note(net: &mut Net, peer: usize) {
     net.save(peer, "other", "text");
     net.peers[peer].told.clear();
@@ -143,9 +143,9 @@ fn let_note(net: &mut Net, peer: usize) {
     net.run(Duration::from_millis(1));
 }
 
-/// What a peer had just installed was his user's after a kill, or after two of them, and so it came back when others had deleted it.
+/// Regression: a file installed just before a kill was mistaken for a local change, and so undid its deletion by another peer.
 #[test]
-fn what_was_installed_a_moment_before_a_kill_is_deleted_with_the_others() {
+fn file_installed_just_before_a_kill_is_not_resurrected() {
     for (calls, is_large, kills) in (0..40).flat_map(|calls| [(calls, false, 1), (calls, false, 2), (calls, true, 1)]) {
         let numbers = (0..60_000).map(|number: u32| number.to_string()).collect::<String>();
         let text = |what: &str| if is_large { format!("{numbers}{what}") } else { what.to_owned() };
@@ -175,9 +175,9 @@ fn what_was_installed_a_moment_before_a_kill_is_deleted_with_the_others() {
     }
 }
 
-/// The peer took the directory for one that it had removed itself, and its files for there.
+/// Regression: after a kill, the engine assumed that it had removed the directory itself, and missed the deletion of the files inside.
 #[test]
-fn what_a_user_deletes_with_its_directory_while_his_peer_is_down_is_deleted_although_that_had_just_changed() {
+fn offline_deletion_of_just_updated_directory_deletes_its_files() {
     let mut net = Net::new(2);
     net.save(0, "d/a", "text");
     net.run(LONG);
@@ -190,13 +190,13 @@ fn what_a_user_deletes_with_its_directory_while_his_peer_is_down_is_deleted_alth
     net.start(0);
     net.connect(0, 1);
     net.run(LONG);
-    // The directory itself may stay: he has not been seen to have its new permissions.
+    // The directory itself may survive, because the deletion can conflict with the permission change.
     assert!(!net.agreed().contains_key("d/a"));
 }
 
-/// It was taken for something that the last life had put there.
+/// Regression: the saved file was mistaken for an install by the previous run.
 #[test]
-fn an_old_text_that_a_user_saves_again_while_his_peer_is_down_is_his() {
+fn old_content_saved_again_offline_is_a_local_change() {
     let mut net = Net::new(2);
     for text in ["old", "text"] {
         net.save(0, "a", text);
@@ -213,10 +213,10 @@ fn an_old_text_that_a_user_saves_again_while_his_peer_is_down_is_his() {
     assert!(all.values().any(|text| text == "old"), "{all:?}");
 }
 
-/// Of two versions that his own lives had told of, neither instead of the other, he took any for the last one. So nobody was told that the last one
-/// was gone, and all waited for its content.
+/// Regression: a peer had published two concurrent versions in different runs, and recovery picked the wrong one as the latest. The latest
+/// version got no tombstone, so all peers waited for its content.
 #[test]
-fn who_is_killed_twice_knows_what_he_told_last() {
+fn peer_killed_twice_recovers_its_latest_published_version() {
     for number in 0..8 {
         let mut net = lost_a_conflict();
         for text in [format!("two {number}"), format!("three {number}")] {
@@ -236,9 +236,10 @@ fn who_is_killed_twice_knows_what_he_told_last() {
     }
 }
 
-/// What was replaced is kept by the chunks that its successor lacks. That was taken for nothing at all, and so the copy for replaced.
+/// Regression: the store keeps only the chunks of a replaced file that its successor lacks. Recovery overlooked these chunks, and treated
+/// the losing version as replaced by the user.
 #[test]
-fn who_is_killed_right_after_a_conflict_of_large_files_takes_the_copy_from_nobody() {
+fn kill_after_conflict_of_large_files_keeps_the_conflict_copy() {
     let mut net = Net::new(2);
     let numbers = (0..60_000).map(|number: u32| number.to_string()).collect::<String>();
     let text = |what: &str| format!("{numbers}{what}");
@@ -258,10 +259,10 @@ fn who_is_killed_right_after_a_conflict_of_large_files_takes_the_copy_from_nobod
     assert_eq!(net.tree(1).len(), 2);
 }
 
-/// Two large versions, made apart. He had never fetched the other one, so it was not known what that would have replaced: his own one was not
-/// deleted then, and became a copy that nobody could fetch.
+/// Regression: if the peer had never fetched the concurrent version, recovery missed the deletion of the local version. The deleted version
+/// became a conflict copy that no peer could fetch.
 #[test]
-fn who_deletes_his_large_version_while_he_is_down_has_deleted_it() {
+fn offline_deletion_of_conflicting_large_file_is_published() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", &"zero".repeat(50_000));
@@ -276,9 +277,10 @@ fn who_deletes_his_large_version_while_he_is_down_has_deleted_it() {
     assert_eq!(net.agreed().into_keys().collect::<Vec<_>>(), ["a"]);
 }
 
-/// The directory took the name, and his text the one of a copy. Nobody had noted that, and then he touched the copy.
+/// A peer's directory displaces a local file to a conflict copy. The engine is killed before saving its index, and the user then saves the
+/// copy again.
 #[test]
-fn who_is_killed_right_after_his_file_made_room_and_touches_it_keeps_it() {
+fn file_displaced_by_directory_survives_kill_and_resave() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", "mine");
@@ -298,9 +300,9 @@ fn who_is_killed_right_after_his_file_made_room_and_touches_it_keeps_it() {
     assert_eq!(net.agreed(), files(&[("a", "/"), ("a/b", "yours"), (&copy, "mine")]));
 }
 
-/// Whoever has heard of it and is killed before it is gone does not bring it back.
+/// A peer that is killed between receiving a tombstone and deleting the file must not publish the file again.
 #[test]
-fn what_others_deleted_or_forgot_stays_so_whenever_a_peer_is_killed() {
+fn deleted_or_forgotten_file_stays_deleted_after_a_kill() {
     for (calls, forgets) in (0..40).flat_map(|calls| [(calls, false), (calls, true)]) {
         let mut net = Net::new(2);
         net.save(1, "a", "text");
@@ -322,9 +324,9 @@ fn what_others_deleted_or_forgot_stays_so_whenever_a_peer_is_killed() {
     }
 }
 
-/// That it comes back is told before it is there. Then it was missing, and that was told as well.
+/// Regression: a restore is published before it is installed. After a kill in between, the missing file was published as deleted.
 #[test]
-fn what_is_restored_comes_back_whenever_the_peer_is_killed() {
+fn published_restore_completes_after_a_kill() {
     for (calls, is_there) in (0..40).flat_map(|calls| [(calls, false), (calls, true)]) {
         let mut net = Net::new(2);
         net.save(0, "a", "text");
@@ -352,9 +354,9 @@ fn what_is_restored_comes_back_whenever_the_peer_is_killed() {
     }
 }
 
-/// It was taken for an older state that nobody wants any more, and deleted again.
+/// Regression: the recreated file was mistaken for an obsolete version and deleted again.
 #[test]
-fn what_a_user_brings_back_while_his_peer_is_down_stays() {
+fn deleted_file_recreated_offline_is_kept() {
     for is_noted in [true, false] {
         let mut net = Net::new(2);
         net.save(0, "a", "text");
@@ -375,7 +377,7 @@ fn what_a_user_brings_back_while_his_peer_is_down_stays() {
 }
 
 #[test]
-fn what_was_told_is_still_known_after_a_power_cut() {
+fn published_event_survives_a_power_failure() {
     for seed in 0..20 {
         let mut net = Net::new(2);
         net.run(WHILE);
@@ -390,10 +392,9 @@ fn what_was_told_is_still_known_after_a_power_cut() {
     }
 }
 
-/// Each question for the list of chunks that a power cut had taken let him read the file again, and tell the others that there was news. So they
-/// asked again.
+/// Regression: each request for a lost manifest made the peer rehash the file and announce a new state, which triggered the next request.
 #[test]
-fn who_has_no_room_for_a_list_of_chunks_is_not_asked_for_it_without_end() {
+fn lost_manifest_on_full_disk_causes_no_request_loop() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", &"text".repeat(50_000));
@@ -413,12 +414,12 @@ fn who_has_no_room_for_a_list_of_chunks_is_not_asked_for_it_without_end() {
     assert_eq!(net.agreed().len(), 1);
 }
 
-/// The second life took what the power cut had lost for deleted.
+/// Regression: after a second restart, files lost in the power failure were treated as deleted.
 #[test]
-fn a_power_cut_is_remembered_until_all_has_been_looked_at() {
+fn power_failure_is_remembered_until_the_scan_completes() {
     let mut net = Net::new(2);
     net.save(0, "a", "text");
-    net.run(WHILE); // the file is not durable yet
+    net.run(WHILE); // the file is not flushed yet
     net.stop(1, false);
     net.peers[1].disk.editor().remove_file(&path("a")).unwrap();
     net.peers[1].lost_power = true;
@@ -431,9 +432,10 @@ fn a_power_cut_is_remembered_until_all_has_been_looked_at() {
     assert!(!net.peers[1].lost_power);
 }
 
-/// After a kill he took the directory for one that somebody else had made. Nobody had fetched the file, and all waited for it.
+/// Regression: after a kill, the user's directory was mistaken for a peer's directory. The replaced file got no tombstone, so all peers
+/// waited for its content.
 #[test]
-fn who_puts_a_directory_where_his_file_was_has_deleted_the_file_although_he_was_killed() {
+fn replacing_file_with_directory_after_kill_deletes_the_file() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", "text");
@@ -452,9 +454,9 @@ fn who_puts_a_directory_where_his_file_was_has_deleted_the_file_although_he_was_
     assert_eq!(net.waiting(), Vec::<String>::new());
 }
 
-/// And so with all that was in a directory, where he had put a file.
+/// The files in the replaced directory need tombstones, or the other peer waits for their content forever.
 #[test]
-fn who_puts_a_file_where_his_directory_was_has_deleted_what_was_in_it_although_he_was_killed() {
+fn replacing_directory_with_file_after_kill_deletes_its_files() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a/b", "text");

@@ -1,4 +1,4 @@
-//! Engines over simulated disks: what users do to files, and what the others have in the end.
+//! Tests that run engines on simulated disks, change files as a user would, and check the result on all peers.
 
 mod kills;
 mod past;
@@ -12,9 +12,9 @@ mod storm;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Long enough for a change to be everywhere.
+/// Enough time for a change to reach all peers.
 const WHILE: Duration = Duration::from_secs(2);
-/// Long enough for a file that somebody may still be writing.
+/// Enough time to synchronise even a file that may still be open for writing.
 const LONG: Duration = Duration::from_secs(20);
 
 fn files(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {

@@ -1,4 +1,4 @@
-//! What was: old contents, the log, and who was away.
+//! Tests of old versions, the log, and peers that were offline for a long time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::sync::{Keep, Notice};
 use super::{LONG, WHILE, files};
 
 #[test]
-fn what_one_deleted_or_overwrote_comes_back_from_whoever_kept_it() {
+fn deleted_or_overwritten_file_is_restored_from_a_peer() {
     let large = (0..60_000).map(|number| format!("{number},")).collect::<String>();
     let mut net = Net::new(2);
     net.save(0, "a", "old");
@@ -34,7 +34,7 @@ fn what_one_deleted_or_overwrote_comes_back_from_whoever_kept_it() {
 }
 
 #[test]
-fn files_missing_after_a_restore_are_fetched_and_deleted_nowhere() {
+fn files_missing_from_a_backup_are_fetched_not_deleted() {
     let mut net = Net::new(2);
     (0..20).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
     net.run(WHILE);
@@ -43,16 +43,16 @@ fn files_missing_after_a_restore_are_fetched_and_deleted_nowhere() {
     disk.restore(&backup);
     (0..6).for_each(|number| disk.editor().remove_file(&path(&format!("{number}"))).unwrap());
     net.start(1);
-    net.stop(1, true); // before it has looked at everything
+    net.stop(1, true); // stop before the first scan completes
     net.start(1);
     net.connect(0, 1);
     net.run(WHILE);
     assert_eq!(net.agreed().len(), 20);
 }
 
-/// It was thought to be there, and nothing was done.
+/// Regression: the restore did nothing, because the index listed the damaged file as intact.
 #[test]
-fn a_file_that_the_disk_has_damaged_comes_back_from_whoever_has_it() {
+fn corrupt_file_is_restored_from_a_peer() {
     let large = (0..60_000).map(|number| format!("{number},")).collect::<String>();
     for text in ["text", &large] {
         let mut net = Net::new(2);
@@ -78,9 +78,9 @@ fn a_file_that_the_disk_has_damaged_comes_back_from_whoever_has_it() {
     }
 }
 
-/// A moment had only what its author had written himself, or replaced.
+/// Regression: the tree as of an event contained only the files that the event's author had written or replaced.
 #[test]
-fn after_an_event_there_is_all_that_was_there_and_not_only_what_it_builds_on() {
+fn past_tree_includes_earlier_changes_of_all_peers() {
     let mut net = Net::new(2);
     net.save(0, "report", "draft");
     net.run(WHILE);
@@ -99,9 +99,9 @@ fn after_an_event_there_is_all_that_was_there_and_not_only_what_it_builds_on() {
     assert_eq!(past.at(&path("report")), history.tree().at(&path("report")));
 }
 
-/// What failed twice was never tried again, and what was there was nowhere any more.
+/// Regression: a move to the store that failed twice was never retried, and the old version was lost.
 #[test]
-fn an_old_content_is_kept_as_soon_as_the_disk_lets_it_be() {
+fn old_version_is_stored_once_the_disk_error_clears() {
     let mut net = Net::new(2);
     net.save(0, "a", "old");
     net.run(WHILE);
@@ -116,7 +116,7 @@ fn an_old_content_is_kept_as_soon_as_the_disk_lets_it_be() {
 }
 
 #[test]
-fn what_nobody_has_kept_does_not_come_back_and_nobody_is_told_that_it_does() {
+fn restore_fails_if_no_peer_has_the_version() {
     let mut net = Net::new(2);
     net.save(0, "a", "old");
     net.run(WHILE);
@@ -137,7 +137,7 @@ fn what_nobody_has_kept_does_not_come_back_and_nobody_is_told_that_it_does() {
 }
 
 #[test]
-fn what_is_cleaned_away_is_nothing_that_anybody_still_needs() {
+fn cleanup_keeps_the_manifests_of_current_files() {
     let large = |first: u32| (first..first + 60_000).map(|number| format!("{number},")).collect::<String>();
     let mut net = Net::new(2);
     net.save(0, "large", &large(0));
@@ -149,7 +149,7 @@ fn what_is_cleaned_away_is_nothing_that_anybody_still_needs() {
     (0..2).for_each(|peer| net.peers[peer].engine.as_mut().unwrap().clean(keep, false));
     net.run(WHILE);
     net.agreed();
-    // A newcomer gets all of it from them.
+    // A later edit must still transfer only the changed chunks.
     let before = net.bytes;
     net.save(1, "large", &(large(0) + "other"));
     net.run(WHILE);
@@ -158,7 +158,7 @@ fn what_is_cleaned_away_is_nothing_that_anybody_still_needs() {
 }
 
 #[test]
-fn what_is_forgotten_is_on_no_disk_any_more_not_even_of_who_was_away() {
+fn forget_erases_content_on_all_peers_including_offline_ones() {
     let mut net = Net::new(3);
     let long = "another secret ".repeat(20_000);
     net.save(0, "d/a", "the first secret");
@@ -182,7 +182,7 @@ fn what_is_forgotten_is_on_no_disk_any_more_not_even_of_who_was_away() {
         assert_eq!(files_with(&net, peer, "secret"), Vec::<String>::new(), "peer {peer}");
         assert_eq!(files_with(&net, peer, "harmless"), ["b"], "peer {peer}");
     }
-    // What comes again is news, and its history too.
+    // A new file at a forgotten path keeps its old versions as usual.
     net.save(1, "d/a", "no such thing");
     net.run(Duration::from_secs(12));
     net.remove(1, "d/a");
@@ -190,9 +190,9 @@ fn what_is_forgotten_is_on_no_disk_any_more_not_even_of_who_was_away() {
     assert_eq!(files_with(&net, 0, "no such thing").len(), 1);
 }
 
-/// He wrote into the history, where it spoiled the old version and was lost with it.
+/// Regression: the write went to the file in the store, where it corrupted the old version and was later lost.
 #[test]
-fn who_writes_a_file_that_was_replaced_or_deleted_under_his_hand_loses_nothing() {
+fn write_to_open_file_survives_remote_replace_or_delete() {
     let long = |text: &str| text.repeat(20_000);
     for (old, new, late) in
         [("old", Some("new"), "late"), ("old", None, "late"), (&long("old"), Some("new"), &long("late"))]
@@ -213,7 +213,7 @@ fn who_writes_a_file_that_was_replaced_or_deleted_under_his_hand_loses_nothing()
         }
         net.run(WHILE);
         disk.write_at(&open, late.as_bytes(), 0).unwrap();
-        // Nor when there is no room for a while.
+        // The write must also survive a temporarily full disk.
         net.peers[0].disk.set_space(0);
         net.peers[0].engine.as_mut().unwrap().touch_old(content);
         net.run(WHILE);
@@ -226,7 +226,7 @@ fn who_writes_a_file_that_was_replaced_or_deleted_under_his_hand_loses_nothing()
     }
 }
 
-/// The second file took the place of the first one in the store, and the text was lost with it.
+/// Regression: the second file overwrote the first file in the store, so the write to the first file was lost.
 #[test]
 fn late_writes_survive_if_another_file_had_the_same_content() {
     for is_replaced in [false, true] {
@@ -251,7 +251,7 @@ fn late_writes_survive_if_another_file_had_the_same_content() {
     }
 }
 
-/// It replaced the text of another file that began with the same content.
+/// Regression: the write overwrote another file that originally had the same content.
 #[test]
 fn late_write_changes_only_the_file_that_was_open() {
     let mut net = Net::new(2);
@@ -272,7 +272,7 @@ fn late_write_changes_only_the_file_that_was_open() {
 }
 
 #[test]
-fn text_written_to_a_replaced_file_while_the_peer_is_stopped_is_kept() {
+fn write_to_replaced_file_while_peer_is_stopped_is_kept() {
     let mut net = Net::new(2);
     net.save(0, "a", "old");
     net.run(WHILE);
@@ -291,9 +291,9 @@ fn text_written_to_a_replaced_file_while_the_peer_is_stopped_is_kept() {
     assert_eq!(texts, ["late", "new"].map(str::to_owned).into());
 }
 
-/// It replaced the text of the original.
+/// Regression: the write to the conflict copy overwrote the original file.
 #[test]
-fn late_write_to_a_conflict_copy_leaves_the_original_unchanged() {
+fn late_write_to_conflict_copy_leaves_original_unchanged() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", "one");
@@ -314,14 +314,14 @@ fn late_write_to_a_conflict_copy_leaves_the_original_unchanged() {
     assert_eq!(net.agreed(), files(&[("a", "two"), (&copy, "late")]));
 }
 
-/// Two peers with the files `one`, `two` and a conflict copy of `a`, which all have the same text.
+/// Creates two peers with three files of identical content: `one`, `two` and a conflict copy of `a`.
 fn three_files_with_one_text() -> (Net, [String; 3]) {
     let mut net = Net::new(2);
     net.cut(0, 1);
     ["a", "one", "two"].iter().for_each(|name| net.save(0, name, "template"));
     net.run(WHILE);
     net.save(1, "a", "winner");
-    // A deletion that loses against the other peer's file is a second head of `one`.
+    // Give `one` a second head: a tombstone that loses against the file of peer 0.
     net.save(1, "one", "brief");
     net.run(WHILE);
     net.remove(1, "one");
@@ -332,7 +332,7 @@ fn three_files_with_one_text() -> (Net, [String; 3]) {
     (net, [copy, "one".to_owned(), "two".to_owned()])
 }
 
-/// Regression: after a restart, the text went to another file with the same content.
+/// Regression: after a restart, the write was applied to another file with the same content.
 #[test]
 fn late_write_after_a_restart_changes_only_the_open_file() {
     for (written, in_order) in (0..3).flat_map(|written| [(written, true), (written, false)]) {
@@ -353,7 +353,7 @@ fn late_write_after_a_restart_changes_only_the_open_file() {
     }
 }
 
-/// The content that some event has for this text.
+/// Returns the content id of the first published file that has the same length as `text`.
 fn content_of(net: &Net, text: &str) -> ContentId {
     let size = text.len() as u64;
     let entries = net.peers[0].engine.as_ref().unwrap().history().events().filter_map(|event| event.change.entry);
@@ -364,9 +364,9 @@ fn content_of(net: &Net, text: &str) -> ContentId {
     entries.filter_map(content).next().unwrap()
 }
 
-/// Deleted files kept their space, and no peer could send anything.
+/// Regression: old versions of deleted files kept the disk full, so the peer could not receive any change.
 #[test]
-fn old_versions_make_room_on_a_full_disk() {
+fn old_versions_are_removed_when_the_disk_is_full() {
     let text = |number: usize| format!("{number} ").repeat(5_000);
     let mut net = Net::new(2);
     (0..20).for_each(|number| net.save(0, &format!("{number}"), &text(number)));
@@ -381,7 +381,7 @@ fn old_versions_make_room_on_a_full_disk() {
 }
 
 #[test]
-fn an_old_content_that_only_a_peer_has_kept_is_brought() {
+fn old_version_is_fetched_from_a_peer_into_the_store() {
     let mut net = Net::new(2);
     let long = "old and long ".repeat(20_000);
     for (name, text) in [("a", "old"), ("b", &*long)] {
@@ -405,14 +405,14 @@ fn an_old_content_that_only_a_peer_has_kept_is_brought() {
 }
 
 #[test]
-fn what_is_forgotten_is_gone_under_its_old_name_and_as_the_loser_of_a_conflict_and_nothing_else_is() {
+fn forget_erases_renamed_and_conflicting_versions_of_a_file() {
     let mut net = Net::new(2);
     let later = Duration::from_secs(12);
     net.save(0, "old", "secret one");
     net.save(0, "backup", "secret one");
     net.save(0, "twin", "harmless");
     net.run(WHILE);
-    net.remove(0, "backup"); // as editors do
+    net.remove(0, "backup"); // like an editor's temporary backup file
     net.save(1, "old", "secret two");
     net.run(later);
     net.rename(0, "old", "new");
@@ -425,7 +425,7 @@ fn what_is_forgotten_is_gone_under_its_old_name_and_as_the_loser_of_a_conflict_a
     net.run(WHILE);
     let copy = net.agreed().into_keys().find(|path| path.contains("conflict")).unwrap();
     net.remove(0, &copy);
-    net.save(1, "new", "harmless"); // which another file has, too
+    net.save(1, "new", "harmless"); // same content as `twin`, which must not be erased
     net.run(later);
     let engine = net.peers[1].engine.as_mut().unwrap();
     let forgotten = engine.forget(&path("new")).unwrap().unwrap();
@@ -443,7 +443,7 @@ fn what_is_forgotten_is_gone_under_its_old_name_and_as_the_loser_of_a_conflict_a
 }
 
 #[test]
-fn a_newcomer_and_one_that_starts_again_read_what_of_the_log_is_packed() {
+fn new_and_restarted_peers_read_the_compressed_log() {
     let mut net = Net::new(3);
     net.cut(0, 2);
     net.cut(1, 2);
@@ -466,7 +466,7 @@ fn a_newcomer_and_one_that_starts_again_read_what_of_the_log_is_packed() {
 }
 
 #[test]
-fn who_was_away_for_a_year_brings_nothing_back_and_loses_nothing() {
+fn peer_offline_for_a_year_resurrects_and_loses_no_files() {
     const YEAR: Duration = Duration::from_secs(366 * 86400);
     let mut net = Net::new(3);
     for name in ["deleted", "changed here", "changed there", "changed by both", "same"] {
@@ -479,11 +479,11 @@ fn who_was_away_for_a_year_brings_nothing_back_and_loses_nothing() {
     net.save(0, "changed by both", "here");
     net.run(YEAR);
     for peer in 0..2 {
-        // Nothing is kept of what was.
+        // Remove all old versions.
         net.peers[peer].engine.as_mut().unwrap().clean(Keep { age: Duration::ZERO, bytes: 0 }, false);
     }
     net.run(WHILE);
-    net.peers[2].is_ahead = -(YEAR.as_nanos() as i64); // its battery was empty, too
+    net.peers[2].is_ahead = -(YEAR.as_nanos() as i64); // its clock is also a year behind
     net.save(2, "changed there", "there");
     net.save(2, "changed by both", "there");
     net.save(2, "new", "there");
@@ -498,7 +498,7 @@ fn who_was_away_for_a_year_brings_nothing_back_and_loses_nothing() {
     let rest = [("changed here", "here"), ("changed there", "there"), ("new", "there"), ("same", "old")];
     assert_eq!(all, files(&rest));
 }
-/// All files of a disk that have a text in them, the tool's own among them.
+/// Returns all files on a peer's disk that contain `text`, including files in `.sync`.
 fn files_with(net: &Net, peer: usize, text: &str) -> Vec<String> {
     let disk = &net.peers[peer].disk;
     let (mut open, mut found) = (vec![RelPath::root()], Vec::new());

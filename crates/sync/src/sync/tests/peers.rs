@@ -1,4 +1,4 @@
-//! What peers may do, and what they owe each other.
+//! Tests of access rights and of the requests between peers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use crate::sync::{Access, Message};
 use super::rules::has_deleted_too_much;
 use super::{LONG, WHILE, files};
 
-/// He could sign with a new key, of which nobody says that it may only read.
+/// A read-only peer could otherwise bypass its restriction by signing with a new key.
 #[test]
-fn who_may_only_read_brings_nothing_of_strangers() {
+fn read_only_peer_cannot_relay_events_of_unknown_devices() {
     let mut net = Net::new(3);
     net.cut(0, 2);
     let access = |peer, access| BTreeMap::from([(id(peer), access)]);
@@ -23,7 +23,7 @@ fn who_may_only_read_brings_nothing_of_strangers() {
     net.save(0, "b", "text");
     net.run(WHILE);
     assert_eq!((net.tree(0), net.tree(1).len()), (files(&[("b", "text")]), 2));
-    // Once he is trusted himself, it does not matter who brings it.
+    // Once the author has write access, its events are accepted from any peer.
     net.peers[0]
         .engine
         .as_mut()
@@ -34,9 +34,9 @@ fn who_may_only_read_brings_nothing_of_strangers() {
     assert_eq!(net.agreed().len(), 2);
 }
 
-/// The others waited for ever for it to have the same.
+/// Regression: the other peers waited forever for the read-only peer to have the same files.
 #[test]
-fn who_may_only_read_and_has_written_keeps_nobody_waiting() {
+fn rejected_changes_do_not_keep_other_peers_waiting() {
     let mut net = Net::new(3);
     let access = [(1, Access::ReadOnly), (2, Access::ReadWrite)];
     let access = access.into_iter().map(|(peer, access)| (id(peer), access)).collect();
@@ -53,14 +53,14 @@ fn who_may_only_read_and_has_written_keeps_nobody_waiting() {
         let engine = |peer: usize| net.peers[peer].engine.as_ref().unwrap();
         assert!(engine(0).is_in_step(id(1)) && engine(0).is_in_step(id(2)) && engine(2).is_in_step(id(0)));
         assert!(engine(1).is_lacking(id(0)) && !engine(1).is_in_step(id(0)), "what it writes is not taken");
-        net.connect(0, 1); // it says all of it again
+        net.connect(0, 1); // peer 1 resends its events after reconnecting
         net.run(WHILE);
     }
 }
 
-/// All that he says was remembered for ever.
+/// Regression: rejected events were remembered without a limit.
 #[test]
-fn who_may_only_read_and_makes_up_histories_is_not_listened_to_for_ever() {
+fn too_many_rejected_event_chains_are_a_protocol_error() {
     let mut net = Net::new(2);
     let engine = net.peers[0].engine.as_mut().unwrap();
     engine.allow(BTreeMap::from([(id(1), Access::ReadOnly)]));
@@ -76,9 +76,9 @@ fn who_may_only_read_and_makes_up_histories_is_not_listened_to_for_ever() {
     assert_eq!(taken.count(), 1000);
 }
 
-/// All that he did was refused from then on, at his own and elsewhere, and nobody was told.
+/// Regression: after a writer edited a file from a read-only peer, all later changes of that writer were silently rejected.
 #[test]
-fn who_may_write_can_go_on_from_what_a_read_only_peer_wrote() {
+fn writer_can_build_on_changes_of_a_read_only_peer() {
     let mut net = Net::new(3);
     let access = BTreeMap::from([(id(1), Access::ReadOnly), (id(2), Access::ReadWrite)]);
     net.peers[0].engine.as_mut().unwrap().allow(access);
@@ -93,7 +93,7 @@ fn who_may_write_can_go_on_from_what_a_read_only_peer_wrote() {
     net.save(2, "c", "3");
     net.run(LONG);
     assert_eq!(net.agreed(), files(&[("a", "3"), ("b", "2"), ("c", "3")]));
-    // What he writes later is his own matter again, until he may write.
+    // Later changes of the read-only peer are rejected again, until it gets write access.
     net.save(1, "d", "4");
     net.run(LONG);
     assert_eq!((net.tree(0).len(), net.tree(2).len()), (3, 4));
@@ -106,9 +106,9 @@ fn who_may_write_can_go_on_from_what_a_read_only_peer_wrote() {
     assert_eq!(net.agreed().len(), 4);
 }
 
-/// Everybody waited for the one who was asked first.
+/// Regression: the download waited forever for the first peer that received the request.
 #[test]
-fn a_peer_that_stands_still_or_has_a_damaged_file_keeps_nobody_from_getting_it() {
+fn fetch_switches_peer_after_a_stall_or_corrupt_data() {
     let text: String = (0..100_000).map(|number| format!("{number} ")).collect();
     for is_damaged in [false, true] {
         for still in [0, 1] {
@@ -135,9 +135,9 @@ fn a_peer_that_stands_still_or_has_a_damaged_file_keeps_nobody_from_getting_it()
     }
 }
 
-/// `once` ran into its time-out, and nobody said why.
+/// Regression: `sync-peer once` timed out without reporting a reason.
 #[test]
-fn a_content_that_nobody_has_is_told_and_not_waited_for() {
+fn unavailable_content_is_reported_and_does_not_block() {
     let mut net = Net::new(3);
     net.cut(0, 2);
     net.cut(1, 2);
@@ -156,9 +156,9 @@ fn a_content_that_nobody_has_is_told_and_not_waited_for() {
     assert_eq!((net.agreed().len(), net.troubles().len()), (1, 0));
 }
 
-/// Who asked for events anew, because his disk had been full for a moment, was never told that the contents did not follow any more.
+/// Regression: a peer that requested events again after a full disk never received `Followed`, and kept waiting for pushed contents.
 #[test]
-fn who_asks_for_events_anew_hears_that_no_contents_follow() {
+fn repeated_event_request_ends_the_pending_content_push() {
     let mut net = Net::new(2);
     (0..10).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
     net.run(WHILE);
@@ -174,7 +174,7 @@ fn who_asks_for_events_anew_hears_that_no_contents_follow() {
 }
 
 #[test]
-fn a_large_file_comes_from_all_who_have_it() {
+fn large_file_is_fetched_from_all_peers_that_have_it() {
     let mut net = Net::new(4);
     (0..3).for_each(|peer| net.cut(peer, 3));
     let text: String = (0..400_000).map(|number| format!("{number} ")).collect();
@@ -190,9 +190,9 @@ fn a_large_file_comes_from_all_who_have_it() {
     }
 }
 
-/// It said so because it had nothing left to do.
+/// Regression: an idle peer was reported as in sync although it could not install a file.
 #[test]
-fn who_lacks_something_does_not_have_the_same() {
+fn peer_with_a_failed_install_is_not_in_sync() {
     let mut net = Net::new(2);
     net.peers[1].disk.set_error(path("a"), Some(rustix::io::Errno::ACCESS));
     net.save(0, "a", "text");
@@ -200,7 +200,7 @@ fn who_lacks_something_does_not_have_the_same() {
     let is_in_step = |net: &Net| net.peers[0].engine.as_ref().unwrap().is_in_step(id(1));
     let is_lacking = |net: &Net| net.peers[0].engine.as_ref().unwrap().is_lacking(id(1));
     assert!(!is_in_step(&net) && is_lacking(&net));
-    // Who is about to take more is not known to lack anything.
+    // A peer that has not processed the latest events is not reported as lacking files.
     net.peers[1].sleeps_until = net.now + WHILE;
     net.save(0, "b", "text");
     net.run(WHILE / 2);
@@ -210,7 +210,7 @@ fn who_lacks_something_does_not_have_the_same() {
     net.peers[1].disk.set_error(path("a"), None);
     assert!(net.run_until(LONG, is_in_step));
     assert_eq!(net.agreed().len(), 2);
-    // And who is asked whether he is to delete so much has it still.
+    // A peer with a held mass deletion is not in sync either.
     let net = has_deleted_too_much();
     assert!(!net.peers[1].engine.as_ref().unwrap().is_in_step(id(0)));
 }

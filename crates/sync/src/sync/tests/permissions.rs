@@ -1,4 +1,4 @@
-//! Permissions that one peer changes while another peer edits the file.
+//! Tests of a permission change that is concurrent with an edit by another peer.
 
 use crate::folder::FileSystem;
 use crate::sim::net::{Net, path};
@@ -28,9 +28,9 @@ fn new_permissions_and_an_edit_by_another_peer_are_combined() {
     }
 }
 
-/// Both peers had published the file, so the edit replaced two versions.
+/// Both peers publish the same file independently, so the later edit replaces two versions.
 #[test]
-fn new_permissions_and_an_edit_are_combined_if_both_had_the_file_before() {
+fn chmod_and_edit_merge_if_both_peers_created_the_file() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     (0..2).for_each(|peer| net.save(peer, "run.sh", "old"));
@@ -47,7 +47,7 @@ fn new_permissions_and_an_edit_are_combined_if_both_had_the_file_before() {
     assert_eq!(net.peers[0].disk.editor().stat(&path("run.sh")).unwrap().mode, 0o755);
 }
 
-/// The next start published the edit with the old permissions, as a change of the new ones.
+/// Regression: after its restart, the peer published the edit with the old permissions, which reverted the permission change.
 #[test]
 fn new_permissions_survive_an_edit_by_a_peer_that_was_stopped() {
     let mut net = Net::new(2);
@@ -66,9 +66,9 @@ fn new_permissions_survive_an_edit_by_a_peer_that_was_stopped() {
     }
 }
 
-/// The peers combined the new permissions with the other content, and deleted the conflict copy.
+/// Regression: the peers merged the new permissions into the other version, and deleted the conflict copy.
 #[test]
-fn conflict_copy_survives_new_permissions_of_its_content() {
+fn chmod_of_the_losing_version_keeps_the_conflict_copy() {
     let mut net = Net::new(3);
     net.cut(0, 1);
     net.cut(1, 2);

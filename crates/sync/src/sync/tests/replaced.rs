@@ -1,4 +1,5 @@
-//! A user who replaces a text gets no conflict copy of it, whenever the peer is killed. A text that the user has not seen is kept.
+//! Tests that kill a peer at every point of an install, after which the user overwrites the file. A version that the user has seen must not
+//! return as a conflict copy. A version that the user has not seen must be kept.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use netbelt_machines::sim::trace::Keep;
 
 use super::{LONG, WHILE};
 
-/// What the first peer does while the second one is killed.
+/// The change that peer 0 makes. Peer 1 is killed while installing this change.
 #[derive(Clone, Copy, Debug)]
 enum Deed {
     Create,
@@ -20,7 +21,7 @@ enum Deed {
     Link,
     /// Both peers save the same text.
     SaveTheSame,
-    /// The second peer saves another text. That may stand beside the first one already when its user replaces it.
+    /// Peer 1 saves a different text. The conflict copy may already exist when the user overwrites the file.
     Conflict,
 }
 
@@ -28,7 +29,7 @@ pub(super) fn large(what: &str) -> String {
     (0..20_000).map(|number: u32| number.to_string()).collect::<String>() + what
 }
 
-/// Two peers. The second one receives the change of the first one as soon as they are connected.
+/// Creates two disconnected peers, and makes the change on peer 0. Peer 1 receives the change when they reconnect.
 fn do_apart(deed: Deed, quirks: Quirks) -> Net {
     let mut net = Net::with_disks(vec![quirks; 2], Keep::Nothing);
     let before: &[(&str, &str)] = match deed {
@@ -61,18 +62,17 @@ fn do_apart(deed: Deed, quirks: Quirks) -> Net {
     net
 }
 
-/// The result of one run.
 struct Outcome {
-    /// What there is in the end, if that is wrong.
+    /// Description of the final state, if that state is wrong.
     wrong: Option<String>,
-    /// The second peer had time for all that it had to do.
+    /// True if peer 1 finished its work before the kill.
     is_over: bool,
-    /// Its user has replaced the text of the first one.
+    /// True if the user of peer 1 overwrote the version from peer 0.
     has_replaced: bool,
 }
 
-/// Kills the second peer after so many calls to its disk, and then its user replaces what is there. With `again` both happen once more, while it
-/// starts.
+/// Kills peer 1 after `calls` disk operations, and then overwrites the file as its user. If `again` is set, repeats both after that many
+/// operations of the restart.
 fn replace_after_kill(deed: Deed, quirks: Quirks, calls: u64, again: Option<u64>) -> Outcome {
     let mut net = do_apart(deed, quirks);
     let new = net.tree(0)["a"].clone();
@@ -111,7 +111,7 @@ fn replace_after_kill(deed: Deed, quirks: Quirks, calls: u64, again: Option<u64>
     Outcome { wrong: (!is_right).then(wrong), is_over, has_replaced: seen == Some(new) }
 }
 
-/// Kills the second peer after each number of calls, until it has time for everything.
+/// Kills peer 1 after 0, 1, 2, ... disk operations, until it finishes its work before the kill.
 #[track_caller]
 fn kill_at_every_moment(deeds: &[Deed], quirks: Quirks) {
     let mut wrong = Vec::new();
@@ -128,33 +128,33 @@ fn kill_at_every_moment(deeds: &[Deed], quirks: Quirks) {
 }
 
 #[test]
-fn text_replaced_after_a_kill_gets_no_conflict_copy() {
+fn file_overwritten_after_kill_gets_no_conflict_copy() {
     kill_at_every_moment(&[Deed::Create, Deed::Replace, Deed::ReplaceLarge, Deed::Link], Quirks::default());
 }
 
 #[test]
-fn renamed_text_replaced_after_a_kill_gets_no_copy() {
+fn renamed_file_overwritten_after_kill_gets_no_conflict_copy() {
     kill_at_every_moment(&[Deed::Rename, Deed::RenameOver], Quirks::default());
 }
 
 #[test]
-fn text_saved_twice_and_replaced_after_a_kill_gets_no_copy() {
+fn same_content_overwritten_after_kill_gets_no_conflict_copy() {
     kill_at_every_moment(&[Deed::SetMode, Deed::SaveTheSame], Quirks::default());
 }
 
 #[test]
-fn conflict_during_a_kill_keeps_every_text_not_replaced() {
+fn kill_during_conflict_loses_no_unseen_version() {
     kill_at_every_moment(&[Deed::Conflict], Quirks::default());
 }
 
 #[test]
-fn text_put_in_place_without_exchange_gets_no_copy() {
+fn kill_during_non_atomic_install_causes_no_extra_copy() {
     let quirks = Quirks { lacks_exchange: true, ..Quirks::default() };
     kill_at_every_moment(&[Deed::Replace, Deed::RenameOver, Deed::Conflict], quirks);
 }
 
 #[test]
-fn text_replaced_between_two_kills_gets_no_conflict_copy() {
+fn file_overwritten_between_two_kills_gets_no_conflict_copy() {
     let mut wrong = Vec::new();
     for deed in [Deed::Create, Deed::Replace, Deed::RenameOver, Deed::Conflict] {
         let run = |calls, again| replace_after_kill(deed, Quirks::default(), calls, again);

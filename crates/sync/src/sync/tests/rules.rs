@@ -1,4 +1,4 @@
-//! Rules as sentences.
+//! Tests of the basic synchronisation rules.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::sync::Keep;
 use super::{LONG, WHILE, files};
 
 #[test]
-fn what_one_saves_all_have() {
+fn changes_propagate_to_all_peers() {
     let mut net = Net::new(3);
     net.run(WHILE);
     net.save(0, "a", "one");
@@ -24,7 +24,7 @@ fn what_one_saves_all_have() {
 }
 
 #[test]
-fn two_that_save_at_once_have_both_texts() {
+fn concurrent_edits_keep_both_versions() {
     let mut net = Net::new(2);
     net.save(0, "a.txt", "old");
     net.run(WHILE);
@@ -45,13 +45,13 @@ fn two_that_save_at_once_have_both_texts() {
 }
 
 #[test]
-fn a_clock_that_is_a_day_off_decides_nothing_but_who_keeps_the_name() {
+fn clock_skew_only_affects_which_version_wins_a_conflict() {
     for ahead in [-86400, 86400] {
         let mut net = Net::new(2);
         net.peers[1].is_ahead = ahead * 1_000_000_000;
         net.save(0, "a", "0");
         net.run(WHILE);
-        // Who has seen the other's text replaces it, whatever his clock says.
+        // An edit replaces the version that its user has seen, regardless of the clocks.
         for (peer, text) in [(1, "1"), (0, "2"), (1, "3"), (0, "4")] {
             net.save(peer, "a", text);
             net.run(Duration::from_secs(15));
@@ -70,7 +70,7 @@ fn a_clock_that_is_a_day_off_decides_nothing_but_who_keeps_the_name() {
 }
 
 #[test]
-fn a_newcomer_gets_everything_and_large_files_travel_in_chunks() {
+fn new_peer_gets_all_files_then_only_changed_chunks() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     let large: String = (0..60_000).map(|number| format!("{number},")).collect();
@@ -91,7 +91,7 @@ fn a_newcomer_gets_everything_and_large_files_travel_in_chunks() {
 }
 
 #[test]
-fn a_renamed_directory_costs_no_content() {
+fn directory_rename_transfers_no_content() {
     let mut net = Net::new(2);
     for number in 0..50 {
         net.save(0, &format!("d/{number}"), &format!("text {number}"));
@@ -107,7 +107,7 @@ fn a_renamed_directory_costs_no_content() {
 }
 
 #[test]
-fn what_changes_while_a_peer_is_away_is_there_when_it_comes_back() {
+fn changes_made_while_a_peer_is_stopped_sync_after_restart() {
     for in_order in [true, false] {
         let mut net = Net::new(2);
         net.save(0, "a", "1");
@@ -117,7 +117,7 @@ fn what_changes_while_a_peer_is_away_is_there_when_it_comes_back() {
         net.stop(1, in_order);
         net.save(0, "a", "2");
         net.remove(0, "c");
-        net.save(1, "b", "3"); // while it does not run
+        net.save(1, "b", "3"); // peer 1 is stopped
         net.run(WHILE);
         net.start(1);
         net.connect(0, 1);
@@ -127,7 +127,7 @@ fn what_changes_while_a_peer_is_away_is_there_when_it_comes_back() {
 }
 
 #[test]
-fn files_and_directories_that_swap_names_do_so_everywhere() {
+fn swapped_file_and_directory_names_propagate() {
     let mut net = Net::new(2);
     net.save(0, "a", "1");
     net.save(0, "b", "2");
@@ -146,7 +146,7 @@ fn files_and_directories_that_swap_names_do_so_everywhere() {
 }
 
 #[test]
-fn a_full_disk_loses_nothing_and_goes_on_when_there_is_room() {
+fn sync_resumes_without_loss_after_a_full_disk() {
     let mut net = Net::new(2);
     net.save(0, "a", "1");
     net.run(WHILE);
@@ -160,9 +160,9 @@ fn a_full_disk_loses_nothing_and_goes_on_when_there_is_room() {
     assert_eq!(net.agreed(), files(&[("a", "2"), ("b", "3")]));
 }
 
-/// Each change that found no room doubled the wait: one second of them held all up for a minute.
+/// Regression: each failed append doubled the backoff, so one second of failures blocked the peer for a minute.
 #[test]
-fn a_log_that_was_full_goes_on_soon_after_there_is_room() {
+fn full_log_resumes_soon_after_space_is_freed() {
     let mut net = Net::new(2);
     net.run(WHILE);
     net.peers[1].disk.set_space(0);
@@ -176,9 +176,10 @@ fn a_log_that_was_full_goes_on_soon_after_there_is_room() {
     assert_eq!(net.agreed().len(), 50);
 }
 
-/// The log had no room for the delete. When it had, others had deleted the path as well, and the text stood beside that: a copy that nobody could fetch.
+/// Regression: a full log delayed a tombstone until another peer had also deleted the path. The tombstone was then dropped, which left a
+/// conflict copy that no peer could fetch.
 #[test]
-fn what_one_deleted_and_could_not_tell_is_no_copy_that_others_wait_for() {
+fn deletion_delayed_by_full_log_leaves_no_conflict_copy() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", "mine");
@@ -192,15 +193,15 @@ fn what_one_deleted_and_could_not_tell_is_no_copy_that_others_wait_for() {
     net.remove(1, "a");
     net.run(WHILE);
     net.peers[0].disk.set_space(1 << 30);
-    net.connect(0, 1); // and so he hears of that before he tries again
+    net.connect(0, 1); // peer 0 receives the other tombstone before its retry
     net.run(LONG);
     assert_eq!(net.agreed(), files(&[]));
     assert_eq!(net.waiting(), Vec::<String>::new());
 }
 
-/// The index cannot rely on the time of a file that it has read right after a change. The peers deleted such a file and fetched it again.
+/// Regression: a file indexed right after a write has an unreliable timestamp. Peers handled its rename as a deletion and a new download.
 #[test]
-fn rename_of_a_file_that_was_saved_here_is_recognised() {
+fn rename_of_a_locally_saved_file_is_detected() {
     let mut net = Net::new(2);
     net.save(0, "a", "text");
     net.run(WHILE);
@@ -211,9 +212,9 @@ fn rename_of_a_file_that_was_saved_here_is_recognised() {
     assert!(history.events().any(|event| event.change.moved_from == Some(path("a"))));
 }
 
-/// All files that the user had deleted before the next start came back.
+/// Regression: files that the user deleted between the power failure and the restart reappeared.
 #[test]
-fn deletion_between_a_power_failure_and_the_next_start_counts() {
+fn deletion_between_power_failure_and_restart_is_published() {
     let mut net = Net::new(2);
     ["a", "b", "c"].iter().for_each(|name| net.save(0, name, name));
     net.run(Duration::from_secs(10));
@@ -228,9 +229,9 @@ fn deletion_between_a_power_failure_and_the_next_start_counts() {
     assert_eq!(net.agreed(), files(&[("c", "c")]));
 }
 
-/// Both names were there.
+/// Regression: the file ended up under both the old name and the new name.
 #[test]
-fn rename_between_a_power_failure_and_the_next_start_counts() {
+fn rename_between_power_failure_and_restart_is_published() {
     let mut net = Net::new(2);
     net.save(0, "a", "text");
     net.save(0, "d/b", "other");
@@ -248,7 +249,7 @@ fn rename_between_a_power_failure_and_the_next_start_counts() {
 }
 
 #[test]
-fn what_is_ignored_is_not_deleted_elsewhere() {
+fn deletion_of_ignored_files_does_not_propagate() {
     let mut net = Net::new(2);
     net.save(0, "films/a", "1");
     net.save(0, "b", "2");
@@ -266,9 +267,9 @@ fn what_is_ignored_is_not_deleted_elsewhere() {
     assert_eq!(net.tree(1), files(&[("b", "2")]));
 }
 
-/// The rule was read after the file had been published.
+/// Regression: the new ignore rule was loaded only after the file had been published.
 #[test]
-fn rule_counts_for_a_file_that_is_created_right_after_it() {
+fn new_ignore_rule_applies_to_file_created_right_after_it() {
     let mut net = Net::new(2);
     net.run(WHILE);
     net.save(0, ".syncignore", "*.log");
@@ -278,7 +279,7 @@ fn rule_counts_for_a_file_that_is_created_right_after_it() {
 }
 
 #[test]
-fn a_disk_that_is_missing_deletes_nothing() {
+fn unmounted_disk_causes_no_deletions() {
     let mut net = Net::new(2);
     net.save(0, "photos/x", "0");
     net.remove(0, "photos/x");
@@ -291,7 +292,7 @@ fn a_disk_that_is_missing_deletes_nothing() {
     net.peers[0].engine.as_mut().unwrap().scan_all();
     net.run(WHILE);
     assert_eq!(net.tree(1), files(&[("photos", "/"), ("photos/a", "1"), ("b", "2")]));
-    // Other permissions for the mount point change nothing in that.
+    // A permission change of the mount point must not cause deletions either.
     net.peers[1].disk.editor().set_mode(&path("photos"), 0o700).unwrap();
     net.peers[1].engine.as_mut().unwrap().touch(path("photos"), false);
     net.run(Duration::from_secs(70));
@@ -303,7 +304,7 @@ fn a_disk_that_is_missing_deletes_nothing() {
 }
 
 #[test]
-fn large_files_that_are_the_same_or_in_conflict_all_arrive() {
+fn identical_and_conflicting_large_files_all_arrive() {
     let large = |first: u32| (first..first + 40_000).map(|number| format!("{number},")).collect::<String>();
     let mut net = Net::new(2);
     net.save(0, "same 1", &large(0));
@@ -321,7 +322,7 @@ fn large_files_that_are_the_same_or_in_conflict_all_arrive() {
 }
 
 #[test]
-fn who_deletes_nearly_everything_is_asked_whether_it_is_meant() {
+fn mass_deletion_is_held_until_the_user_confirms_it() {
     let mut net = Net::new(2);
     (0..12).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
     net.run(WHILE);
@@ -338,9 +339,9 @@ fn who_deletes_nearly_everything_is_asked_whether_it_is_meant() {
     assert_eq!(net.agreed(), files(&[("11", "text 11")]));
 }
 
-/// The peer that receives the deletion has the files as old versions. Without these, it asks its own user.
+/// A peer that keeps no old versions cannot undo a received mass deletion, so its own user must confirm the deletion too.
 #[test]
-fn mass_deletion_by_a_peer_is_held_if_old_versions_do_not_stay() {
+fn remote_mass_deletion_is_held_if_no_old_versions_are_kept() {
     let mut net = has_deleted_too_much();
     net.peers[1].engine.as_mut().unwrap().keep_old_versions(Keep { age: Duration::ZERO, bytes: u64::MAX });
     net.peers[0].engine.as_mut().unwrap().allow_held(12);
@@ -351,9 +352,9 @@ fn mass_deletion_by_a_peer_is_held_if_old_versions_do_not_stay() {
     assert_eq!(net.agreed(), files(&[]));
 }
 
-/// The engine tried to install the file in the missing directory, again and again.
+/// Regression: the engine kept retrying to install the file in the missing directory.
 #[test]
-fn new_file_of_a_peer_arrives_in_a_directory_whose_deletion_is_held() {
+fn new_remote_file_recreates_directory_with_held_deletion() {
     let mut net = has_deleted_too_much();
     net.save(1, "0/new", "new");
     net.run(WHILE);
@@ -361,7 +362,7 @@ fn new_file_of_a_peer_arrives_in_a_directory_whose_deletion_is_held() {
     assert_eq!(net.tree(1).len(), 15, "the other deletions are still held");
 }
 
-/// The first half of the files was deleted on the peers before the second half was held.
+/// Regression: the first half of the files was deleted on the peers before the second half was held.
 #[test]
 fn slow_deletion_of_many_files_is_held_as_a_whole() {
     let mut net = Net::new(2);
@@ -375,7 +376,7 @@ fn slow_deletion_of_many_files_is_held_as_a_whole() {
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (1, 100));
 }
 
-/// Two, of which the first has deleted all 12 files by mistake.
+/// Creates two peers. Peer 0 has deleted all 12 files by mistake, and the deletion is held.
 pub(super) fn has_deleted_too_much() -> Net {
     let mut net = Net::new(2);
     (0..12).for_each(|number| net.save(0, &format!("{}/{number}", number % 2), &format!("text {number}")));
@@ -386,9 +387,9 @@ pub(super) fn has_deleted_too_much() -> Net {
     net
 }
 
-/// Each directory had fewer files than are asked about. So the second one was deleted everywhere when the first one came back.
+/// Regression: each directory alone was below the threshold for a mass deletion, so restoring the first deleted the second on all peers.
 #[test]
-fn a_part_of_what_was_deleted_by_mistake_comes_back_and_the_rest_is_deleted_nowhere() {
+fn restoring_part_of_a_held_deletion_keeps_the_rest_held() {
     let mut net = has_deleted_too_much();
     let engine = net.peers[0].engine.as_mut().unwrap();
     let held = engine.held_back(&path("0"));
@@ -405,9 +406,9 @@ fn a_part_of_what_was_deleted_by_mistake_comes_back_and_the_rest_is_deleted_nowh
     assert_eq!(net.agreed().len(), 14);
 }
 
-/// Somebody else had changed one of them, and so that one was judged by itself.
+/// Regression: when a peer edited one of the held files, that file's deletion was evaluated alone and fell below the threshold.
 #[test]
-fn what_is_held_back_is_judged_together_whatever_others_change() {
+fn remote_edits_do_not_release_a_held_deletion() {
     let mut net = has_deleted_too_much();
     for number in 0..12 {
         net.save(1, &format!("{}/{number}", number % 2), &format!("newer {number}"));
@@ -416,18 +417,18 @@ fn what_is_held_back_is_judged_together_whatever_others_change() {
     }
 }
 
-/// Such a file had no list of its chunks, and nobody could ask for them.
+/// Regression: a large file with only one chunk had no manifest, so peers could not request it.
 #[test]
-fn a_file_that_is_one_large_chunk_travels() {
+fn large_file_with_a_single_chunk_is_transferred() {
     let mut net = Net::new(2);
     net.save(0, "a", &"a".repeat(100_000));
     net.run(WHILE);
     assert_eq!(net.agreed().len(), 1);
 }
 
-/// Each new version began its transfer from zero.
+/// Regression: each new version restarted the transfer from zero.
 #[test]
-fn large_file_that_changes_during_its_transfer_continues_with_what_has_arrived() {
+fn file_changed_during_transfer_reuses_downloaded_chunks() {
     let text = (0..3_000_000).map(|number| format!("{number},")).collect::<String>();
     let mut net = Net::new(2);
     net.save(0, "a", &text);
@@ -439,9 +440,9 @@ fn large_file_that_changes_during_its_transfer_continues_with_what_has_arrived()
     assert!(net.peers[0].sent < text.len() * 5 / 4, "{} of {} bytes", net.peers[0].sent, text.len());
 }
 
-/// The peer did not change the permissions of a directory that it could not list.
+/// Regression: the peer did not apply new permissions to a directory that it could not list.
 #[test]
-fn directory_that_was_closed_during_a_restart_is_opened_again() {
+fn directory_unreadable_at_restart_accepts_new_permissions() {
     let mut net = Net::new(2);
     net.save(0, "d/a", "1");
     net.run(WHILE);
@@ -464,7 +465,7 @@ fn directory_that_was_closed_during_a_restart_is_opened_again() {
 }
 
 #[test]
-fn what_is_in_a_directory_that_could_not_be_listed_is_told_when_it_can_be() {
+fn unreadable_directory_is_published_once_it_is_readable() {
     let mut net = Net::new(2);
     net.save(0, "d/a", "1");
     net.run(WHILE);
@@ -477,7 +478,7 @@ fn what_is_in_a_directory_that_could_not_be_listed_is_told_when_it_can_be() {
 }
 
 #[test]
-fn a_file_that_changes_all_the_time_holds_up_nothing_else() {
+fn constantly_changing_file_does_not_block_other_files() {
     let mut net = Net::new(2);
     net.save(0, "a", "1");
     net.run(WHILE);
@@ -488,7 +489,7 @@ fn a_file_that_changes_all_the_time_holds_up_nothing_else() {
     net.connect(0, 1);
     let mut last = String::new();
     for text in (0..40).map(|number| format!("text {number}")) {
-        // Once the directory is there, it is in the way.
+        // Saving fails once `a` has become a directory.
         if net.save_bytes(1, &path("a"), text.as_bytes()).is_ok() {
             last = text;
         }
@@ -501,7 +502,7 @@ fn a_file_that_changes_all_the_time_holds_up_nothing_else() {
 }
 
 #[test]
-fn a_newcomer_gets_more_small_files_than_are_kept_at_a_time() {
+fn new_peer_receives_more_small_files_than_its_buffer_holds() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     for number in 0..6000 {
@@ -513,9 +514,9 @@ fn a_newcomer_gets_more_small_files_than_are_kept_at_a_time() {
     assert_eq!(net.tree(1).len(), 6050, "{:?}", net.state());
 }
 
-/// What he had deleted came back as a conflict copy that nobody could fetch.
+/// Regression: the deleted file returned as a conflict copy that no peer could fetch.
 #[test]
-fn who_puts_a_directory_where_his_file_was_has_deleted_the_file() {
+fn replacing_a_file_with_a_directory_deletes_the_file() {
     for steps in 0..8 {
         let mut net = Net::new(2);
         net.cut(0, 1);
@@ -536,9 +537,9 @@ fn who_puts_a_directory_where_his_file_was_has_deleted_the_file() {
     }
 }
 
-/// Each of two renames was left out because of the other, and the second one for good.
+/// Regression: two dependent renames blocked each other, and the second rename was never retried.
 #[test]
-fn a_rename_to_where_nothing_can_be_put_still_takes_the_file_away() {
+fn chained_renames_complete_after_an_access_error_clears() {
     let mut net = Net::new(2);
     net.save(0, "a", "1");
     net.save(0, "b", "2");
@@ -555,9 +556,9 @@ fn a_rename_to_where_nothing_can_be_put_still_takes_the_file_away() {
     assert_eq!(net.agreed(), files(&[("b", "1"), ("c", "2")]));
 }
 
-/// It was looked for before it was told, and told after that.
+/// Regression: the scan found the file missing before its creation was published, and the creation was published anyway.
 #[test]
-fn a_file_that_was_there_for_a_moment_only_is_not_told() {
+fn short_lived_file_does_not_remain_on_peers() {
     for steps in 0..8 {
         let mut net = Net::new(2);
         net.run(WHILE);
@@ -571,9 +572,9 @@ fn a_file_that_was_there_for_a_moment_only_is_not_told() {
     }
 }
 
-/// As editors do with what they save aside. After ten of them no delete was believed any more.
+/// Regression: editors create and delete swap files, and after ten such files every deletion was held.
 #[test]
-fn files_that_come_and_go_one_by_one_are_not_many_deletes_at_once() {
+fn short_lived_files_do_not_add_up_to_a_mass_deletion() {
     let mut net = Net::new(2);
     net.save(0, "text", "1");
     for number in 0..25 {
@@ -586,9 +587,9 @@ fn files_that_come_and_go_one_by_one_are_not_many_deletes_at_once() {
     assert_eq!(net.agreed(), files(&[("text", "1")]));
 }
 
-/// The second time within a minute it was taken for a delete of nearly everything, and held back.
+/// Regression: the second rename within a minute was mistaken for a mass deletion and held.
 #[test]
-fn a_large_directory_can_be_renamed_again_and_again() {
+fn large_directory_can_be_renamed_repeatedly() {
     let mut net = Net::new(2);
     (0..1500).for_each(|number| net.save(0, &format!("d/{number}"), &format!("text {number}")));
     net.run(Duration::from_secs(10));
@@ -602,9 +603,9 @@ fn a_large_directory_can_be_renamed_again_and_again() {
     }
 }
 
-/// Each attempt to put something into it began the wait anew after which it is believed to be gone.
+/// Regression: each failed install in the missing directory restarted the delay after which the directory counts as deleted.
 #[test]
-fn a_directory_that_was_deleted_comes_back_while_others_put_something_into_it() {
+fn deleted_directory_is_recreated_while_a_peer_adds_files() {
     let mut net = Net::new(2);
     net.save(0, "d/old", "old");
     net.run(WHILE);
@@ -617,9 +618,9 @@ fn a_directory_that_was_deleted_comes_back_while_others_put_something_into_it() 
     assert!(net.tree(1).len() > 20, "{:?}", net.tree(1));
 }
 
-/// As soon as there were many other files, it was a small part of them, and believed.
+/// Regression: after many files were added, the held files were a small share of the total, and were deleted without confirmation.
 #[test]
-fn what_is_held_back_stays_so_until_somebody_says_that_it_is_meant() {
+fn held_deletion_stays_held_after_many_files_are_added() {
     for is_restarted in [false, true] {
         let mut net = has_deleted_too_much();
         if is_restarted {
@@ -638,9 +639,9 @@ fn what_is_held_back_stays_so_until_somebody_says_that_it_is_meant() {
     }
 }
 
-/// `git gc` waited for somebody to say that it was meant, and so did what else was deleted then.
+/// Regression: `git gc` was held as a mass deletion, together with all other deletions at that time.
 #[test]
-fn git_may_pack_its_objects_without_being_asked() {
+fn git_gc_is_not_held_as_a_mass_deletion() {
     let mut net = Net::new(2);
     (0..50).for_each(|number| {
         net.save(0, &format!("p/.git/objects/{:02x}/{number}", number % 9), &format!("object {number}"));
@@ -656,7 +657,7 @@ fn git_may_pack_its_objects_without_being_asked() {
     net.remove(0, "1");
     net.run(WHILE);
     assert_eq!(net.agreed().len(), 10);
-    // Without git itself, they are gone like all else.
+    // If the whole repository is deleted, its objects count towards a mass deletion.
     (0..50).for_each(|number| net.save(0, &format!("p/.git/objects/00/{number}"), &format!("object {number}")));
     net.run(Duration::from_secs(70));
     net.remove(0, "p");
@@ -664,9 +665,9 @@ fn git_may_pack_its_objects_without_being_asked() {
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (4, 61));
 }
 
-/// The more often a file had changed, the longer `wait` took.
+/// Regression: the more often a file had changed, the longer `sync-peer wait` took.
 #[test]
-fn what_changes_all_the_time_is_told_at_once_when_somebody_waits() {
+fn hurry_publishes_a_rate_limited_file_immediately() {
     let mut net = Net::new(2);
     for number in 0..30 {
         net.save(0, "a", &format!("{number}"));
@@ -678,9 +679,9 @@ fn what_changes_all_the_time_is_told_at_once_when_somebody_waits() {
     assert_eq!(net.agreed()["a"], "29");
 }
 
-/// A yes was for the paths, for ever.
+/// Regression: a confirmation stayed valid forever for the same paths.
 #[test]
-fn who_has_said_once_that_it_is_meant_is_asked_the_next_time() {
+fn each_mass_deletion_needs_a_new_confirmation() {
     let mut net = has_deleted_too_much();
     for peer in 0..2 {
         net.peers[peer].engine.as_mut().unwrap().allow_held(12);

@@ -1,4 +1,4 @@
-//! Peers whose disks ignore case or change the names that they get.
+//! Tests with file systems that are case-insensitive or normalise file names.
 
 use crate::sim::disk::Quirks;
 use crate::sim::net::{Net, path};
@@ -7,7 +7,7 @@ use netbelt_machines::sim::trace::Keep;
 use super::replaced::large;
 use super::{LONG, files};
 
-/// Two peers. The disk of the second one has these quirks.
+/// Creates two peers, and gives the disk of peer 1 the given quirks.
 fn beside(quirks: Quirks) -> Net {
     Net::with_disks(vec![Quirks::default(), quirks], Keep::Nothing)
 }
@@ -16,7 +16,7 @@ fn ignoring_case() -> Net {
     beside(Quirks { folds_case: true, lacks_exchange: true, ..Quirks::default() })
 }
 
-/// The file was deleted on the disk that ignores case, and after a restart everywhere.
+/// Regression: the renamed file was deleted on the case-insensitive disk, and on all peers after a restart.
 #[test]
 fn change_of_case_is_a_rename_on_every_disk() {
     for peer in 0..2 {
@@ -38,9 +38,9 @@ fn change_of_case_is_a_rename_on_every_disk() {
     }
 }
 
-/// Both got the text of one of them.
+/// Regression: two files whose names differed only in case ended up with the same content.
 #[test]
-fn disk_that_ignores_case_takes_the_second_file_when_the_first_is_gone() {
+fn case_conflict_resolves_when_the_first_file_is_deleted() {
     let mut net = ignoring_case();
     net.save(0, "README", "upper");
     net.run(LONG);
@@ -60,9 +60,9 @@ fn disk_that_ignores_case_takes_the_second_file_when_the_first_is_gone() {
     assert_eq!(net.agreed(), files(&[("readme", "lower"), ("other", "text")]));
 }
 
-/// The first path had the content ready, but could not be installed, and the second one waited for it.
+/// Regression: the content was staged for a path that could not be installed, and a second path with that content waited forever.
 #[test]
-fn large_file_does_not_wait_for_one_that_this_disk_cannot_have() {
+fn large_file_is_not_blocked_by_duplicate_with_case_conflict() {
     let mut net = ignoring_case();
     let large = large("a");
     net.save(0, "d/a", &large);
@@ -77,7 +77,7 @@ fn large_file_does_not_wait_for_one_that_this_disk_cannot_have() {
 }
 
 #[test]
-fn name_that_a_disk_normalises_changes_everywhere() {
+fn normalised_file_name_propagates_to_all_peers() {
     let mut net = beside(Quirks { normalises: true, ..Quirks::default() });
     net.save(0, "\u{e4}", "text");
     net.run(LONG);
@@ -87,9 +87,9 @@ fn name_that_a_disk_normalises_changes_everywhere() {
     assert_eq!(net.agreed(), files(&[("a\u{308}", "changed")]));
 }
 
-/// Regression: all peers got an empty directory with the changed name.
+/// Regression: all peers received an empty directory with the normalised name.
 #[test]
-fn directory_name_that_a_disk_changes_is_only_reported() {
+fn directory_name_altered_by_disk_is_reported_not_published() {
     let mut net = beside(Quirks { normalises: true, ..Quirks::default() });
     net.save(0, "\u{e4}/1", "one");
     net.save(0, "other", "text");

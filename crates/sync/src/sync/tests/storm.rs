@@ -1,4 +1,4 @@
-//! Storms: see [`Storm`].
+//! Simulations with random edits and faults. See [`Storm`].
 
 use crate::sim::storm::Storm;
 use netbelt_machines::sim::scenario::{Experiment, Plan};
@@ -10,26 +10,26 @@ fn storm(seed: u64, peers: usize) {
     }
 }
 
-/// `netsim sync` runs more of them.
+/// `netsim sync` runs more seeds.
 #[test]
-fn whatever_users_do_all_have_the_same_in_the_end_and_nothing_is_lost() {
+fn random_edits_converge_without_data_loss() {
     (0..60).for_each(|seed| storm(seed, 2 + seed as usize % 2));
 }
 
-/// On a disk that ignores case, each attempt to copy an old text began the look at the changed file anew, so neither ever ended.
+/// Regression: on a case-insensitive disk, each attempt to copy old content restarted the check of the changed file, so neither finished.
 #[test]
-fn copy_of_a_changed_file_does_not_postpone_the_look_at_it() {
+fn copying_a_changed_file_does_not_postpone_its_scan() {
     storm(672, 3);
 }
 
-/// A user deleted a directory after a power failure had taken a file in it, which he had never seen.
+/// In this seed, a power failure loses a new file before the user sees it, and the user then deletes its directory.
 #[test]
 fn new_file_in_a_deleted_directory_survives_a_power_failure() {
     storm(1031, 3);
 }
 
-/// A user renames a directory to a name that the disk of another peer would change.
+/// In this seed, a user renames a directory to a name that another peer's file system would alter.
 #[test]
-fn directory_that_a_disk_cannot_store_harms_no_other_file() {
+fn unsupported_directory_name_does_not_affect_other_files() {
     storm(1432, 3);
 }
