@@ -1,4 +1,4 @@
-//! What is acknowledged, and the set of nodes that must have it.
+//! Advances the commit offset and maintains the in-sync set.
 
 use std::collections::BTreeSet;
 
@@ -11,9 +11,11 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 impl Replica {
-    /// Acknowledges what has the copies that the mode promises. An entry of an earlier leadership is never acknowledged by
-    /// counting copies, only by one of this leadership after it: it may yet be cut off (Raft §5.4.2). The leader counts itself
-    /// at once: what follows from that leaves this node only after its own record is durable.
+    /// Commits the entries that have as many copies as the replication mode requires.
+    ///
+    /// An entry of an earlier epoch is committed only together with an entry of the current epoch, because it could otherwise still be
+    /// overwritten (Raft §5.4.2). The leader counts its own copy at once. This is safe because later effects wait until its record is
+    /// durable.
     pub(super) fn advance_commit(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &self.role else { return };
         let reached = match self.config.replication {
@@ -33,7 +35,7 @@ impl Replica {
         self.go_on_with_transfer(out);
     }
 
-    /// Up to where so many followers have the log.
+    /// Returns the highest offset that at least `replicas` followers have.
     fn has_copies(&self, replicas: usize) -> Offset {
         let Role::Leader(leader) = &self.role else { return Offset(0) };
         let mut matched: Vec<_> = leader.followers.values().map(|progress| progress.matched).collect();
@@ -44,12 +46,12 @@ impl Replica {
         }
     }
 
-    /// Up to where all nodes of the in-sync set have the log. Once all of a new set have the entry that says so, they have
-    /// everything before it, too; until then the old set counts with the new one.
+    /// Returns the highest offset that all nodes of the in-sync set have. After a change of the set, the old set also counts until all
+    /// nodes of the new set have the `InSync` entry.
     fn has_all_copies(&self, now: Time) -> Offset {
         let (since, nodes) = self.log.in_sync();
         if nodes.len() < self.config.min_in_sync() {
-            return Offset(0); // peers that are to be in it have not told their names
+            return Offset(0); // the set is incomplete because some peers are still unnamed
         }
         let reached = self.all_have(nodes);
         if mutant!("replica_shrinks_after_acknowledging") {
@@ -65,7 +67,7 @@ impl Replica {
         reached.min(self.all_have(before)).min(since.prev())
     }
 
-    /// Up to where all of these nodes have the log.
+    /// Returns the highest offset that all `nodes` have.
     fn all_have(&self, nodes: &BTreeSet<NodeId>) -> Offset {
         let Role::Leader(leader) = &self.role else { return Offset(0) };
         let others = nodes.iter().filter(|node| **node != self.config.id);
@@ -73,13 +75,13 @@ impl Replica {
         matched.min().unwrap_or(self.log.last().offset)
     }
 
-    /// How many nodes have the log up to there, this leader included.
+    /// Returns the number of nodes, including the leader, that have the entry at `offset`.
     pub(super) fn copies(&self, offset: Offset) -> usize {
         let Role::Leader(leader) = &self.role else { return 1 };
         1 + leader.followers.values().filter(|progress| progress.matched >= offset).count()
     }
 
-    /// How many nodes must have a write.
+    /// Returns the number of nodes that must have a write before it is acknowledged.
     pub(super) fn needed_copies(&self) -> usize {
         match self.config.replication {
             Replication::Async => 1,
@@ -88,7 +90,7 @@ impl Replica {
         }
     }
 
-    /// How many followers are less than the lag time-out behind.
+    /// Returns the number of followers whose lag is below the lag timeout.
     pub(super) fn close_followers(&self, now: Time) -> usize {
         let Role::Leader(leader) = &self.role else { return 0 };
         let timeout = self.config.sync_timeout();
@@ -103,8 +105,10 @@ impl Replica {
         behind >= self.config.sync_timeout()
     }
 
-    /// Who is too far behind leaves the in-sync set: with an entry, which those that stay have on their disks before anything
-    /// is acknowledged without it. One change at a time, and never below the minimum.
+    /// Removes lagging followers from the in-sync set, and ends an expired leadership transfer.
+    ///
+    /// The new set is a log entry. The remaining nodes must have this entry on disk before a write is acknowledged without the removed
+    /// nodes. Only one change can be uncommitted at a time, and the set never shrinks below its minimum size.
     pub(super) fn review_followers(&mut self, now: Time, out: &mut Effects<Self>) {
         self.end_late_transfer(now, out);
         let (since, nodes) = self.log.in_sync();
@@ -122,7 +126,7 @@ impl Replica {
         }
     }
 
-    /// Who has caught up joins the in-sync set again.
+    /// Adds `node` to the in-sync set again if it has caught up.
     pub(super) fn welcome(&mut self, now: Time, node: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &self.role else { return };
         let (since, nodes) = self.log.in_sync();

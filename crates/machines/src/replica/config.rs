@@ -1,4 +1,4 @@
-//! What a node is told once, and which of it cannot work.
+//! Configuration of a node, and its validation.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -14,76 +14,68 @@ use crate::defaults::{
 use crate::node_id::NodeId;
 use crate::quorum::majority;
 
-/// What a node is told once, at its start. Rule, mode and times are the same on every node.
+/// Configuration of a node. The rule, the replication mode and the timeouts must be the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// This node.
     pub id: NodeId,
-    /// Peers that are known by name.
+    /// Peers whose names are known.
     pub peers: BTreeSet<NodeId>,
-    /// Peers whose names are not known yet: they tell them.
+    /// Number of peers whose names are not known yet. They report their names when they connect.
     pub unnamed: usize,
-    /// Who leads.
     pub rule: Rule,
-    /// Without votes: a preferred node that comes back does not take over from a leader.
+    /// If true, a returning node with a preferred id does not take over from the current leader. Ignored with `Rule::Vote`.
     pub sticky: bool,
-    /// When a write is acknowledged.
     pub replication: Replication,
-    /// `semi-sync`: how many followers must have a write. `sync`: no fewer followers stay in sync. `async` with a
-    /// `lag_timeout`: how many followers must be close.
+    /// Minimum number of followers. Its meaning depends on the replication mode:
+    /// - `semi-sync`: followers that must have a write before it is acknowledged.
+    /// - `sync`: followers that always stay in the in-sync set.
+    /// - `async` with a `lag_timeout`: followers whose lag must be below that timeout.
     pub min_replicas: usize,
-    /// `async`: writes are refused while fewer than `min_replicas` followers are less than this behind; None: never.
-    /// `sync`: who is so far behind leaves the in-sync set; None: the election time-out.
+    /// Maximum lag of a follower. Its effect depends on the replication mode:
+    /// - `async`: the leader rejects writes while fewer than `min_replicas` followers are within this lag. `None` disables the check.
+    /// - `sync`: a follower with this lag is removed from the in-sync set. `None` means the election timeout.
     pub lag_timeout: Option<Duration>,
-    /// How often a node says that it is there.
+    /// Interval between heartbeats.
     pub heartbeat: Duration,
-    /// How long a follower waits for its leader: drawn from this range each time.
+    /// How long a follower waits for a message from its leader. Each timeout is chosen at random from this range.
     pub election_timeout: RangeInclusive<Duration>,
-    /// Bytes of the log that are kept for followers that come back; also how much is written between two snapshots.
+    /// Bytes of the log that are kept so that returning followers can catch up. Also the amount of log between two snapshots.
     pub backlog: u64,
-    /// After so many entries of its own a leader has everybody take a hash of the state; zero: never.
+    /// Number of writes after which the leader makes all nodes hash their state. Zero disables these hashes.
     pub hash_every: u64,
-    /// Most bytes of entries in one message and one record.
+    /// Maximum size of the entries in one message or record.
     pub max_append_bytes: usize,
-    /// Most bytes on their way to a follower.
+    /// Maximum number of bytes in flight to one follower.
     pub window: usize,
-    /// What is not answered for so long is sent again.
+    /// Time after which an unacknowledged append or chunk is resent.
     pub resend: Duration,
-    /// How soon followers hear that something is committed when nothing else is said.
+    /// Delay before the leader sends a new commit offset in a message of its own, if no append has carried it.
     pub note: Duration,
-    /// Seed of the generator that draws histories: random, never used before.
+    /// Seed for the random ids of epochs. It must be random and must never be reused.
     pub seed: u64,
 }
 
-/// A configuration that cannot work.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum ConfigError {
-    /// Two nodes with one name are one too many.
     #[error("node {0} lists itself as a peer: give every node its own ID")]
     OwnPeer(NodeId),
-    /// A node that never speaks is dead to all others.
+    /// Without heartbeats, the peers would consider this node dead.
     #[error("the heartbeat must be longer than zero, such as 2s")]
     NoHeartbeat,
-    /// Followers would take a living leader for dead.
+    /// The election timeout could expire between two heartbeats of a live leader.
     #[error(
         "the election timeout ({timeout:?}) must be longer than the heartbeat ({heartbeat:?}): raise --election-timeout to three \
          heartbeats or more"
     )]
     TimeoutTooShort {
-        /// The heartbeat.
         heartbeat: Duration,
-        /// The shortest election time-out.
+        /// The shortest election timeout.
         timeout: Duration,
     },
-    /// The range ends before it begins.
+    /// The range of election timeouts is empty.
     #[error("the shortest election timeout ({start:?}) is longer than the longest ({end:?}): write SHORTEST..LONGEST")]
-    NoTimeout {
-        /// The shortest.
-        start: Duration,
-        /// The longest.
-        end: Duration,
-    },
-    /// No write could ever be acknowledged.
+    NoTimeout { start: Duration, end: Duration },
+    /// The cluster has fewer followers than a write requires.
     #[error(
         "--min-replicas {needed} needs as many peers, but {}: lower --min-replicas, or add peers",
         match followers {
@@ -93,12 +85,11 @@ pub enum ConfigError {
         }
     )]
     TooFewPeers {
-        /// How many copies are asked for.
+        /// The configured `min_replicas`.
         needed: usize,
-        /// How many peers there are.
         followers: usize,
     },
-    /// It would promise nothing.
+    /// `semi-sync` with zero replicas would give no more safety than `async`.
     #[error(
         "--replication semi-sync does not wait for any follower with --min-replicas 0: raise it, or use --replication async"
     )]
@@ -106,7 +97,7 @@ pub enum ConfigError {
 }
 
 impl Config {
-    /// The default times and rule, with asynchronous replication.
+    /// Creates a configuration with the default timeouts, the default rule and asynchronous replication.
     pub fn new(id: NodeId, seed: u64, peers: impl IntoIterator<Item = NodeId>) -> Self {
         Self {
             id,
@@ -129,10 +120,10 @@ impl Config {
         }
     }
 
-    /// Refuses what cannot work.
+    /// Checks that the settings are consistent.
     ///
     /// # Errors
-    /// Says which setting is wrong and how to mend it.
+    /// The error names the wrong setting and how to correct it.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let (heartbeat, start, end) = (self.heartbeat, *self.election_timeout.start(), *self.election_timeout.end());
         let followers = self.peers.len() + self.unnamed;
@@ -158,19 +149,19 @@ impl Config {
         Ok(())
     }
 
-    /// How many nodes there are, this one included.
+    /// Returns the number of nodes, including this node.
     pub fn nodes(&self) -> usize {
         self.peers.len() + self.unnamed + 1
     }
 
-    /// How long a leader may go unheard before somebody else may lead.
+    /// Returns the shortest election timeout. A follower waits at least this long for its leader before it starts an election.
     pub fn timeout(&self) -> Duration {
         *self.election_timeout.start()
     }
 
-    /// How long a candidate waits for promises before it asks again: one to two times the spread of the election time-outs, so
-    /// that two that stood at once do not do so again, and a split vote costs no whole time-out. Without a spread there is no
-    /// such help.
+    /// Returns how long a candidate waits for votes before it retries: one to two times the width of the election timeout range. The random
+    /// delay separates two simultaneous candidates, and a split vote costs less than a full election timeout. If the range has zero width,
+    /// the candidate waits for the full election timeout.
     pub fn retry(&self) -> RangeInclusive<Duration> {
         let (start, end) = (*self.election_timeout.start(), *self.election_timeout.end());
         match end.saturating_sub(start) {
@@ -179,19 +170,19 @@ impl Config {
         }
     }
 
-    /// After so long a follower is not in sync any more.
+    /// Returns the lag at which a follower stops being in sync.
     pub fn sync_timeout(&self) -> Duration {
         self.lag_timeout.unwrap_or(self.timeout())
     }
 
-    /// How many nodes stay in the in-sync set at least: with votes a majority, so that every later leader had one of them
-    /// among those that promised.
+    /// Returns the minimum size of the in-sync set. With `Rule::Vote`, the set is at least a majority, so that every later leader needs the
+    /// vote of a node in the set.
     pub fn min_in_sync(&self) -> usize {
         let replicas = self.min_replicas + 1;
         if self.rule == Rule::Vote { replicas.max(majority(self.nodes())) } else { replicas }
     }
 
-    /// What an acknowledgement is worth, in one sentence.
+    /// Returns one sentence that describes how safe an acknowledged write is.
     pub fn guarantee(&self) -> String {
         let majority_has_it = self.min_replicas + 1 >= majority(self.nodes());
         match (self.rule, self.replication) {
@@ -234,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_work_is_refused_and_says_why() {
+    fn invalid_config_is_rejected_with_specific_error() {
         assert_eq!(three().validate(), Ok(()));
         let own = Config { peers: [NodeId::numbered(1)].into(), ..three() };
         assert_eq!(own.validate(), Err(ConfigError::OwnPeer(NodeId::numbered(1))));
@@ -248,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn only_votes_with_a_majority_of_copies_promise_that_nothing_is_lost() {
+    fn no_loss_guarantee_needs_votes_and_majority_of_copies() {
         for rule in Rule::ALL {
             for replication in Replication::ALL {
                 let config = Config { rule, replication, ..three() };

@@ -1,4 +1,4 @@
-//! Who leads: by number of those that have the most, or by promises of a majority.
+//! Leader election, either by comparing logs and ids or by a majority of votes.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::protocol::{Effects, Time};
 use crate::quorum::majority;
 
 impl Replica {
-    /// A node that starts follows nobody, and listens first.
+    /// Starts the node as a follower without a leader, and announces it to all peers.
     pub(super) fn start(&mut self, now: Time, out: &mut Effects<Self>) {
         self.started = now;
         self.tell_all(&Body::Alive { last: self.standing(), leader: None }, out);
@@ -22,13 +22,13 @@ impl Replica {
         self.begin_if_all_are_here(now, out);
     }
 
-    /// What decides which of several nodes may lead. With votes, it is the last entry, as in Raft. Without votes, it is the last write of
-    /// a client: each new leader adds an entry, so a node that led alone would otherwise win against nodes that accepted writes.
+    /// Returns the position by which nodes are ranked in an election. With votes, this is the last entry, as in Raft. Without votes, it is
+    /// the last client write. Each new leader appends an entry, so an isolated leader would otherwise outrank nodes that accepted writes.
     pub(super) fn standing(&self) -> Position {
         if self.config.rule == Rule::Vote { self.log.last() } else { self.log.last_write() }
     }
 
-    /// Who is here, and whom it follows.
+    /// Handles a peer's heartbeat. `leader` is the node that the peer follows.
     pub(super) fn on_alive(
         &mut self,
         now: Time,
@@ -46,9 +46,9 @@ impl Replica {
             }
             self.begin_if_all_are_here(now, out);
         } else if !matches!(self.role, Role::Leader(_)) {
-            // A candidate waits for votes.
+            // A candidate ignores heartbeats and keeps waiting for votes.
         } else if self.config.rule != Rule::Vote && (leader.is_none() || other.is_some()) && self.has_more(from) {
-            // A node that has lost its data, or has led alone without any write, does not replace the data of others.
+            // The peer has later writes. Step down, so that a leader that lost its data or was isolated does not overwrite them.
             self.send(from, Body::TakeOver, out);
             self.step_down(now, Reason::Behind, out);
         } else if term > self.term() {
@@ -58,14 +58,14 @@ impl Replica {
         }
     }
 
-    /// Whether a peer has more than this node, as far as it has said.
+    /// Returns true if the position that `peer` last reported is ahead of this node's position.
     fn has_more(&self, peer: NodeId) -> bool {
         let own = self.standing().reach();
         self.peers.get(&peer).is_some_and(|peer| peer.last.reach() > own)
     }
 
-    /// Somebody holds to a term beyond this leader's, and follows it no more. With votes there is, or soon will be, another
-    /// leader. Without, this one takes a term beyond that, unless there is another leader.
+    /// Steps down because a peer has a higher term. Without votes, this node at once becomes the leader of an even higher term, unless the
+    /// peer follows the leader `other`.
     pub(super) fn on_newer_term(&mut self, now: Time, other: Option<NodeId>, out: &mut Effects<Self>) {
         if self.config.rule == Rule::Vote || other.is_some() {
             self.step_down(now, Reason::OtherLeader, out);
@@ -75,7 +75,7 @@ impl Replica {
         }
     }
 
-    /// Nobody needs to wait for a time-out when all nodes have just started and have told what they have.
+    /// Skips the first election timeout if all peers are up, no peer has a leader, and this node is the best candidate.
     fn begin_if_all_are_here(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let just_started = follower.leader.is_none() && follower.reason == Reason::Start;
@@ -88,7 +88,7 @@ impl Replica {
         }
     }
 
-    /// The leader, or a promise, has not come in time.
+    /// Forgets the current leader, and starts or retries an election if this node is eligible.
     pub(super) fn on_election_timeout(&mut self, now: Time, out: &mut Effects<Self>) {
         out.set_timer(Timer::Election, self.config.election_timeout.clone());
         let reason = match &mut self.role {
@@ -114,21 +114,22 @@ impl Replica {
             Rule::Lowest | Rule::Highest if self.is_promoted() && self.ahead().is_none() => {
                 self.lead(now, Reason::Promoted, out);
             }
-            // Who is behind a node that it can reach does not lead: that one does, or nobody.
+            // Only the best reachable node becomes the leader. All other nodes keep waiting.
             Rule::Lowest | Rule::Highest if self.is_best() => self.lead(now, reason, out),
             Rule::Lowest | Rule::Highest => {}
         }
     }
 
-    /// Whether every peer that there is has been heard, or has been silent for a time-out.
+    /// Returns true if all peers are up, or if an election timeout has passed since this node started.
     pub(super) fn has_listened(&self, now: Time) -> bool {
         let all_are_here = self.unnamed == 0 && self.peers.values().all(|peer| peer.alive);
         all_are_here || now.since(self.started) >= self.config.timeout()
     }
 
-    /// Whether this node could lead as far as its own state is concerned. In `sync` without votes it has to hear so many nodes
-    /// that one of them is in the latest in-sync set, whatever that is: then `is_best` takes care that nothing is lost. With
-    /// votes those that promise know; a minimum of none asks for nothing.
+    /// Returns true if this node is eligible to become the leader.
+    ///
+    /// In `sync` mode without votes, the node must reach enough peers to overlap with every possible in-sync set. `is_best_candidate` then
+    /// ensures that no write is lost. This check is skipped with votes, because the voters compare logs, and if `min_replicas` is 0.
     pub(super) fn may_stand(&self) -> bool {
         let is_free = self.config.replication != Replication::Sync || self.config.rule == Rule::Vote;
         let heard = 1 + self.peers.values().filter(|peer| peer.alive).count();
@@ -139,7 +140,7 @@ impl Replica {
         is_in_sync && !self.differs && !self.relearns
     }
 
-    /// Whether no living peer has more, or has as much and is preferred.
+    /// Returns true if no live peer is ahead of this node, or is equally up to date and has a preferred id.
     pub(super) fn is_best(&self) -> bool {
         let own = self.standing().reach();
         self.peers.iter().filter(|(_, peer)| peer.alive).all(|(id, peer)| {
@@ -150,14 +151,14 @@ impl Replica {
         })
     }
 
-    /// The living peer that has more than this node, the most of all.
+    /// Returns the live peer that is furthest ahead of this node, if any peer is ahead.
     pub(super) fn ahead(&self) -> Option<(NodeId, Position)> {
         let own = self.standing().reach();
         let ahead = self.peers.iter().filter(|(_, peer)| peer.alive && peer.last.reach() > own);
         ahead.map(|(id, peer)| (*id, peer.last)).max_by_key(|(_, last)| last.reach())
     }
 
-    /// Asks who would promise: nothing changes if it comes to nothing, so that a node that was cut off raises no term.
+    /// Starts a pre-vote. A pre-vote does not raise the term, so a partitioned node cannot disrupt the cluster when it returns.
     pub(super) fn canvass(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         let was_candidate = matches!(self.role, Role::Candidate(_));
         self.role = Role::Candidate(Candidate { reason, stage: Stage::Canvassing { willing: BTreeSet::new() } });
@@ -196,7 +197,7 @@ impl Replica {
         }
     }
 
-    /// Asks everybody for a promise of the next term, itself first.
+    /// Starts the next term, votes for this node, and sends a vote request to all peers.
     pub(super) fn claim(&mut self, now: Time, reason: Reason, transfer: bool, out: &mut Effects<Self>) {
         let was_candidate = matches!(self.role, Role::Candidate(_));
         self.make_promise(Promise { term: self.seen.next(), to: Some(self.config.id) }, out);
@@ -209,8 +210,8 @@ impl Replica {
         self.count_promises(now, out);
     }
 
-    /// Promises each term once, to nobody who has less, and to nobody at all while a leader is heard (Raft §5.4.1; thesis
-    /// §4.2.3).
+    /// Handles a vote request. Grants at most one vote per term, and only if the candidate's log is up to date (Raft §5.4.1). Rejects the
+    /// request while this node has a live leader, except in a leadership transfer (Raft thesis §4.2.3).
     pub(super) fn on_claim(
         &mut self,
         now: Time,
@@ -222,12 +223,12 @@ impl Replica {
     ) {
         let promise = Promise { term, to: Some(from) };
         if promise == self.promise {
-            return self.send(from, Body::Promise, out); // the first answer may be lost
+            return self.send(from, Body::Promise, out); // repeats the vote, because the first response may be lost
         }
         let has_enough = last.reach() >= self.log.last().reach() || mutant!("replica_promises_to_who_has_less");
         let is_new = term > self.promise.term || (mutant!("replica_two_promises_a_term") && term == self.term());
         if self.relearns || !is_new || !has_enough || self.hears_leader(now) && !transfer {
-            return self.greet(now, from, out); // which tells the term, or who leads
+            return self.greet(now, from, out); // informs the candidate of the current term and leader
         }
         if matches!(self.role, Role::Leader(_)) {
             self.step_down(now, Reason::HandedOver, out);
@@ -255,7 +256,7 @@ impl Replica {
         }
     }
 
-    /// One durable promise a term; what follows waits for the disk.
+    /// Records a vote and writes it to disk. Later effects wait until the vote is durable.
     pub(super) fn make_promise(&mut self, promise: Promise, out: &mut Effects<Self>) {
         self.promise = promise;
         self.seen = self.seen.max(promise.term);
@@ -264,12 +265,11 @@ impl Replica {
         }
     }
 
-    /// Whether so many nodes are a majority.
     pub(super) fn is_majority(&self, nodes: usize) -> bool {
         nodes >= majority(self.config.nodes())
     }
 
-    /// Whether a leader, this node or another, was heard within a time-out.
+    /// Returns true if this node is the leader, or has received a message from its leader within the election timeout.
     pub(super) fn hears_leader(&self, now: Time) -> bool {
         match &self.role {
             Role::Follower(follower) => {
@@ -280,7 +280,7 @@ impl Replica {
         }
     }
 
-    /// Tells what the node is.
+    /// Reports the current role, term and leader to the application.
     pub(super) fn emit_role(&self, reason: Reason, out: &mut Effects<Self>) {
         out.emit(Event::RoleChanged { role: self.role(), term: self.term(), leader: self.leader(), reason });
     }

@@ -1,4 +1,4 @@
-//! The follower's half of replication: what it takes, where its log forks from the leader's, and how it goes back there.
+//! The follower's side of replication: accepts appends, detects a fork from the leader's log, and rolls back to the fork.
 
 use super::message::{Append, Body, Event, Rejected, RejectedWrite};
 use super::node::Replica;
@@ -19,7 +19,7 @@ impl Replica {
         (self.lag.last, self.lag.bytes) = (last, bytes);
         let Role::Follower(follower) = &self.role else { return };
         if follower.diverged.is_some() {
-            return; // it waits until its own writes are in a file
+            return; // ignore appends until the diverged writes are saved in a file
         }
         if !self.log.had(prev) || self.differs() {
             return self.tell_histories(from, epoch, out);
@@ -50,17 +50,18 @@ impl Replica {
             self.commit = commit;
         }
         if matched.offset >= last {
-            self.lag.level_at = Some(now); // all that is acknowledged is applied next, and reads that wait for it tell the lag
+            self.lag.level_at = Some(now); // set before `apply`, because the reads that it serves report the lag
         }
         self.apply(now, out);
         if let Role::Follower(follower) = &mut self.role {
-            // What a copy was to bring has come by itself.
+            // Drop an incoming full copy if the appends have already brought the state that far.
             follower.incoming.take_if(|incoming| incoming.base.at.offset <= self.applied);
         }
         self.tell_matched(from, epoch, matched.offset, out);
     }
 
-    /// When the leader said the latest that this node has heard of it: so that it knows since when it is followed.
+    /// Returns the send time of the newest message from the leader. Responses carry this time, so that the leader knows how recent they
+    /// are.
     pub(super) fn heard_of_leader(&self) -> Time {
         match &self.role {
             Role::Follower(follower) => follower.leader.map_or(Time::ZERO, |leadership| leadership.sent),
@@ -68,12 +69,12 @@ impl Replica {
         }
     }
 
-    /// What this node has of the leader's log on its disk.
+    /// Reports to the leader that all entries up to `matched` are on this node's disk.
     pub(super) fn tell_matched(&self, to: NodeId, epoch: Epoch, matched: Offset, out: &mut Effects<Self>) {
         self.send(to, Body::Appended { epoch, sent: self.heard_of_leader(), matched }, out);
     }
 
-    /// What this log is made of, so that the leader finds where it forks.
+    /// Sends the epochs of this log to the leader, so that the leader can find the fork.
     pub(super) fn tell_histories(&self, to: NodeId, epoch: Epoch, out: &mut Effects<Self>) {
         let body = Body::Histories {
             epoch,
@@ -86,9 +87,9 @@ impl Replica {
         self.send(to, body, out);
     }
 
-    /// Called when the leader does not have the entries after `fork`. Writes among them are saved in a file before they are removed. If a
-    /// snapshot has replaced some of these entries, [`Replica::end_copy`] saves them, because it can compare the data with that of the
-    /// leader.
+    /// Starts the rollback of the entries after `fork`, which the leader lacks. The writes among them are first saved in a file. If a
+    /// snapshot has replaced some of these entries, [`Replica::end_copy`] saves the writes instead, by comparing the state with the
+    /// leader's state.
     pub(super) fn diverge(&mut self, now: Time, fork: Position, out: &mut Effects<Self>) {
         let complete = fork.offset >= self.log.base().at.offset;
         let writes: Vec<_> = self.log.after(fork.offset).filter_map(|entry| self.rejected(entry)).collect();
@@ -104,9 +105,9 @@ impl Replica {
         out.emit(Event::Rejected(Rejected { fork, writes, complete }));
     }
 
-    /// Without votes, tells a new leader what this node has, because the leader must step down if it has accepted no writes itself.
-    /// Returns true while the leader has not answered. Leaders of older versions do not answer, so after an election timeout the follower
-    /// gives in.
+    /// Reports this node's last write to the leader before a rollback, because a leader without writes of its own must step down. Returns
+    /// true while the rollback must wait for the response. The wait ends after an election timeout, because leaders of older versions do
+    /// not respond. Always returns false with `Rule::Vote`.
     fn objects(&mut self, out: &mut Effects<Self>) -> bool {
         let (timeout, standing) = (self.config.timeout(), self.standing());
         let Role::Follower(follower) = &mut self.role else { return false };
@@ -126,12 +127,12 @@ impl Replica {
         Some(RejectedWrite { position: entry.position, operation, acknowledged })
     }
 
-    /// The writes after the fork are in a file: the state goes back to the fork, and the log is cut there. On the disk it is cut
-    /// by what follows; until then a restart finds the fork again.
+    /// Rolls back the state and truncates the log at `fork`, after the later writes have been saved in a file. On disk, the next append
+    /// overwrites the removed entries. If the node restarts before that, it detects the fork again.
     pub(super) fn on_saved(&mut self, now: Time, fork: Position, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         if follower.diverged != Some(Diverged { fork }) {
-            return; // meanwhile another leader has come
+            return; // the leader changed while the writes were being saved
         }
         follower.diverged = None;
         let leadership = follower.leader;
@@ -144,12 +145,12 @@ impl Replica {
             return self.install(now, (leader, epoch), base, state, out);
         }
         let last = self.log.last().offset;
-        // What a snapshot on the disk has replaced cannot be taken back there.
+        // Entries that a snapshot on disk already covers cannot be rolled back.
         let is_possible = fork.offset >= self.snapshot_offset() && fork.offset >= self.log.base().at.offset;
         if is_possible && self.roll_back(fork.offset) {
             self.log.cut_after(fork.offset);
         } else {
-            // No way back from here: a whole copy will do.
+            // A rollback is impossible, so a full copy must replace the state.
             if let Role::Follower(follower) = &mut self.role {
                 follower.kept = Some(fork);
                 follower.is_unsaved = fork.offset < self.log.base().at.offset;
@@ -169,7 +170,7 @@ impl Replica {
         }
     }
 
-    /// Undoes what was applied after `offset`. False when that is not known any more.
+    /// Undoes the entries that were applied after `offset`. Returns false if their undo data has been dropped.
     fn roll_back(&mut self, offset: Offset) -> bool {
         if self.applied.since(offset) > self.undo.len() {
             return false;

@@ -1,4 +1,4 @@
-//! The running hash: everybody hashes the state as it is at the same entry, a chunk at a time, and a follower compares.
+//! Consistency check: all nodes hash their state at the same log entry, one chunk at a time, and compare the hashes.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 impl Replica {
-    /// The state is what it was after this entry: it is read from now on.
+    /// Starts to hash the state. The entry at `at` must be the last applied entry.
     pub(super) fn begin_hash(&mut self, at: Offset, out: &mut Effects<Self>) {
         if let Some(earlier) = self.hashing.running.take() {
             self.state.close_view(earlier.view);
@@ -49,8 +49,8 @@ impl Replica {
         }
     }
 
-    /// A leader tells its hash when its followers have told theirs, or one heartbeat later. When a majority of all nodes agree with
-    /// each other and not with it, it is the one that is wrong, and leads no longer: nobody gets a copy of that.
+    /// Appends the leader's hash to the log once all live followers have reported theirs, or after one heartbeat interval. If a majority
+    /// agrees on a different hash, the leader steps down instead, so that no follower copies its wrong state.
     pub(super) fn settle_hash(&mut self, now: Time, out: &mut Effects<Self>) {
         let (Some((at, hash)), Some(since)) = (self.hashing.own, self.hashing.waits_since) else { return };
         if !matches!(self.role, Role::Leader(_)) {
@@ -78,7 +78,7 @@ impl Replica {
         self.end_verifications(out);
     }
 
-    /// The log says what the leader's state had for a hash.
+    /// Stores the leader's hash from a `Hash` entry, and compares it with this node's hash.
     pub(super) fn compare_hash(&mut self, at: Offset, hash: StateHash, out: &mut Effects<Self>) {
         self.hashing.expected = Some((at, hash));
         self.compare(out);
@@ -99,7 +99,7 @@ impl Replica {
         }
     }
 
-    /// A follower tells its hash.
+    /// Handles the hash that a follower reports.
     pub(super) fn on_hashed(
         &mut self,
         now: Time,
@@ -110,7 +110,7 @@ impl Replica {
     ) {
         let told = &mut self.hashing.told;
         if !self.log.contains(at) || at.reach() < told.0.reach() {
-            return; // of another history, or of long ago
+            return; // the hash is from another epoch, or is stale
         }
         if at != told.0 {
             *told = (at, BTreeMap::new());
@@ -120,7 +120,7 @@ impl Replica {
         self.end_verifications(out);
     }
 
-    /// An operator wants to know now.
+    /// Starts a consistency check at an operator's request.
     pub(super) fn verify(&mut self, now: Time, id: RequestId, deadline: Time, out: &mut Effects<Self>) {
         if !matches!(self.role, Role::Leader(_)) {
             let error = RequestError::NotLeader { role: self.role(), leader: self.leader() };
@@ -132,7 +132,7 @@ impl Replica {
         self.advance_commit(now, out);
     }
 
-    /// Answers those who wait for hashes that all living followers have told.
+    /// Responds to the pending `Verify` requests once all live followers have reported their hashes.
     fn end_verifications(&mut self, out: &mut Effects<Self>) {
         let Some((known, _)) = self.hashing.own else { return };
         let living = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(id, _)| *id);
@@ -168,7 +168,7 @@ impl Replica {
         waiting
     }
 
-    /// What is known of the hashes at `at` or later.
+    /// Returns the result of the latest hash comparison, unless it is older than offset `at`.
     pub(super) fn verdict(&self, at: Option<Offset>) -> Option<Answer> {
         let (known, hash) = self.hashing.own.filter(|(known, _)| Some(known.offset) >= at)?;
         let told = if self.hashing.told.0 == known { self.hashing.told.1.clone() } else { BTreeMap::new() };

@@ -1,5 +1,5 @@
-//! Whole copies: the leader's state in chunks, to a follower for whom its log begins too late. The old state stays, and is
-//! served, until the new one is whole.
+//! Full copies: the leader sends its state in chunks to a follower that cannot catch up from the log. The follower keeps its old state
+//! until the copy is complete.
 
 use bytes::Bytes;
 
@@ -17,9 +17,9 @@ use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
-/// The leader's half.
+/// The leader's side of a full copy.
 impl Replica {
-    /// The follower needs entries that are gone, or the whole state. Nothing is sent to one that is not there.
+    /// Starts to send a full copy to the follower `to`. Does nothing if the follower is down.
     pub(super) fn begin_install(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let last = self.log.last().offset;
         if !self.peers.get(&to).is_some_and(|peer| peer.alive) {
@@ -61,7 +61,7 @@ impl Replica {
         }
     }
 
-    /// The follower has the parts before `next` on its disk.
+    /// Handles a follower's acknowledgement of all chunks before `next`.
     pub(super) fn on_chunk_taken(
         &mut self,
         now: Time,
@@ -79,12 +79,12 @@ impl Replica {
         progress.moved = now;
         let Flow::Install(install) = &mut progress.flow else { return };
         if next == 0 && install.chunk.number > 0 {
-            return self.begin_install(now, from, out); // it has lost what it had
+            return self.begin_install(now, from, out); // the follower has lost the earlier chunks
         }
         if next <= install.chunk.number || install.chunk.done {
-            return; // a late answer
+            return; // stale acknowledgement
         }
-        // A follower may have parts of an earlier copy of the same state: these are the same.
+        // Skip the chunks that the follower already has from an earlier copy of the same state.
         while install.chunk.number < next && !install.chunk.done {
             install.chunk.number += 1;
             match self.state.next_chunk(install.view) {
@@ -95,7 +95,7 @@ impl Replica {
         self.send_chunk(now, from, out);
     }
 
-    /// What was sent of a copy is sent again. A follower that has been silent for long gets another one when it is back.
+    /// Resends the chunk in flight. If the follower has not responded for an election timeout, abandons the copy instead.
     pub(super) fn resend_chunk(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.followers.get_mut(&to) else { return };
@@ -110,8 +110,8 @@ impl Replica {
         self.send_chunk(now, to, out);
     }
 
-    /// What follows this entry is needed by those that get a whole copy, or have just got one and do not have what was written
-    /// meanwhile. Without that each copy would come too late for the log, and be followed by another one.
+    /// Returns the offset after which the log must be kept for followers that receive a full copy or catch up after one. Otherwise the log
+    /// could be compacted during each copy, and the follower would need another copy.
     pub(super) fn needed_by_copies(&self) -> Option<Offset> {
         let Role::Leader(leader) = &self.role else { return None };
         let recovering = leader.followers.values().filter(|progress| progress.recovers);
@@ -122,11 +122,11 @@ impl Replica {
         needed.min()
     }
 
-    /// Copies that come in more slowly than the log grows are given up, before this node has no memory left: with as much log as
-    /// there is state, and some backlogs.
+    /// Abandons full copies that are too slow, before the log that is kept for them exhausts the memory. The limit for the log is the size
+    /// of the state plus four backlogs.
     pub(super) fn give_up_slow_copies(&mut self) {
         let most = self.config.backlog.saturating_mul(4).saturating_add(self.store().bytes() as u64);
-        // Entries that are not acknowledged stay in any case. In `sync`, they may wait for this very copy.
+        // Uncommitted entries do not count towards the limit. They must be kept anyway, and in `sync` mode they may wait for this copy.
         let log = self.log_memory() - self.undo.bytes();
         let is_copying = |role: &Role| matches!(role, Role::Leader(leader) if leader.followers.values().any(|progress| progress.recovers));
         if log <= most || !is_copying(&self.role) || log - self.memory_after(self.commit) <= most {
@@ -141,7 +141,7 @@ impl Replica {
     }
 }
 
-/// The follower's half.
+/// The follower's side of a full copy.
 impl Replica {
     pub(super) fn on_chunk(&mut self, now: Time, from: NodeId, chunk: Chunk, out: &mut Effects<Self>) {
         if !self.follow(now, from, chunk.epoch, chunk.sent, out) {
@@ -155,18 +155,18 @@ impl Replica {
         }
         let histories: Vec<_> = base.histories.iter().chain(&later).copied().collect();
         let common = self.log.common(&histories, last).unwrap_or(Position::ORIGIN);
-        // The logs fork where a snapshot of this node has replaced the entries, so it needs the copy even if it already had this state.
+        // If the fork is in the compacted part of this log, the node needs the copy even if it has already applied `base`.
         let cannot_go_back = common.offset < last && common.offset < self.log.base().at.offset;
         if self.log.had(base.at) && self.applied >= base.at.offset && !differs && !cannot_go_back {
             follower.incoming.take_if(|incoming| incoming.base == base);
-            return self.tell_matched(from, epoch, base.at.offset, out); // it is here already
+            return self.tell_matched(from, epoch, base.at.offset, out); // this node already has the state in the copy
         }
         let is_given_up = follower.kept.is_some();
         if self.log.had(base.at) && base.at.offset < self.log.base().at.offset && !is_given_up && !cannot_go_back {
-            return; // a copy of long ago: the log would lose what was acknowledged after it
+            return; // stale copy: installing it would lose entries that were acknowledged later
         }
         if follower.incoming.as_ref().is_some_and(|incoming| incoming.base.at.offset > base.at.offset) {
-            return; // that of an earlier try
+            return; // chunk of an older copy
         }
         let expected = follower.incoming.as_ref().filter(|incoming| incoming.base == base).map_or(0, |i| i.next);
         if number == 0 && expected == 0 {
@@ -189,7 +189,7 @@ impl Replica {
         let next = match &self.role {
             Role::Follower(follower) => {
                 let same = follower.incoming.as_ref().filter(|incoming| incoming.base.at == at);
-                // Who misses parts of what he is said to have has lost them.
+                // A gap in the chunk numbers means that this node has lost chunks, so it requests the copy from chunk 0.
                 same.map_or(0, |incoming| incoming.next).min(if number > expected { 0 } else { u64::MAX })
             }
             Role::Candidate(_) | Role::Leader(_) => 0,
@@ -201,7 +201,7 @@ impl Replica {
         self.send(to, Body::ChunkTaken { sent: self.heard_of_leader(), at, next }, out);
     }
 
-    /// The first part: what this node has and the leader has not is kept in a file first.
+    /// Handles the first chunk of a full copy. If this node has entries that the leader lacks, it starts their rollback instead.
     fn begin_copy(
         &mut self,
         now: Time,
@@ -211,7 +211,7 @@ impl Replica {
         data: Bytes,
         out: &mut Effects<Self>,
     ) {
-        // What follows the leader's last entry is what it has appended since it said that.
+        // If this log contains the leader's `last` entry, any later entries came from the leader after it sent this chunk.
         let has_nothing_else = common.offset == last || self.log.last().offset <= common.offset;
         let kept = |follower: &Follower| follower.kept.is_some_and(|kept| kept.offset <= common.offset);
         let is_kept = matches!(&self.role, Role::Follower(follower) if kept(follower));
@@ -236,8 +236,8 @@ impl Replica {
         self.tell_taken(from, at, 1, out);
     }
 
-    /// Handles the last part. If a snapshot has replaced writes that the leader does not have, the values that are missing in the copy are
-    /// saved in a file before the copy is installed.
+    /// Handles the last chunk. If a snapshot has replaced writes that the leader lacks, the values that are missing from the copy are saved
+    /// in a file before the copy is installed.
     fn end_copy(&mut self, now: Time, from: NodeId, epoch: Epoch, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let Some(mut incoming) = follower.incoming.take() else { return };
@@ -258,9 +258,8 @@ impl Replica {
         out.emit(Event::Rejected(Rejected { fork, writes, complete: false }));
     }
 
-    /// Returns the values of this node that are missing in `other`. A value that was written again counts as another one, because the leader may
-    /// still replace the earlier one. All of them get the position of the snapshot, because their own
-    /// positions are unknown.
+    /// Returns this node's values that `other` lacks. An equal value with another version counts as missing, because the leader may still
+    /// overwrite it. The original positions are unknown, so all returned writes get the position of the snapshot.
     fn values_without(&self, other: &State) -> Vec<RejectedWrite> {
         let position = self.log.base().at;
         let own = self.store().with_prefix(&[], None);
@@ -273,7 +272,7 @@ impl Replica {
         lacks.map(write).collect()
     }
 
-    /// Replaces the state and the log with the copy.
+    /// Replaces the state and the log with the full copy.
     pub(super) fn install(
         &mut self,
         now: Time,
@@ -283,7 +282,7 @@ impl Replica {
         out: &mut Effects<Self>,
     ) {
         let at = base.at;
-        // Entries that follow it here are the leader's, too, if this log has its last one, but only up to the fork.
+        // If this log contains the last entry of the copy, keep the later entries up to the fork, because the leader has them too.
         let fork = if let Role::Follower(follower) = &self.role { follower.kept } else { None };
         let is_common = |entry: &&Entry| fork.is_none_or(|fork| entry.position.offset <= fork.offset);
         let tail: Vec<_> = match self.log.contains(at) {

@@ -1,14 +1,14 @@
-//! What must hold of nodes, at any moment.
+//! Checks of the invariants that must hold at all times.
 
 use super::node::Replica;
 use super::role::Role;
 use super::types::Rule;
 use crate::mutant;
 
-/// What must hold of one node.
+/// Checks the invariants of a single node.
 ///
 /// # Panics
-/// When it does not.
+/// Panics if an invariant is violated.
 pub fn check_local(node: &Replica) {
     let (base, last) = (node.log.base().at.offset, node.log.last().offset);
     assert!(base <= node.applied, "the state ends before the log begins: {:?} < {base:?}", node.applied);
@@ -28,10 +28,10 @@ pub fn check_local(node: &Replica) {
     }
 }
 
-/// With votes: no two of these nodes lead one term.
+/// Checks that no term has two leaders. Applies only to nodes with `Rule::Vote`.
 ///
 /// # Errors
-/// Says which do.
+/// The error names the two leaders.
 pub fn one_leader_a_term<'a>(nodes: impl Iterator<Item = &'a Replica>) -> Result<(), String> {
     let mut leaders = Vec::new();
     for node in nodes {
@@ -45,10 +45,10 @@ pub fn one_leader_a_term<'a>(nodes: impl Iterator<Item = &'a Replica>) -> Result
     Ok(())
 }
 
-/// Two logs that have an entry of one name have the same before it, as far as both keep it.
+/// Checks log matching: if two logs contain the same position, all earlier entries that both still store are equal.
 ///
 /// # Errors
-/// Says where they do not.
+/// The error names the offset at which the logs differ.
 pub fn logs_match(a: &Replica, b: &Replica) -> Result<(), String> {
     let first = a.log.base().at.offset.max(b.log.base().at.offset).next();
     let mut offset = a.log.last().offset.min(b.log.last().offset);

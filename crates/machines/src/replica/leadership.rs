@@ -1,4 +1,4 @@
-//! To lead and to follow: heartbeats, and the end of a leadership.
+//! Role changes (becoming the leader, following, stepping down) and heartbeats.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 impl Replica {
-    /// Leads from now on: with an entry of its own term, which tells everybody.
+    /// Makes this node the leader. It appends a `Begin` entry, which announces the new epoch to all peers.
     pub(super) fn lead(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         if self.config.rule != Rule::Vote {
             self.counters.elections += 1;
@@ -46,7 +46,8 @@ impl Replica {
         self.end_promotions(out);
     }
 
-    /// The in-sync set with which a leadership begins, if it differs from the latest: all nodes at first, and always the leader.
+    /// Returns the in-sync set for a new leader: the latest set plus the leader, or all nodes if there is no set yet. Returns `None` if no
+    /// change is needed.
     fn first_in_sync_set(&self) -> Option<BTreeSet<NodeId>> {
         if self.config.replication != Replication::Sync {
             return None;
@@ -59,7 +60,7 @@ impl Replica {
         Some(others.into_iter().chain([self.config.id]).collect())
     }
 
-    /// Leads no longer. What is in the log may come through with the next leader, or not.
+    /// Turns the leader into a follower and fails its pending writes. The next leader may still commit the writes that are in the log.
     pub(super) fn step_down(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         let role = std::mem::replace(&mut self.role, Role::follower(Reason::HeartbeatTimeout));
         let Role::Leader(leader) = role else {
@@ -78,14 +79,14 @@ impl Replica {
                 self.state.close_view(install.view);
             }
         }
-        self.lag.level_at = Some(now); // until now it had what the leader had
+        self.lag.level_at = Some(now); // a leader has no lag
         out.cancel_timer(Timer::Note);
         out.cancel_timer(Timer::Resend);
         out.set_timer(Timer::Election, self.config.election_timeout.clone());
         self.emit_role(reason, out);
     }
 
-    /// Follows nobody, and waits.
+    /// Becomes a follower without a leader, and restarts the election timer.
     pub(super) fn follow_nobody(&mut self, reason: Reason, out: &mut Effects<Self>) {
         let had = (self.role(), self.leader());
         self.role = Role::follower(reason);
@@ -95,8 +96,8 @@ impl Replica {
         }
     }
 
-    /// A leader of `epoch` speaks. Whether it is this node's from now on: not one of a lower term, nor of two in one term the one
-    /// that is not preferred.
+    /// Follows the leader `from` and returns true. Returns false if its term is stale, or if the current leader has the same term and a
+    /// preferred id.
     pub(super) fn follow(
         &mut self,
         now: Time,
@@ -107,7 +108,7 @@ impl Replica {
     ) -> bool {
         let term = epoch.term;
         if term < self.term() && !mutant!("replica_follows_a_lower_term") {
-            self.greet(now, from, out); // which tells it of the other one
+            self.greet(now, from, out); // informs the stale leader of the current term and leader
             return false;
         }
         let rival = match &self.role {
@@ -118,7 +119,7 @@ impl Replica {
         let is_equal = term == self.term() && rival.is_some_and(|rival| rival != from);
         let is_worse = is_equal && !self.config.rule.prefers(from, rival.unwrap_or(from));
         if is_worse && !mutant!("replica_equal_term_deposes") {
-            self.greet(now, from, out); // which tells it of the other one
+            self.greet(now, from, out); // informs the sender of the preferred leader
             return false;
         }
         if matches!(self.role, Role::Leader(_)) {
@@ -156,7 +157,7 @@ impl Replica {
         }
     }
 
-    /// Says to everybody that this node is there, and notes who is not.
+    /// Sends heartbeats to all peers and runs the periodic checks.
     pub(super) fn beat(&mut self, now: Time, out: &mut Effects<Self>) {
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
         self.note_silent_peers(now, out);
@@ -179,7 +180,7 @@ impl Replica {
                 peer.alive = false;
                 peer.leader = None;
                 out.emit(Event::PeerDown { peer: *id });
-                // What was on its way is gone. When it is back it is asked what it has, and gets another copy if it needs one.
+                // Abandon any full copy to this peer. When the peer returns, the leader probes it and starts a new copy if needed.
                 if let Role::Leader(leader) = &mut self.role
                     && let Some(progress) = leader.followers.get_mut(id)
                     && let Some(view) = progress.give_up_copy()
@@ -190,24 +191,24 @@ impl Replica {
         }
     }
 
-    /// With votes: whether another leader may exist, since no majority was heard for a time-out (thesis §6.2). A leader that was
-    /// paused finds out by its clock.
+    /// Returns true if this leader had no response from a majority for an election timeout, so another leader may exist (Raft thesis §6.2).
+    /// Applies only to `Rule::Vote`. The check uses the clock, so it also detects that the leader was paused.
     pub(super) fn has_lost_its_majority(&self, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        // In its first moments it is known to those that have promised, and they have had no time to answer.
+        // A new leader is exempt for one election timeout, because its followers have had no time to respond.
         let is_new = leader.followers.values().any(|progress| now.since(progress.began) < self.config.timeout());
         !is_new && !self.is_followed_by_a_majority(now) && !mutant!("replica_no_step_down")
     }
 
-    /// With votes: whether a majority has answered what this leader said within the last time-out. Each of them heard it later
-    /// than it was said, and lets nobody else lead for a time-out after that.
+    /// Returns true if a majority has acknowledged a message that this leader sent within the last election timeout. Those followers do not
+    /// vote for another node until a timeout after they received the message. Without votes, every leader passes this check.
     pub(super) fn is_followed_by_a_majority(&self, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let follows = |progress: &&Progress| progress.heard.is_some_and(|said| now.since(said) < self.config.timeout());
         self.config.rule != Rule::Vote || self.is_majority(leader.followers.values().filter(follows).count() + 1)
     }
 
-    /// Without votes, and unless that is not wanted: a preferred node that has everything asks for the lead.
+    /// Asks the leader to hand over if this follower has a preferred id and all entries. Does nothing with `Rule::Vote` or `sticky`.
     fn ask_to_lead(&self, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let Some(leadership) = follower.leader else { return };
@@ -218,7 +219,7 @@ impl Replica {
         }
     }
 
-    /// The term of a leader that is followed or is this node.
+    /// Returns the current term if this node is the leader.
     pub(super) fn leads_term(&self) -> Option<Term> {
         match &self.role {
             Role::Leader(leader) => Some(leader.epoch.term),

@@ -1,4 +1,4 @@
-//! The log in memory: entries after a base, whose leaderships they are, and what undoes those that were applied.
+//! The in-memory log: the entries after the last compaction, their epochs and the in-sync sets.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,21 +7,21 @@ use super::types::{Entry, Epoch, Offset, Payload, Position};
 use crate::defaults::REPLICA_HISTORIES;
 use crate::node_id::NodeId;
 
-/// Consecutive entries after a base.
+/// Consecutive log entries. `base` summarises the earlier entries that were compacted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Log {
     base: Base,
     entries: VecDeque<Entry>,
-    /// The leaderships up to the last entry, each with its first offset: those of the base first.
+    /// All known epochs, including those of `base`, each with its first offset, oldest first.
     histories: Vec<(Epoch, Offset)>,
-    /// How many bytes the log has had up to its last entry.
+    /// Size of the log up to its last entry, including compacted entries.
     bytes: u64,
-    /// In-sync sets among the entries, each with its place.
+    /// The in-sync sets in `entries`, each with its offset.
     in_sync: VecDeque<(Offset, BTreeSet<NodeId>)>,
 }
 
 impl Log {
-    /// A log that begins after this.
+    /// Creates an empty log that starts after `base`.
     pub fn new(base: Base) -> Self {
         Self {
             histories: base.histories.clone(),
@@ -32,18 +32,17 @@ impl Log {
         }
     }
 
-    /// What stands for the entries before the first.
+    /// Returns the summary of the compacted entries.
     pub const fn base(&self) -> &Base {
         &self.base
     }
 
-    /// The last entry; that of the base, when there is none.
+    /// Returns the position of the last entry, or of the base if the log is empty.
     pub fn last(&self) -> Position {
         self.entries.back().map_or(self.base.at, |entry| entry.position)
     }
 
-    /// The last write of a client. Of entries that a snapshot has replaced, only the first one of each leadership is known not to be a
-    /// write.
+    /// Returns the position of the last client write. Every compacted entry counts as a write, except the first entry of each epoch.
     pub fn last_write(&self) -> Position {
         let writes = |entry: &&Entry| matches!(entry.payload, Payload::Write(_));
         if let Some(entry) = self.entries.iter().rev().find(writes) {
@@ -59,48 +58,45 @@ impl Log {
         if last == Offset(0) { Position::ORIGIN } else { self.base.at }
     }
 
-    /// How many entries there are.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// How many bytes the log has had up to its last entry, those before the base included: the same on every node.
+    /// Returns the size of the log, including compacted entries. For the same last entry, the size is the same on every node.
     pub const fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// How many bytes its entries take.
+    /// Returns the size of the entries that are not compacted.
     pub const fn kept_bytes(&self) -> u64 {
         self.bytes - self.base.bytes
     }
 
-    /// How many bytes the entries after `offset` take.
+    /// Returns the size of the entries after `offset`.
     pub fn bytes_after(&self, offset: Offset) -> u64 {
         let from = self.place(offset.next()).unwrap_or(0);
         self.entries.range(from.min(self.entries.len())..).map(|entry| entry.size() as u64).sum()
     }
 
-    /// The entry at `offset`.
     pub fn get(&self, offset: Offset) -> Option<&Entry> {
         self.entries.get(self.place(offset)?)
     }
 
-    /// The name of the entry at `offset`, which may be the base's.
+    /// Returns the position of the entry at `offset`. Also works for the offset of the base.
     pub fn position(&self, offset: Offset) -> Option<Position> {
         if offset == self.base.at.offset { Some(self.base.at) } else { self.get(offset).map(|entry| entry.position) }
     }
 
-    /// Whether it has this entry, or is known to have had it.
+    /// Returns true if `position` is an entry of this log or its base.
     pub fn contains(&self, position: Position) -> bool {
         self.position(position.offset) == Some(position)
     }
 
-    /// The same, also of an entry that the base replaces, as far as its leadership is remembered.
+    /// Like `contains`, but also returns true for a compacted entry whose epoch is still known.
     pub fn had(&self, position: Position) -> bool {
         if position.offset >= self.base.at.offset {
             return self.contains(position);
@@ -112,7 +108,7 @@ impl Log {
         })
     }
 
-    /// Entries from `offset` on, of at most about so many bytes, one at least if there is one.
+    /// Returns the entries from `offset` on, up to a total of `max_bytes`. The first entry is included even if it is larger.
     pub fn from(&self, offset: Offset, max_bytes: usize) -> Vec<Entry> {
         let mut bytes = 0;
         let Some(place) = self.place(offset) else { return Vec::new() };
@@ -125,13 +121,11 @@ impl Log {
         rest.take_while(fits).cloned().collect()
     }
 
-    /// All entries after `offset`.
     pub fn after(&self, offset: Offset) -> impl DoubleEndedIterator<Item = &Entry> {
         let place = self.place(offset.next()).unwrap_or(0);
         self.entries.range(place.min(self.entries.len())..)
     }
 
-    /// Appends the next entry.
     pub fn push(&mut self, entry: Entry) {
         assert_eq!(entry.position.offset, self.last().offset.next(), "entries are consecutive");
         self.bytes += entry.size() as u64;
@@ -144,7 +138,7 @@ impl Log {
         self.entries.push_back(entry);
     }
 
-    /// Removes the entries after `offset`.
+    /// Truncates the log, so that its last entry is at `offset`.
     pub fn cut_after(&mut self, offset: Offset) {
         while self.last().offset > offset
             && let Some(entry) = self.entries.pop_back()
@@ -161,7 +155,7 @@ impl Log {
         }
     }
 
-    /// Makes an entry that it has the base: those up to it go.
+    /// Removes the entries up to and including `through`, and advances the base.
     pub fn compact(&mut self, through: Offset) {
         while let Some(entry) = self.entries.pop_front_if(|entry| entry.position.offset <= through) {
             self.base.bytes += entry.size() as u64;
@@ -178,7 +172,7 @@ impl Log {
         }
     }
 
-    /// What would stand for the entries up to `offset`, which it has.
+    /// Returns the base that the log would have after compaction up to `offset`.
     pub fn base_at(&self, offset: Offset) -> Base {
         let at = self.position(offset).unwrap_or(self.base.at);
         let mut histories: Vec<_> = self.histories.iter().filter(|(_, first)| *first <= at.offset).copied().collect();
@@ -192,13 +186,13 @@ impl Log {
         }
     }
 
-    /// The leaderships of the log, each with its first offset, oldest first.
+    /// Returns the epochs of the log, each with its first offset, oldest first.
     pub fn histories(&self) -> &[(Epoch, Offset)] {
         &self.histories
     }
 
-    /// The last entry that this log has in common with one of these leaderships that ends at `last`: the end of the latest
-    /// leadership that both have (KIP-101). None: none that is remembered.
+    /// Returns the last entry that this log shares with another log, which has the epochs `histories` and ends at `last`. This entry ends
+    /// the common part of the latest shared epoch (Kafka, KIP-101). Returns `None` if no common entry is known.
     pub fn common(&self, histories: &[(Epoch, Offset)], last: Offset) -> Option<Position> {
         let end = |histories: &[(Epoch, Offset)], last: Offset, epoch: Epoch| {
             let at = histories.iter().position(|(known, _)| *known == epoch)?;
@@ -214,18 +208,18 @@ impl Log {
         (self.base.at == Position::ORIGIN).then_some(Position::ORIGIN)
     }
 
-    /// The latest in-sync set, with its place; empty, when there was none.
+    /// Returns the latest in-sync set and its offset. The set is empty if the log has none.
     pub fn in_sync(&self) -> (Offset, &BTreeSet<NodeId>) {
         self.in_sync.back().map_or((self.base.at.offset, &self.base.in_sync), |(at, nodes)| (*at, nodes))
     }
 
-    /// The in-sync set that holds at `offset`.
+    /// Returns the in-sync set that is in effect at `offset`.
     pub fn in_sync_at(&self, offset: Offset) -> &BTreeSet<NodeId> {
         self.in_sync.iter().rev().find(|(at, _)| *at <= offset).map_or(&self.base.in_sync, |(_, nodes)| nodes)
     }
 
-    /// Appends what a record holds, after what stands in its place is removed. False when there is a gap before it, or when
-    /// it reaches into what a snapshot replaced.
+    /// Appends the entries of a record, and overwrites existing entries from their first offset on. Returns false if the entries would
+    /// leave a gap or overlap the compacted part.
     pub(super) fn replay(&mut self, entries: &[Entry]) -> bool {
         let Some(first) = entries.first().map(|entry| entry.position.offset) else { return true };
         if first <= self.base.at.offset || first > self.last().offset.next() {
@@ -236,7 +230,7 @@ impl Log {
         true
     }
 
-    /// The same of a log that a snapshot on its way begins: what the snapshot replaces is none of its business.
+    /// Like `replay`, but skips the entries up to the base. Used for the log of a snapshot that is not complete yet.
     pub(super) fn replay_after_base(&mut self, entries: &[Entry]) -> bool {
         let known = entries.iter().take_while(|entry| entry.position.offset <= self.base.at.offset).count();
         self.replay(&entries[known..])
@@ -247,7 +241,7 @@ impl Log {
     }
 }
 
-/// Entries in parts of about so many bytes.
+/// Splits `entries` into groups of at most `max_bytes`. A larger entry forms a group of its own.
 pub(super) fn in_parts(entries: &[Entry], max_bytes: usize) -> Vec<Vec<Entry>> {
     let mut parts: Vec<Vec<Entry>> = Vec::new();
     let mut bytes = usize::MAX;
@@ -273,7 +267,7 @@ mod tests {
         Epoch { term: Term(term), history }
     }
 
-    /// A log with an entry for each of these leaderships.
+    /// Returns a log with one entry for each element of `epochs`.
     fn log(epochs: &[Epoch]) -> Log {
         let mut log = Log::new(Base::default());
         for epoch in epochs {
@@ -290,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn the_common_end_is_that_of_the_latest_leadership_that_both_have() {
+    fn last_common_entry_is_in_latest_shared_epoch() {
         let (a, b, c, d) = (epoch(1, 7), epoch(2, 8), epoch(3, 9), epoch(3, 10));
         assert_eq!(common(&log(&[a, a, a]), &log(&[a, a])), Some(2), "one is shorter");
         assert_eq!(common(&log(&[a, a, a]), &log(&[a, a, b])), Some(2), "they fork");
@@ -300,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_compacted_is_known_by_its_leaderships() {
+    fn compacted_log_keeps_its_epochs() {
         let (a, b, c) = (epoch(1, 7), epoch(2, 8), epoch(3, 9));
         let mut short = log(&[a, a, b, b, c]);
         let bytes = short.bytes();
@@ -317,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn an_in_sync_set_counts_from_its_entry_on_and_goes_with_it() {
+    fn in_sync_set_survives_compaction_but_not_truncation() {
         let set = |count: usize| (1..=count).map(NodeId::numbered).collect::<BTreeSet<_>>();
         let mut log = log(&[epoch(1, 7)]);
         for (offset, count) in [(2, 3), (3, 2)] {
@@ -333,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_given_up_to_a_limit_and_one_at_least() {
+    fn from_respects_byte_limit_but_returns_at_least_one_entry() {
         let log = log(&[epoch(1, 7); 5]);
         let size = log.get(Offset(1)).unwrap().size();
         assert_eq!(log.from(Offset(2), 2 * size).len(), 2);

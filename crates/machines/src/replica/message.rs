@@ -1,4 +1,4 @@
-//! What nodes say to each other, what they are asked and what they tell.
+//! Messages between nodes, commands from the application, and events for the application.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,345 +11,310 @@ use crate::kv::command::{EncodedRequest, Operation, Outcome};
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 
-/// A message: the newest term that the sender knows, and what it says.
+/// A message between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Message {
-    /// Of a leader, the term that it leads; of a candidate, the one that it asks for.
+    /// The sender's current term. In a vote request, this is the term that the candidate wants to lead.
     pub term: Term,
-    /// The rest.
     pub body: Body,
 }
 
-/// What a message says.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
-    /// "I am here, and lead nobody": to everybody, as often as a leader's heartbeat.
+    /// Heartbeat of a node that is not the leader, sent to all peers. Without votes, a leader also sends it to a node that has no leader.
     Alive {
-        /// The sender's last entry.
+        /// Position of the sender's last entry. Without votes, the position of its last write.
         last: Position,
-        /// Whom it follows.
+        /// The leader that the sender follows.
         leader: Option<NodeId>,
     },
-    /// "Would you promise me the next term?" It changes nothing (Raft's pre-vote, thesis §9.6).
+    /// Pre-vote: asks if the receiver would vote for the sender in the next term. It changes no term and no vote (Raft thesis §9.6).
     Canvass {
-        /// The sender's last entry.
+        /// Position of the sender's last entry.
         last: Position,
     },
-    /// "I would."
+    /// Pre-vote grant: the sender would vote for the receiver.
     Willing,
-    /// "Promise me this term" (Raft's RequestVote).
+    /// Vote request for the term of the message (Raft's RequestVote).
     Claim {
-        /// The sender's last entry.
+        /// Position of the sender's last entry.
         last: Position,
-        /// The leader has asked the sender to take over: that others hear a leader is no obstacle.
+        /// True if the leader has told the sender to take over. The receiver may then vote although it has a live leader.
         transfer: bool,
     },
-    /// "This term is yours": durable, one a term.
+    /// Vote: the sender votes for the receiver. A node votes at most once per term, and stores the vote on disk first.
     Promise,
-    /// Entries of the leader's log, or none: then it is the leader's heartbeat.
+    /// Entries from the leader's log. An append without entries is a heartbeat.
     Append(Append),
-    /// "I have what you have up to here, on my disk."
+    /// Acknowledges an append: the follower has the leader's log up to `matched` on its disk.
     Appended {
-        /// The leadership that is answered.
+        /// Epoch of the append.
         epoch: Epoch,
-        /// When the leader said the latest that the follower has heard of it.
+        /// Send time of the newest message that the follower has received from the leader.
         sent: Time,
-        /// Up to where.
         matched: Offset,
     },
-    /// "I do not have what stands before your entries. This is what I have."
+    /// Rejects an append because the follower lacks the previous entry. Describes the follower's log, so that the leader can find the fork.
     Histories {
-        /// The leadership that is answered.
+        /// Epoch of the rejected append.
         epoch: Epoch,
-        /// When the leader said the latest that the follower has heard of it.
+        /// Send time of the newest message that the follower has received from the leader.
         sent: Time,
-        /// The leaderships of its log, each with its first offset, oldest first.
+        /// Epochs in the follower's log, each with its first offset, oldest first.
         histories: Vec<(Epoch, Offset)>,
-        /// The entry before its first one: it cannot go back further.
+        /// Offset of the last compacted entry. The follower cannot roll back beyond this offset.
         base: Offset,
-        /// Its last entry.
+        /// Offset of the follower's last entry.
         last: Offset,
-        /// Its state is wrong: it wants the whole of the leader's.
+        /// True if the follower needs a full copy because its state is wrong.
         whole: bool,
     },
-    /// A part of the leader's state, to a follower for whom the leader's log begins too late.
+    /// One chunk of a full copy, for a follower that cannot catch up from the leader's log.
     Chunk(Chunk),
-    /// "I have the parts of that state before this one, on my disk."
+    /// Acknowledges a chunk: the follower has all chunks before `next` on its disk.
     ChunkTaken {
-        /// When the leader said the latest that the follower has heard of it.
+        /// Send time of the newest message that the follower has received from the leader.
         sent: Time,
-        /// Which state: up to this entry.
+        /// Last entry that the full copy covers. It identifies the copy.
         at: Position,
-        /// The part that comes next.
+        /// Number of the next chunk that the follower expects.
         next: u64,
     },
-    /// To a leader: "let me lead", from a node that is preferred or was promoted.
+    /// Asks the leader to transfer its leadership to the sender, which has a preferred id or was promoted.
     HandOver,
-    /// "You have everything. Lead."
+    /// Tells an up-to-date follower to become the leader.
     TakeOver,
-    /// What a follower's state had for a hash at an entry.
+    /// Reports the hash of a follower's state to the leader.
     Hashed {
-        /// The [`HashDue`](super::Payload::HashDue).
+        /// Position of the [`HashDue`](super::Payload::HashDue) entry at which the hash was computed.
         at: Position,
-        /// The hash.
         hash: StateHash,
     },
 }
 
-/// Entries from a leader.
+/// Log entries that the leader sends to a follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Append {
-    /// The leadership.
     pub epoch: Epoch,
-    /// When it was said, by the leader's own clock. It comes back in the answers as it was: only the leader looks at it.
+    /// Send time, by the leader's clock. The follower returns it unchanged, and only the leader interprets it.
     pub sent: Time,
-    /// The entry before the first of these.
+    /// Position of the entry that precedes `entries`.
     pub prev: Position,
-    /// Consecutive entries, which follow it.
+    /// Consecutive entries after `prev`.
     pub entries: Vec<Entry>,
-    /// Up to where entries are acknowledged.
+    /// The leader's commit offset.
     pub commit: Offset,
-    /// The leader's last entry.
+    /// Offset of the leader's last entry.
     pub last: Offset,
-    /// How many bytes its log has had up to there.
+    /// Size of the leader's log up to `last`, including compacted entries.
     pub bytes: u64,
 }
 
-/// A part of a state.
+/// One chunk of a full copy of the leader's state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Chunk {
-    /// The leadership that sends it.
     pub epoch: Epoch,
-    /// When it was sent, as in [`Append`].
+    /// Send time by the leader's clock, as in [`Append`].
     pub sent: Time,
-    /// What the state replaces.
+    /// Summary of the log entries that the full copy replaces.
     pub base: Base,
-    /// The leaderships of the leader's log after that, each with its first offset, oldest first: they tell the follower what it
-    /// has that the leader has not.
+    /// Epochs that start after `base` in the leader's log, each with its first offset, oldest first. The follower uses them to find its
+    /// entries that the leader lacks.
     pub later: Vec<(Epoch, Offset)>,
-    /// The leader's last entry.
+    /// Offset of the leader's last entry.
     pub last: Offset,
-    /// Which part, from 0.
+    /// Index of this chunk, starting at 0.
     pub number: u64,
-    /// The part.
     pub data: Bytes,
-    /// Whether it is the last one.
+    /// True for the last chunk.
     pub done: bool,
 }
 
-/// Where a log begins: what stands for the entries before.
+/// Summary of the entries that a snapshot has replaced. The log continues after these entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Base {
-    /// The last entry that is replaced.
+    /// Position of the last replaced entry.
     pub at: Position,
-    /// How many bytes the log had up to there.
+    /// Size of the log up to `at`.
     pub bytes: u64,
-    /// The leaderships up to there, each with its first offset, oldest first. The oldest of very many are forgotten.
+    /// Epochs up to `at`, each with its first offset, oldest first. If there are too many, the oldest are dropped.
     pub histories: Vec<(Epoch, Offset)>,
-    /// The in-sync set there, once there was one.
+    /// The in-sync set at position `at`. Empty if the log had none.
     pub in_sync: BTreeSet<NodeId>,
 }
 
-/// Names a request of the local application.
+/// Identifies a request of the local application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// What the local application asks.
+/// Input from the local application.
 #[derive(Debug)]
 pub enum Command {
-    /// To be answered with [`Event::Answered`], after `timeout` at the latest.
-    Ask {
-        /// Its name.
-        id: RequestId,
-        /// What.
-        ask: Ask,
-        /// How long it may take.
-        timeout: Duration,
-    },
-    /// The writes of [`Event::Rejected`] with this fork are in a file, durable.
+    /// Starts a request. The node responds with [`Event::Answered`], at the latest after `timeout`.
+    Ask { id: RequestId, ask: Ask, timeout: Duration },
+    /// Confirms that the writes of an [`Event::Rejected`] are durably saved in a file.
     Saved {
-        /// The fork.
+        /// The `fork` field of the `Rejected` event.
         fork: Position,
     },
-    /// A peer whose name was not known has told it.
-    Introduced {
-        /// Its name.
-        peer: NodeId,
-    },
-    /// What was taken for a peer whose name is not known is this node itself, or a peer that is known by its name: there is one
-    /// node less.
+    /// Reports the name of a peer that was unnamed so far.
+    Introduced { peer: NodeId },
+    /// Reports that an unnamed peer is in fact this node or an already named peer, so the cluster has one node fewer.
     NoPeer,
 }
 
-/// What can be asked.
+/// A request of the local application.
 #[derive(Clone, Debug)]
 pub enum Ask {
-    /// A write, of a leader.
+    /// Changes the store. Only the leader accepts writes.
     Write {
-        /// The change.
         request: EncodedRequest,
-        /// Only in this term.
+        /// If set, the write is rejected unless this is the current term.
         term: Option<Term>,
     },
-    /// A read, of any node.
+    /// Reads a key. Every node serves reads.
     Read {
-        /// The key.
         key: Bytes,
-        /// Not before this node has applied that.
+        /// If set, the read waits until this node has applied the entry at this offset.
         after: Option<Offset>,
     },
-    /// Let another node lead: one that has everything.
+    /// Transfers the leadership to a follower that has all entries.
     StepDown {
-        /// Which; None: the one that has it first.
+        /// The new leader. `None` selects the first follower that catches up.
         to: Option<NodeId>,
     },
-    /// Lead.
+    /// Makes this node the leader.
     Promote {
-        /// Without votes: even if another node has more.
+        /// Promotes this node even if a peer is ahead of it. Ignored with `Rule::Vote`.
         force: bool,
     },
-    /// Take a hash of the state everywhere, now.
+    /// Makes all nodes hash their state, and compares the hashes.
     Verify,
-    /// Write a snapshot into the log, so that what came before can go.
+    /// Writes a snapshot, so that older records can be deleted.
     Snapshot,
 }
 
-/// What is answered.
+/// Response to a successful request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// A write was acknowledged.
+    /// The write was committed.
     Written {
-        /// What became of it.
         outcome: Outcome,
-        /// The leader's term.
         term: Term,
-        /// Where it stands in the log.
+        /// Offset of the write in the log.
         offset: Offset,
-        /// How many nodes had it on their disks by then, the leader among them.
+        /// Number of nodes, including the leader, that had the write on disk when it was acknowledged.
         acks: usize,
     },
-    /// A read.
+    /// Result of a read.
     Value {
-        /// The value.
         value: Option<Bytes>,
         /// The version of the key; 0 if it does not exist.
         version: u64,
-        /// What the node is.
+        /// Role of the node that served the read.
         role: RoleName,
-        /// Up to where it has applied the log.
+        /// Offset of the last entry that the node has applied.
         offset: Offset,
-        /// How long ago it had everything that the leader had; zero on the leader. None: it never had.
+        /// Time since the node last had all entries of the leader. Zero on the leader, `None` if the node has not caught up yet.
         lag: Option<Duration>,
     },
-    /// Another node leads, or is about to.
-    HandedOver {
-        /// Which.
-        to: NodeId,
-    },
-    /// This node leads.
+    /// The leadership was transferred to the node `to`.
+    HandedOver { to: NodeId },
+    /// This node is the leader.
     Promoted {
-        /// Its term.
         term: Term,
-        /// Entries that another node has, and this one has not; None while there are nodes that are not heard.
+        /// Number of entries that a peer has and this node lacks. `None` if it is unknown because some peers are unreachable.
         may_lose: Option<u64>,
-        /// Those: what they have nobody knows here.
+        /// The unreachable peers, whose logs are unknown.
         unheard: BTreeSet<NodeId>,
     },
-    /// Hashes were taken.
+    /// Result of a comparison of hashes.
     Verified {
-        /// Of the state at this offset.
+        /// Offset at which the state was hashed.
         at: Offset,
-        /// The leader's.
+        /// Hash of the leader's state.
         hash: StateHash,
-        /// What followers had, as far as they answered in time: whether it is the same.
+        /// For each follower that responded in time, true if its hash equals the leader's hash.
         followers: BTreeMap<NodeId, bool>,
     },
-    /// It is done.
+    /// The request succeeded and has no result.
     Done,
 }
 
-/// Why a request was not carried out, or not to its end.
+/// Reason why a request was rejected or did not complete.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RequestError {
-    /// Nothing was done: another node leads, or none.
+    /// The request was rejected because this node is not the leader.
     #[error("Not the leader")]
     NotLeader {
-        /// What this node is.
         role: RoleName,
-        /// Who leads, if that is known.
+        /// The current leader, if known.
         leader: Option<NodeId>,
     },
-    /// Nothing was done: another term than the one asked for.
+    /// The write was rejected because it requires a term other than the current term.
     #[error("{}", other_term(*asked, *current))]
     TermMoved {
-        /// The term asked for.
+        /// The term that the write requires.
         asked: Term,
-        /// The newest that this node knows.
         current: Term,
-        /// Who leads it, if that is known.
+        /// The current leader, if known.
         leader: Option<NodeId>,
     },
-    /// Nothing was done: the leader hands over to another node.
+    /// The request was rejected because a leadership transfer is in progress.
     #[error("the leader is handing over to another node: retry at the new leader")]
     HandingOver,
-    /// Nothing was done: the node that is to lead is not heard.
+    /// The transfer was rejected because the requested new leader is unreachable.
     #[error("{0} is not connected to this node, so it cannot become the leader")]
     Unheard(NodeId),
-    /// Nothing was done: too few followers are close (`async` with a lag time-out).
+    /// The write was rejected because too many followers lag behind (`async` mode with a lag timeout).
     #[error("only {close} followers are within --lag-timeout of the leader, and a write needs {needed}")]
     TooFewReplicas {
-        /// How many are.
+        /// Number of followers whose lag is below the lag timeout.
         close: usize,
-        /// How many must be.
         needed: usize,
     },
-    /// It is in the leader's log, and has not enough copies yet. No reader sees it before it has.
+    /// The write is in the leader's log, but too few nodes have it yet. Readers do not see the write until enough nodes have it.
     #[error("timed out with {acks} of {needed} copies: the write may still succeed")]
     NotEnoughCopies {
-        /// Its place: what [`Ask::Read`]'s `after` takes.
+        /// Offset of the write. A client can pass it as `after` in [`Ask::Read`] to wait for the write.
         offset: Offset,
-        /// Its term.
         term: Term,
-        /// How many nodes have it.
+        /// Number of nodes that have the write.
         acks: usize,
-        /// How many must have it.
         needed: usize,
     },
-    /// The node led when it took the write, and leads no more: whether the new leader has it, this node cannot know.
+    /// This node lost its leadership after it accepted the write. The new leader may or may not have the write.
     #[error("outcome unknown: this node lost its leadership during the write")]
     OutcomeUnknown,
-    /// Nothing was done: too much is in hand.
+    /// The request was rejected because too many requests or uncommitted bytes are pending.
     #[error("overloaded")]
     Overloaded,
-    /// The read waited for an offset that has not come.
+    /// The read timed out before this node applied the requested offset.
     #[error("offset {0} did not arrive in time: this node has offset {at}", after.0, at = at.0)]
     NotThere {
-        /// What was waited for.
+        /// The offset that the read waited for.
         after: Offset,
-        /// Up to where this node has applied the log.
+        /// Offset of the last entry that this node has applied.
         at: Offset,
     },
-    /// Nothing was read: the state of this node is not what it should be, or not whole.
+    /// The read was rejected because this node's state is wrong and must be replaced by a full copy.
     #[error("the data of this node differs from that of its leader: retry when the node has received a full copy")]
     Resyncing,
-    /// Nothing was done: another node has more.
+    /// The promotion was rejected because a peer is ahead of this node.
     #[error("{ahead} is at least {entries} entries ahead of this node: promote {ahead} instead")]
     Behind {
-        /// Which.
         ahead: NodeId,
-        /// How many more, at least.
+        /// Lower bound of the number of entries that this node lacks.
         entries: u64,
     },
-    /// Leadership was not handed over: nobody had everything in time. This node goes on.
     #[error("no follower had all data in time: this node remains the leader")]
     NoSuccessor,
-    /// Nobody promised in time.
     #[error("this node did not receive the votes of a majority in time")]
     NoMajority,
-    /// It did not come to an end in time; what was asked for changes nothing by itself.
+    /// A promotion, snapshot or verification timed out.
     #[error("the operation did not finish in time")]
     TooLate,
-    /// Nothing was done: no other node is there.
+    /// The transfer was rejected because the requested new leader is not a peer.
     #[error("{0} is not a peer of this node")]
     NoSuchPeer(NodeId),
 }
@@ -362,121 +327,101 @@ fn other_term(asked: Term, current: Term) -> String {
     }
 }
 
-/// What the local application is told.
+/// Report of the node to the local application.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// The answer to [`Command::Ask`].
-    Answered {
-        /// Which request.
-        id: RequestId,
-        /// The answer.
-        answer: Result<Answer, RequestError>,
-    },
-    /// This node's role has changed, or its leader.
+    /// Response to a [`Command::Ask`].
+    Answered { id: RequestId, answer: Result<Answer, RequestError> },
+    /// This node's role or its leader has changed.
     RoleChanged {
-        /// What it is now.
         role: RoleName,
-        /// The leader's term, or the newest that is known.
         term: Term,
-        /// Who leads, if that is known.
+        /// The current leader, if known.
         leader: Option<NodeId>,
-        /// Why.
         reason: Reason,
     },
-    /// This node has entries that its leader has not. They are cut off once these writes are in a file: answer with
-    /// [`Command::Saved`]. It is told again after a restart.
+    /// This node has writes that its leader lacks. The application must save them in a file and then send [`Command::Saved`]. Only then
+    /// does the node truncate its log. If the node restarts before that, the event is emitted again.
     Rejected(Rejected),
-    /// The entries of [`Event::Rejected`] are gone.
+    /// The log was truncated to remove entries that the leader lacks (see [`Event::Rejected`]).
     Cut {
         /// The last entry that this node and its leader have in common.
         fork: Position,
-        /// What is the last entry now.
+        /// Last entry after the truncation.
         last: Position,
-        /// How many entries went.
+        /// Number of removed entries.
         entries: u64,
     },
-    /// The in-sync set has changed (`sync`, on the leader).
-    InSync {
-        /// Who is in it.
-        nodes: BTreeSet<NodeId>,
-    },
-    /// This node takes a whole copy of its leader's state.
+    /// The in-sync set has changed. Only the leader emits this event, in `sync` mode.
+    InSync { nodes: BTreeSet<NodeId> },
+    /// This node has started or finished receiving a full copy of the leader's state.
     Resync {
-        /// Up to this entry.
+        /// Last entry that the copy covers.
         at: Position,
-        /// It is there.
+        /// True if the copy is installed, false if it has just started.
         done: bool,
     },
-    /// This node's state is not that of its leader: it stops serving reads, and takes a whole copy.
+    /// A hash shows that this node's state is wrong. The node rejects reads until it has received a full copy.
     Differs {
-        /// Where the state was compared.
+        /// Offset at which the state was hashed.
         at: Offset,
-        /// This node's hash.
         own: StateHash,
-        /// The leader's.
+        /// The leader's hash. If this node is the leader, the hash on which the majority agrees.
         leader: StateHash,
     },
-    /// Nothing was heard of a peer for an election time-out.
-    PeerDown {
-        /// Which.
-        peer: NodeId,
-    },
-    /// A peer is heard, for the first time or again.
-    PeerUp {
-        /// Which.
-        peer: NodeId,
-    },
+    /// No message has arrived from the peer for an election timeout.
+    PeerDown { peer: NodeId },
+    /// A message has arrived from a peer that was down or not yet contacted.
+    PeerUp { peer: NodeId },
 }
 
-/// Writes that are not the leader's.
+/// Writes that this node must roll back because its leader lacks them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejected {
     /// The last entry that this node and its leader have in common.
     pub fork: Position,
-    /// What came after it here, oldest first.
+    /// This node's writes after `fork`, oldest first.
     pub writes: Vec<RejectedWrite>,
-    /// Whether these are all: entries that a snapshot has replaced are gone, and only their sum is known.
+    /// False if a snapshot has replaced some of the writes, so that only the final value of each key is known.
     pub complete: bool,
 }
 
-/// One of them.
+/// A write that is rolled back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RejectedWrite {
-    /// Where it stood.
     pub position: Position,
-    /// What it did.
     pub operation: Operation,
-    /// Whether it was acknowledged to a client, as far as this node knows.
+    /// Whether the write was acknowledged to a client. `None` if unknown.
     pub acknowledged: Option<bool>,
 }
 
-/// Why something happened.
+/// Reason for a change of role or leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reason {
     /// The node has just started.
     Start,
-    /// The leader was silent for an election time-out.
+    /// No message arrived from the leader for an election timeout.
     HeartbeatTimeout,
-    /// A leader was heard.
+    /// A message from a new leader arrived.
     LeaderHeard,
-    /// The leader has asked this node to take over, or another one.
+    /// The leader has transferred its leadership.
     HandedOver,
-    /// An operator has asked this node to lead.
+    /// An operator has promoted this node.
     Promoted,
-    /// Another leader has the higher term, or the same and is preferred.
+    /// Another leader has a higher term, or the same term and a preferred id.
     OtherLeader,
-    /// Somebody has promised a term beyond the leader's, and has no leader.
+    /// A node that has no leader reported a higher term than the leader's.
     HigherTerm,
-    /// Somebody has more than the leader, and has no leader.
+    /// A peer that does not follow this leader has later writes than this leader.
     Behind,
-    /// The leader's state is not what all others have.
+    /// The leader's hash differs from the hash on which a majority agrees.
     Differs,
-    /// No majority was heard for an election time-out (`vote`).
+    /// The leader had no response from a majority for an election timeout (rule `vote` only).
     LostMajority,
 }
 
 impl Reason {
-    /// Its name in events.
+    /// Returns the name that is used in events.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Start => "start",
@@ -493,40 +438,37 @@ impl Reason {
     }
 }
 
-/// The timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// Tell everybody that this node is here.
+    /// Sends a heartbeat to all peers.
     Heartbeat,
-    /// The leader, or promises, have not come in time.
+    /// Expires if no message from the leader, or too few votes, arrive in time.
     Election,
-    /// Everything queued has been stepped: what has gathered goes out together.
+    /// Expires after all queued inputs are processed, so that pending writes are appended together.
     Flush,
-    /// Tell followers what is committed.
+    /// Sends the new commit offset to the followers.
     Note,
-    /// Something is not answered.
+    /// Resends unacknowledged appends and chunks.
     Resend,
-    /// A request is out of time.
+    /// Expires at the deadline of a pending request.
     Deadline,
-    /// The next part of this node's own snapshot.
+    /// Writes the next chunk of this node's snapshot.
     Snapshot,
-    /// The next part of a hash.
+    /// Hashes the next chunk of the state.
     Hash,
 }
 
-/// What a node is, as `status` shows it.
+/// Role of a node, as shown by `status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RoleName {
-    /// It follows a leader, or waits for one.
+    /// The node follows a leader or waits for a leader.
     Follower,
-    /// It asks for promises.
+    /// The node requests pre-votes or votes.
     Candidate,
-    /// It leads.
     Leader,
 }
 
 impl RoleName {
-    /// Its name in lower case.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Follower => "follower",

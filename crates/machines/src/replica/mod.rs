@@ -1,31 +1,34 @@
-//! Replica: one leader's writes on many nodes, as a pure state machine.
+//! Leader-follower replication as a state machine without I/O.
 //!
-//! A leader appends writes to its log and sends them; a follower has what its leader has. What an acknowledgement is worth is a
-//! matter of two choices: who may lead ([`Rule`]), and how many disks have a write before it is acknowledged
-//! ([`Replication`]). [`Config::guarantee`] says it in a sentence.
+//! The leader appends writes to its log and sends them to its followers. Two settings decide how safe an acknowledged write is: how the
+//! leader is chosen ([`Rule`]), and how many disks must have a write before it is acknowledged ([`Replication`]). [`Config::guarantee`]
+//! describes the resulting guarantee.
 //!
-//! | what others learned | here |
+//! | technique or known problem (source) | implementation |
 //! |---|---|
-//! | a random history tells leaderships of one term apart, so that all resync in part after a failover (Redis, PSYNC2) | [`Epoch`], `common` in [`log`](self) |
-//! | logs are cut where the common history ends, not by what a follower knows to be committed (Kafka, KIP-101) | [`following`](self) |
-//! | what is rolled back is kept (MongoDB, pg_rewind) | [`Event::Rejected`], `diverge` and `on_saved` in [`following`](self) |
-//! | who is in sync is durable before anything is acknowledged without the others (Kafka's ISR, Patroni) | [`commit`](self) |
-//! | an in-sync copy that loses its latest entries in a crash can become the leader again, and the others then lose them, too (Kafka, KIP-966) | a node acknowledges an entry only after fdatasync, and a node that has lost its data directory cannot vote |
-//! | readers see nothing that failover may take back (PostgreSQL's cancelled waits) | [`Replica::applied`], [`commit`](self) |
-//! | a majority of durable promises, one a term, and to nobody who has less (Raft §5.2, §5.4.1) | [`election`](self) |
-//! | a leader that hears no majority steps down (thesis §6.2) | `has_lost_its_majority` in [`leadership`](self) |
-//! | a state that is not the leader's is found (etcd's consistency check) | [`hash`](self) |
+//! | A random id distinguishes two leaders of one term, so that a partial resync is enough after a failover (Redis, PSYNC2) | [`Epoch`], `common` in [`log`](self) |
+//! | A follower truncates its log at the last common entry, not at its commit offset (Kafka, KIP-101) | [`following`](self) |
+//! | Writes that are rolled back are saved in a file (MongoDB, pg_rewind) | [`Event::Rejected`], `diverge` and `on_saved` in [`following`](self) |
+//! | A smaller in-sync set is durable before a write is acknowledged without the removed nodes (Kafka's ISR, Patroni) | [`commit`](self) |
+//! | An in-sync copy that loses its latest entries in a crash can become the leader again, and the others then lose them, too (Kafka, KIP-966) | A node acknowledges an entry only after fdatasync, and a node that has lost its data directory cannot vote |
+//! | Readers do not see a write that still waits for its copies, because a failover may roll it back (PostgreSQL's cancelled waits) | [`Replica::applied`], [`commit`](self) |
+//! | A leader needs a majority of durable votes. A node votes once per term, and never for an older log (Raft §5.2, §5.4.1) | [`election`](self) |
+//! | A leader steps down if it loses contact with the majority (Raft thesis §6.2) | `has_lost_its_majority` in [`leadership`](self) |
+//! | Hashes detect a state that differs from the leader's state (etcd's consistency check) | [`hash`](self) |
 //!
-//! # Without votes
+//! # Rules without votes
 //!
-//! `lowest` and `highest` need no votes: of the nodes that a node hears, the one that has the most leads, and of those with as
-//! much the one with the lowest id. That needs a network that is never cut and nodes that never pause. Where that does not hold
-//! there are two leaders, and on healing the writes of one are taken out of the state and kept in a file.
+//! With the rules `lowest` and `highest`, the reachable node with the latest write becomes the leader. The lowest or highest id breaks a
+//! tie. This is safe only if the network is never partitioned and no node pauses. Otherwise there can be two leaders. When they reconnect,
+//! one leader rolls back its writes and saves them in a file.
 //!
-//! # What a write goes through
+//! # The path of a write
 //!
-//! [`requests`](self) takes it, [`replication`](self) gathers it with others into one append a follower and one record, followers
-//! answer when it is durable ([`following`](self)), [`commit`](self) counts, [`state`](self) applies it and the client is answered.
+//! 1. [`requests`](self) accepts the write.
+//! 2. [`replication`](self) combines pending writes into one record and one append per follower.
+//! 3. Each follower responds when the entries are durable ([`following`](self)).
+//! 4. [`commit`](self) counts the copies.
+//! 5. [`state`](self) applies the write and responds to the client.
 
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 

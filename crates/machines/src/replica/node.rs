@@ -1,4 +1,4 @@
-//! A node's state, and what is to be known of it.
+//! The state of a node, and the methods that read it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,44 +20,42 @@ use crate::kv::store::Store;
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 
-/// One node.
+/// State machine of one node in a replicated cluster.
 #[derive(Debug)]
 pub struct Replica {
     pub(super) config: Config,
-    /// Durable before anybody hears of it.
+    /// Current term and vote. They are stored on disk before any message depends on them.
     pub(super) promise: Promise,
-    /// True while the node may lack promises and log entries that it had before its data was lost (votes only). Until its log is as long as
-    /// that of every peer, it does not vote, and the promise on its disk names no node.
+    /// True while the node may lack votes and entries because it has lost its data (`Rule::Vote` only). The node does not vote until its
+    /// log is as up to date as the log of every peer. Until then, its vote record names no node.
     pub(super) relearns: bool,
-    /// The highest term that this node has heard of: `promise.term <= seen`.
+    /// Highest term that this node has seen. Never less than `vote.term`.
     pub(super) seen: Term,
     pub(super) log: Log,
     pub(super) state: State,
     pub(super) undo: UndoList,
-    /// `log.base.at.offset <= applied <= commit <= log.last().offset`.
+    /// Offset of the last applied entry. Invariant: `log.base.at.offset <= applied <= commit <= log.last().offset`.
     pub(super) applied: Offset,
     pub(super) commit: Offset,
-    /// What of it the records tell.
+    /// Last commit offset that was written to disk.
     pub(super) noted: Offset,
     pub(super) role: Role,
     pub(super) peers: BTreeMap<NodeId, Peer>,
-    /// Peers that have not told their names.
+    /// Number of peers whose names are not known yet.
     pub(super) unnamed: usize,
-    /// What the leader had when it was heard last, in offsets and in bytes, and when this node had as much.
     pub(super) lag: Lag,
-    /// When it started.
     pub(super) started: Time,
     pub(super) requests: BTreeMap<RequestId, Pending>,
     pub(super) deadlines: Deadlines<Timer>,
     pub(super) snapshot: OwnSnapshot,
     pub(super) hashing: Hashing,
-    /// A hash has shown that the state is not that of the leader.
+    /// True if a hash comparison has shown that this node's state is wrong.
     pub(super) differs: bool,
     pub(super) rng: ChaCha8Rng,
     pub(super) counters: Counters,
 }
 
-/// What is known of a peer.
+/// The latest information about a peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Peer {
     pub(super) heard: Option<Time>,
@@ -66,7 +64,7 @@ pub(super) struct Peer {
     pub(super) leader: Option<NodeId>,
 }
 
-/// How far a follower is behind.
+/// Data from which a follower computes its lag: the leader's last offset and log size, and when the follower last had all entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Lag {
     pub(super) last: Offset,
@@ -74,74 +72,71 @@ pub(super) struct Lag {
     pub(super) level_at: Option<Time>,
 }
 
-/// What happened since the start, for operators.
+/// Statistics since the start of the node, for operators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Elections begun by this node.
+    /// Elections that this node has started.
     pub elections: u64,
-    /// Messages dropped because they came from a stranger or broke a rule.
+    /// Messages that were dropped because the sender was unknown or the content was invalid.
     pub bad_messages: u64,
-    /// Writes appended by this node as leader.
+    /// Writes that this node has appended as the leader.
     pub writes: u64,
-    /// Reads answered.
+    /// Read requests that this node has handled.
     pub reads: u64,
-    /// Writes of this node that its leader has not.
+    /// Writes that this node has rolled back because its leader lacked them.
     pub rejected: u64,
-    /// Whole copies that this node has taken.
+    /// Full copies that this node has installed.
     pub whole_resyncs: u64,
-    /// Whole copies that this node has begun to send.
+    /// Full copies that this node has started to send.
     pub whole_sent: u64,
-    /// Hashes that were compared.
+    /// Hash comparisons.
     pub hashes: u64,
-    /// Hashes that were not those of the leader.
+    /// Hash comparisons that showed that this node's state was wrong.
     pub differing: u64,
 }
 
-/// How a follower does, as its leader sees it.
+/// Replication status of one follower, as reported by the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FollowerStatus {
-    /// Which.
     pub id: NodeId,
-    /// Up to where it has the log on its disk.
+    /// Offset of the last entry that is known to be on the follower's disk.
     pub matched: Offset,
-    /// How many entries it lacks.
+    /// Number of entries that the follower lacks.
     pub entries: u64,
-    /// How many bytes of the log these take.
+    /// Size of the entries that the follower lacks.
     pub bytes: u64,
-    /// How long it has lacked something, or been silent; None: it was never heard in this leadership.
+    /// How long the follower has been behind or unresponsive. `None` if it has never responded to this leader.
     pub behind: Option<Duration>,
-    /// `sync`: whether it is in the in-sync set; else whether it is less than the lag time-out behind.
+    /// In `sync` mode, true if the follower is in the in-sync set. In other modes, true if its lag is below the lag timeout.
     pub in_sync: bool,
-    /// Whether it gets a whole copy.
+    /// True while the follower receives a full copy.
     pub resyncs: bool,
 }
 
-/// Why a node cannot be made.
+/// Reason why a node cannot start.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum StartError {
-    /// Its configuration cannot work.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// Its records cannot be its own.
     #[error(transparent)]
     Records(#[from] RecoverError),
 }
 
 impl Replica {
-    /// A node as it was when the last of `records` became durable.
+    /// Restores a node from its durable `records`.
     ///
     /// # Errors
-    /// Those of [`Config::validate`], and records that begin in the middle.
+    /// Fails if [`Config::validate`] fails, or if the first entries of the log are missing.
     pub fn recover(config: Config, records: impl IntoIterator<Item = Record>) -> Result<Self, StartError> {
         let mut recovery = Recovery::default();
         records.into_iter().for_each(|record| recovery.push(record));
         Self::recovered(config, recovery)
     }
 
-    /// The same from records that were folded.
+    /// Restores a node from records that `recovery` has already replayed.
     ///
     /// # Errors
-    /// The same.
+    /// Fails if the configuration is invalid, or if the first entries of the log are missing.
     pub fn recovered(config: Config, recovery: Recovery) -> Result<Self, StartError> {
         config.validate()?;
         let stored = recovery.finish()?;
@@ -171,43 +166,41 @@ impl Replica {
             log: stored.log,
             config,
         };
-        // What is on this disk may have been acknowledged on the strength of that alone.
+        // In `async` mode, every entry on this disk may already have been acknowledged, so all entries count as committed.
         let own_disk_is_enough = replica.config.replication == Replication::Async;
         replica.commit = if own_disk_is_enough { last.offset } else { stored.committed };
         replica.apply_quietly();
         Ok(replica)
     }
 
-    /// Returns the node for a data directory that is empty because the old one may be lost. The peers still know the terms of the lost
-    /// promises, and have the writes that the node had acknowledged. Therefore it votes only after it has received a message from every
-    /// peer and has copied their log.
+    /// Marks a node whose data directory is empty and may have been lost. The peers still know the terms of the lost votes, and have the
+    /// writes that the node had acknowledged. Therefore the node votes only after it has received a message from every peer and has caught
+    /// up with their logs.
     #[must_use]
     pub fn without_memory(mut self) -> Self {
         self.relearns = self.config.rule == Rule::Vote && self.promise.to.is_none() && self.config.nodes() > 1;
         self
     }
 
-    /// What it was configured with.
     pub const fn config(&self) -> &Config {
         &self.config
     }
 
-    /// Its role.
     pub const fn role(&self) -> RoleName {
         self.role.name()
     }
 
-    /// The term that it leads or follows; else the latest that it has promised.
+    /// Returns the current term, which is the term of the latest vote.
     pub const fn term(&self) -> Term {
         self.promise.term
     }
 
-    /// The latest promise.
+    /// Returns the latest vote.
     pub const fn promise(&self) -> Promise {
         self.promise
     }
 
-    /// Who leads, as far as it knows.
+    /// Returns the current leader, if known.
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
             Role::Follower(follower) => follower.leader.map(|leadership| leadership.leader),
@@ -216,63 +209,60 @@ impl Replica {
         }
     }
 
-    /// Whether it leads, as far as it can know: with votes, a leader leads while a majority has answered what it said within the
-    /// last time-out. One that was paused for longer does not, although it may not have been told yet.
+    /// Returns true if this node is the leader. With `Rule::Vote`, a majority must also have acknowledged a message that was sent within
+    /// the last election timeout. So the result is false after a long pause, even before the node learns of a new leader.
     pub fn leads(&self, now: Time) -> bool {
         matches!(self.role, Role::Leader(_)) && self.is_followed_by_a_majority(now)
     }
 
-    /// The log.
     pub const fn log(&self) -> &Log {
         &self.log
     }
 
-    /// Up to where entries are acknowledged, as far as this node knows.
+    /// Returns the offset of the last entry that this node knows to be committed.
     pub const fn commit(&self) -> Offset {
         self.commit
     }
 
-    /// Up to where the state has come: what readers see.
+    /// Returns the offset of the last applied entry. Reads see the state at this offset.
     pub const fn applied(&self) -> Offset {
         self.applied
     }
 
-    /// The state.
     pub const fn state(&self) -> &State {
         &self.state
     }
 
-    /// The store of that state.
     pub const fn store(&self) -> &Store {
         self.state.store()
     }
 
-    /// Every peer whose name is known, and whether it was heard within an election time-out.
+    /// Returns each named peer, with true if a message from that peer arrived within the election timeout.
     pub fn peers(&self) -> impl Iterator<Item = (NodeId, bool)> {
         self.peers.iter().map(|(id, peer)| (*id, peer.alive))
     }
 
-    /// Peers that have not told their names.
+    /// Returns the number of peers whose names are not known yet.
     pub const fn unnamed(&self) -> usize {
         self.unnamed
     }
 
-    /// Whether its state is wrong: then it serves no reads until it has a whole copy.
+    /// Returns true if this node's state is wrong. The node then rejects reads until it has a full copy.
     pub const fn differs(&self) -> bool {
         self.differs || matches!(&self.role, Role::Follower(follower) if follower.kept.is_some())
     }
 
-    /// Whether it takes a whole copy just now.
+    /// Returns true while this node receives a full copy.
     pub const fn is_resyncing(&self) -> bool {
         matches!(&self.role, Role::Follower(follower) if follower.incoming.is_some())
     }
 
-    /// Whether it has writes that its leader has not, and waits until they are in a file.
+    /// Returns true while this node waits until its writes that the leader lacks are saved in a file.
     pub const fn is_diverged(&self) -> bool {
         matches!(&self.role, Role::Follower(follower) if follower.diverged.is_some())
     }
 
-    /// How long ago it had everything that the leader had; zero on the leader, None when it never had.
+    /// Returns the time since this node last had all entries of the leader: zero on the leader, `None` if the node has not caught up yet.
     pub fn lag(&self, now: Time) -> Option<Duration> {
         match self.role {
             Role::Leader(_) => Some(Duration::ZERO),
@@ -280,7 +270,7 @@ impl Replica {
         }
     }
 
-    /// How many entries the leader had more when it was heard last.
+    /// Returns the number of entries that the leader had at the last contact and that this node has not applied.
     pub fn lag_entries(&self) -> u64 {
         match self.role {
             Role::Leader(_) => 0,
@@ -288,7 +278,7 @@ impl Replica {
         }
     }
 
-    /// How many bytes of log the leader had more.
+    /// Returns the size of the entries that the leader had at the last contact and that this node has not applied.
     pub fn lag_bytes(&self) -> u64 {
         match self.role {
             Role::Leader(_) => 0,
@@ -298,7 +288,7 @@ impl Replica {
         }
     }
 
-    /// What the leader knows of its followers; nothing, when it does not lead.
+    /// Returns the status of each follower, or an empty list if this node is not the leader.
     pub fn followers(&self, now: Time) -> Vec<FollowerStatus> {
         let Role::Leader(leader) = &self.role else { return Vec::new() };
         let (last, in_sync) = (self.log.last().offset, self.log.in_sync().1);
@@ -326,27 +316,27 @@ impl Replica {
         leader.followers.iter().map(status).collect()
     }
 
-    /// The latest in-sync set of the log (`sync` only).
+    /// Returns the latest in-sync set in the log (`sync` mode only).
     pub fn in_sync(&self) -> &BTreeSet<NodeId> {
         self.log.in_sync().1
     }
 
-    /// How many bytes of entries wait for their copies.
+    /// Returns the size of the uncommitted entries.
     pub fn unacknowledged_bytes(&self) -> u64 {
         self.log.bytes_after(self.commit)
     }
 
-    /// Requests in hand.
+    /// Returns the number of pending requests.
     pub fn requests_in_hand(&self) -> usize {
         self.requests.len()
     }
 
-    /// What happened since the start.
     pub const fn counters(&self) -> Counters {
         self.counters
     }
 
-    /// How long a follower has lacked something, or been silent for longer than that is usual.
+    /// Returns how long the follower has been behind or unresponsive, whichever is longer. Gaps between responses count only if they reach
+    /// the election timeout. Returns `None` if the follower has never responded.
     pub(super) fn behind(&self, leader: &Leader, id: NodeId, now: Time) -> Option<Duration> {
         let progress = leader.followers.get(&id)?;
         let silent = now.since(progress.heard?);

@@ -1,5 +1,4 @@
-//! What a node keeps beside its log and its role: requests in hand, what undoes the latest entries, its snapshot and its hashes
-//! on their way.
+//! Smaller parts of a node's state: pending requests, undo data, and the progress of snapshots and hashes.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,46 +13,47 @@ use crate::kv::view::ViewId;
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 
-/// A request that cannot be answered at once.
+/// A request that waits for its response.
 #[derive(Clone, Debug)]
 pub(super) struct Pending {
     pub(super) work: Work,
     pub(super) deadline: Time,
 }
 
-/// What it waits for.
+/// The kind of a pending request, and the condition that completes it.
 #[derive(Clone, Debug)]
 pub(super) enum Work {
-    /// That its copies come.
+    /// Waits until enough nodes have the write.
     Write,
-    /// That this node has applied `after`.
+    /// Waits until this node has applied the entry at `after`.
     Read { key: Bytes, after: Offset },
-    /// Another leader.
+    /// Waits until another node is the leader.
     StepDown,
-    /// That this node leads; another one had so many entries more. Whether that is for certain: a leader or a majority lets it.
+    /// Waits until this node is the leader. `may_lose` is the number of entries by which a peer is ahead. `is_certain` is true if the old
+    /// leader or a majority must approve the promotion, so that `may_lose` is exact.
     Promote { may_lose: u64, is_certain: bool },
-    /// Hashes of the state at an offset, once there is one.
+    /// Waits for the hashes of the state at offset `at`.
     Verify { at: Option<Offset> },
-    /// A snapshot.
+    /// Waits until a snapshot is complete.
     Snapshot,
 }
 
-/// What takes back one entry that was applied.
+/// Data that is needed to roll back one applied entry.
 #[derive(Clone, Debug)]
 pub(super) struct Undo {
-    /// The key that it changed, and what that held.
+    /// The key that the entry changed, and its previous value.
     pub(super) changed: Option<(Bytes, Option<Versioned>)>,
-    /// The version of the store before.
+    /// Version of the store before the entry.
     pub(super) version: u64,
 }
 
-/// Data to undo the entries that were applied last, in log order.
+/// Undo data of the most recently applied entries, in log order.
 #[derive(Debug, Default)]
 pub(super) struct UndoList {
     entries: VecDeque<Undo>,
-    /// Size of the old values.
+    /// Size of the old values in `entries`.
     bytes: u64,
-    /// Size of all old values so far, including those that were removed.
+    /// Like `bytes`, but also counts the old values that `forget_oldest` has dropped.
     total: u64,
 }
 
@@ -83,7 +83,7 @@ impl UndoList {
         Some(undo)
     }
 
-    /// Returns the number of bytes that this frees.
+    /// Drops the oldest undo data and returns the number of bytes freed.
     pub(super) fn forget_oldest(&mut self) -> u64 {
         let bytes = self.entries.pop_front().map_or(0, |undo| undo.bytes());
         self.bytes -= bytes;
@@ -103,15 +103,15 @@ impl Undo {
     }
 }
 
-/// The latest whole snapshot, and the next one on its way.
+/// The latest complete snapshot of this node, and the snapshot that is being written.
 #[derive(Debug)]
 pub(super) struct OwnSnapshot {
-    /// Up to where the latest reaches, in offsets and in bytes of log.
+    /// Offset of the last entry that the latest snapshot covers.
     pub(super) at: Offset,
+    /// Size of the log up to `at`.
     pub(super) bytes: u64,
     /// Value of [`UndoList::total`] when the latest snapshot was complete.
     pub(super) undone: u64,
-    /// The one that is being written.
     pub(super) taking: Option<Taking>,
 }
 
@@ -122,28 +122,28 @@ pub(super) struct Taking {
 }
 
 impl OwnSnapshot {
-    /// The latest stands for what comes before `base`.
+    /// Creates the state of a node whose latest snapshot ends at `base`.
     pub(super) const fn after(base: &Base) -> Self {
         Self { at: base.at.offset, bytes: base.bytes, undone: 0, taking: None }
     }
 
-    /// The same, from now on.
+    /// Records that the latest complete snapshot ends at `base`.
     pub(super) const fn is(&mut self, base: &Base, undo: &UndoList) {
         (self.at, self.bytes, self.undone) = (base.at.offset, base.bytes, undo.total());
     }
 }
 
-/// The hash on its way, and those that are known.
+/// State of the consistency check: the hash that is being computed, and the finished hashes.
 #[derive(Debug, Default)]
 pub(super) struct Hashing {
     pub(super) running: Option<Running>,
-    /// The latest of this node's state.
+    /// Latest hash of this node's state.
     pub(super) own: Option<(Position, StateHash)>,
-    /// The latest of the leader's, as the log tells.
+    /// Latest hash of the leader's state, from a `Hash` entry in the log.
     pub(super) expected: Option<(Offset, StateHash)>,
-    /// Since when a leader that has its own waits for those of its followers.
+    /// Time when the leader finished its own hash and started to wait for the followers' hashes.
     pub(super) waits_since: Option<Time>,
-    /// What followers have told this leader of the state at an offset.
+    /// The hashes that followers have reported to this leader, and the position at which they were computed.
     pub(super) told: (Position, BTreeMap<NodeId, StateHash>),
 }
 
@@ -159,7 +159,7 @@ impl Hashing {
         self.running.is_some()
     }
 
-    /// What was hashed at `offset` or later is void. The view to be closed.
+    /// Discards the hashes of all states after `offset`. Returns the view that the caller must close.
     pub(super) fn give_up(&mut self, offset: Offset) -> Option<ViewId> {
         self.own.take_if(|(at, _)| at.offset > offset);
         self.expected.take_if(|(at, _)| *at > offset);

@@ -1,8 +1,8 @@
-//! What survives a crash, and how it is recovered.
+//! The records that a node stores on disk, and recovery from these records.
 //!
-//! A snapshot is written into the log of records like everything else, in parts, while other records go on between them. On
-//! its [`Record::SnapshotBegin`] a second log is begun beside the first; on its [`Record::SnapshotEnd`] that one takes its
-//! place, and what came before the beginning is needed no more. A beginning without an end comes to nothing.
+//! A snapshot is stored as a series of records, and other records can lie between them. At [`Record::SnapshotBegin`], recovery starts a
+//! second log next to the current log. At [`Record::SnapshotEnd`], the second log replaces the current log, and all records before the
+//! snapshot become obsolete. A snapshot without an end record is ignored.
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -15,41 +15,40 @@ use crate::kv::snapshot::SnapshotError;
 use crate::kv::state::State;
 use crate::node_id::NodeId;
 
-/// One change of what is kept. Recovery folds them, oldest first.
+/// One change of the durable state. Recovery replays the records, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Record {
-    /// The latest term that this node holds to, and whom it has promised it; itself, when it leads.
+    /// Vote: this node's current term and the node that it voted for. A leader has voted for itself.
     Promise(Promise),
-    /// These consecutive entries were appended, after whatever stood at the first one's offset and beyond was removed.
+    /// Consecutive entries that were appended. They replace all existing entries from their first offset on.
     Append(Vec<Entry>),
-    /// Entries up to here are acknowledged, and no later ones are known to be. It is written now and then.
+    /// The commit offset. It is not written after every commit, so it can be behind the real commit offset.
     Committed(Offset),
-    /// A snapshot begins.
+    /// Start of a snapshot.
     SnapshotBegin {
-        /// The promise when it began.
+        /// The node's vote at the start of the snapshot.
         promise: Promise,
-        /// What it replaces.
+        /// Summary of the entries that the snapshot replaces.
         base: Base,
     },
-    /// Entries after the snapshot begun last that the log had before it began.
+    /// Existing log entries after the base of the current snapshot. They are stored again because the older records become obsolete.
     SnapshotTail(Vec<Entry>),
-    /// A part of the snapshot begun last.
+    /// One chunk of the current snapshot.
     SnapshotChunk(Bytes),
-    /// The snapshot begun last is whole.
+    /// Marks the current snapshot as complete.
     SnapshotEnd,
 }
 
-/// A term, and whose it is.
+/// Vote: a term and the node that this node voted for in that term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Promise {
-    /// The term.
     pub term: Term,
-    /// Who may lead it, as far as this node is concerned; None: nobody has asked yet.
+    /// The node that received the vote. `None` if this node has not voted in the term.
     pub to: Option<NodeId>,
 }
 
 impl Record {
-    /// About how many bytes it takes on a disk.
+    /// Returns the approximate size on disk.
     pub fn bytes(&self) -> usize {
         match self {
             Self::Append(entries) | Self::SnapshotTail(entries) => entries.iter().map(Entry::size).sum(),
@@ -58,7 +57,7 @@ impl Record {
         }
     }
 
-    /// How many entries it holds.
+    /// Returns the number of log entries in the record.
     pub const fn entries(&self) -> usize {
         match self {
             Self::Append(entries) | Self::SnapshotTail(entries) => entries.len(),
@@ -70,40 +69,39 @@ impl Record {
         }
     }
 
-    /// Whether a log may begin with it, once the snapshot is whole.
+    /// Returns true if the record starts a snapshot. Earlier records can be deleted once that snapshot is complete.
     pub const fn begins(&self) -> bool {
         matches!(self, Self::SnapshotBegin { .. })
     }
 
-    /// Whether with it the snapshot is whole.
+    /// Returns true if the record completes a snapshot.
     pub const fn completes(&self) -> bool {
         matches!(self, Self::SnapshotEnd)
     }
 }
 
-/// Records that no node can have written.
+/// Error for a sequence of records that no correct node can have written.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum RecoverError {
-    /// The log begins in the middle.
     #[error("its first entries are missing, and no complete snapshot replaces them")]
     Incomplete,
 }
 
-/// What records come to.
+/// The durable state that recovery has rebuilt from the records.
 #[derive(Debug)]
 pub(super) struct Stored {
     pub(super) promise: Promise,
     pub(super) log: Log,
-    /// The state at the log's base.
+    /// Key-value state at the base of the log.
     pub(super) state: State,
     pub(super) committed: Offset,
 }
 
-/// The fold over a node's records.
+/// Rebuilds a node's durable state by replaying its records.
 #[derive(Debug)]
 pub struct Recovery {
     promise: Promise,
-    /// None when the records begin in the middle, before the snapshot that replaces what is missing is whole.
+    /// `None` if earlier entries are missing and no complete snapshot has replaced them yet.
     log: Option<Log>,
     state: State,
     begun: Option<Begun>,
@@ -114,12 +112,11 @@ pub struct Recovery {
 struct Begun {
     log: Log,
     restorer: Restorer,
-    /// Why it can come to nothing.
+    /// First error in a chunk. A snapshot with an error is discarded.
     broken: Option<SnapshotError>,
 }
 
 impl Default for Recovery {
-    /// Before the first record.
     fn default() -> Self {
         Self {
             promise: Promise::default(),
@@ -132,7 +129,7 @@ impl Default for Recovery {
 }
 
 impl Recovery {
-    /// Takes the next record.
+    /// Replays the next record.
     pub fn push(&mut self, record: Record) {
         match record {
             Record::Promise(promise) => self.promise = promise,

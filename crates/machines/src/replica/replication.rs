@@ -1,4 +1,4 @@
-//! The leader's half of replication: what it sends, and what it makes of the answers.
+//! The leader's side of replication: sends entries to the followers and handles their responses.
 
 use bytes::Bytes;
 
@@ -12,17 +12,17 @@ use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
-/// What a follower says of its log: its leaderships, the entry before its first, and its last.
+/// A follower's description of its log: its epochs, its base offset and its last offset.
 pub(super) type Known = (Vec<(Epoch, Offset)>, Offset, Offset);
 
 impl Replica {
-    /// Gathered writes share one append to each follower and one record.
+    /// Appends all pending writes together, so that they share one record and one message per follower.
     pub(super) fn flush(&mut self, now: Time, out: &mut Effects<Self>) {
         if self.has_lost_its_majority(now) {
             return self.step_down(now, super::message::Reason::LostMajority, out);
         }
         if self.is_almost_handed_over() {
-            return; // what is appended now would hold it up
+            return; // new entries would delay the leadership transfer
         }
         let Role::Leader(leader) = &mut self.role else { return };
         let proposals = std::mem::take(&mut leader.proposals);
@@ -45,7 +45,8 @@ impl Replica {
         self.advance_commit(now, out);
     }
 
-    /// Appends to the leader's log. The followers get the entries before its own disk does: whatever it says later waits for both.
+    /// Appends entries to the leader's log. The entries are sent to the followers without waiting for the leader's disk. All later effects
+    /// wait until the entries are durable.
     pub(super) fn append(&mut self, now: Time, payloads: Vec<Payload>, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let first = self.log.last().offset.next();
@@ -70,7 +71,7 @@ impl Replica {
         self.write_commit(out);
     }
 
-    /// Sends what a living follower lacks, as far as its window allows.
+    /// Sends a live follower the entries that it lacks, until its window is full.
     pub(super) fn send_entries(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         if !self.peers.get(&to).is_some_and(|peer| peer.alive) {
             return;
@@ -118,11 +119,11 @@ impl Replica {
         }
     }
 
-    /// A heartbeat; also a question whether the logs agree, and news of what is acknowledged.
+    /// Sends an empty append. It serves as a heartbeat, checks that the logs match, and carries the commit offset.
     pub(super) fn send_probe(&self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &self.role else { return };
         let next = leader.followers.get(&to).map_or(self.log.last().offset.next(), |progress| progress.next);
-        // Where the entry before is gone, the beginning of all logs will do: it asks for nothing but an answer.
+        // If the previous entry is compacted, send the origin instead. The probe then only triggers a response.
         let prev = self.log.position(next.prev()).unwrap_or(Position::ORIGIN);
         let append = Append {
             epoch: leader.epoch,
@@ -136,7 +137,7 @@ impl Replica {
         self.send(to, Body::Append(append), out);
     }
 
-    /// Tells followers what is acknowledged by now.
+    /// Sends the commit offset to the followers that have not received it yet.
     pub(super) fn note_commit(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         leader.note_set = false;
@@ -152,7 +153,8 @@ impl Replica {
         }
     }
 
-    /// What is acknowledged is noted with what is written anyway: by itself it is not worth a write.
+    /// Persists the commit offset if it has advanced. Called only together with other records, because it is not worth a disk write of its
+    /// own.
     pub(super) fn write_commit(&mut self, out: &mut Effects<Self>) {
         if self.noted < self.commit {
             self.noted = self.commit;
@@ -160,7 +162,7 @@ impl Replica {
         }
     }
 
-    /// A follower has everything up to `matched`.
+    /// Handles a follower's acknowledgement of all entries up to `matched`.
     pub(super) fn on_appended(
         &mut self,
         now: Time,
@@ -182,7 +184,7 @@ impl Replica {
         progress.on_answer(sent, now);
         if let Flow::Install(install) = &progress.flow {
             if matched < install.chunk.base.at.offset {
-                return; // what it has without the copy
+                return; // the follower has not installed the full copy yet
             }
             let view = install.view;
             progress.flow = Flow::Probe { sent: false };
@@ -196,7 +198,7 @@ impl Replica {
         self.go_on_with_transfer(out);
     }
 
-    /// A follower's log does not have what stood before the entries it was sent.
+    /// Handles a rejected append. Resends from the last common entry, or starts a full copy if that entry is not available.
     pub(super) fn on_histories(
         &mut self,
         now: Time,
@@ -218,9 +220,9 @@ impl Replica {
             return;
         }
         match common.filter(|at| self.log.contains(*at)) {
-            // It says again what is being answered: each append on its way there has brought that forth.
+            // Ignore a duplicate rejection: each append in flight causes one, and the probe for this offset is already sent.
             Some(at) if matches!(progress.flow, Flow::Probe { sent: true }) && progress.next == at.offset.next() => {}
-            // Of many answers that it has less than was thought, one counts: otherwise each would send a whole window again.
+            // Move `matched` back at most once per resend interval. Otherwise each stale rejection would resend a whole window.
             Some(at)
                 if at.offset < progress.matched
                     && progress.fell_back.is_some_and(|then| now.since(then) < self.config.resend) => {}
@@ -228,7 +230,7 @@ impl Replica {
                 if at.offset < progress.matched {
                     progress.fell_back = Some(now);
                 }
-                // What it had is not what was thought: a wiped disk, or a log that was cut.
+                // The follower can have fewer entries than it acknowledged, if its disk was wiped or its log was truncated.
                 progress.matched = progress.matched.min(at.offset);
                 progress.next = at.offset.next();
                 progress.flow = Flow::Probe { sent: false };
@@ -244,7 +246,7 @@ impl Replica {
         }
     }
 
-    /// Whether this is an answer to what this leader said. One of a higher term ends the leadership.
+    /// Returns true if the response belongs to this leader's epoch. A response with a higher term ends the epoch.
     fn is_answer_to_this_leadership(&mut self, now: Time, epoch: Epoch, term: Term, out: &mut Effects<Self>) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         if term > leader.epoch.term {
@@ -254,7 +256,7 @@ impl Replica {
         epoch == leader.epoch
     }
 
-    /// Sends again what has not been answered for too long.
+    /// Resends the appends and chunks whose responses have timed out.
     pub(super) fn resend(&mut self, now: Time, out: &mut Effects<Self>) {
         let (resend, longest) = (self.config.resend, self.config.timeout() / 2);
         let Role::Leader(leader) = &mut self.role else { return };
@@ -265,7 +267,7 @@ impl Replica {
             if !progress.awaits() {
                 continue;
             }
-            waits = true; // also for one that is away: it may come back
+            waits = true; // keep the timer even if the follower is down, because it may return
             let is_alive = self.peers.get(id).is_some_and(|peer| peer.alive);
             if !is_alive || now.since(progress.moved) < progress.patience(resend, longest) {
                 continue;
@@ -294,7 +296,7 @@ impl Replica {
     }
 }
 
-/// What goes to followers: all of it, unless a known bug is asked for.
+/// Returns the entries unchanged, unless a test has enabled the mutant that drops deletes.
 fn as_sent(mut entries: Vec<Entry>) -> Vec<Entry> {
     if mutant!("replica_deletes_not_sent") {
         for entry in &mut entries {

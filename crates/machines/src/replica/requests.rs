@@ -1,4 +1,4 @@
-//! The requests of this node's application: taken, and answered in time.
+//! Accepts the requests of the local application, and responds to each request by its deadline.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -39,7 +39,7 @@ impl Replica {
         self.deadlines.set(now, deadline, out);
     }
 
-    /// Answers a request, unless that has been done.
+    /// Responds to a request if it is still pending.
     pub(super) fn answer(&mut self, id: RequestId, answer: Result<Answer, RequestError>, out: &mut Effects<Self>) {
         if self.requests.remove(&id).is_some() {
             out.emit(Event::Answered { id, answer });
@@ -128,7 +128,7 @@ impl Replica {
         Answer::Value { value, version, role: self.role(), offset: self.applied, lag: self.lag(now) }
     }
 
-    /// Answers the reads that have waited for what is applied now.
+    /// Responds to the pending reads whose offset has been applied.
     pub(super) fn serve_reads(&mut self, now: Time, out: &mut Effects<Self>) {
         let mut ready = Vec::new();
         for (id, pending) in &self.requests {
@@ -148,7 +148,7 @@ impl Replica {
         }
     }
 
-    /// Answers the requests whose time is up.
+    /// Responds to the requests whose deadline has passed.
     pub(super) fn on_deadline(&mut self, now: Time, out: &mut Effects<Self>) {
         let deadlines: Vec<_> = self.requests.iter().map(|(id, pending)| (*id, pending.deadline)).collect();
         for id in self.deadlines.take_due(now, deadlines.into_iter(), out) {
@@ -172,7 +172,7 @@ impl Replica {
         self.answer(id, answer, out);
     }
 
-    /// A write that is out of time. One that has no place in the log yet never gets one.
+    /// Returns the error for a write that timed out. If the write is not in the log yet, it is dropped.
     fn not_enough_copies(&mut self, id: RequestId) -> RequestError {
         let Role::Leader(leader) = &mut self.role else { return RequestError::OutcomeUnknown };
         let waiting = leader.proposals.len();
@@ -206,7 +206,7 @@ impl Replica {
         self.go_on_with_transfer(out);
     }
 
-    /// An operator wants this node to lead.
+    /// Handles an operator's request to make this node the leader.
     fn promote(&mut self, now: Time, id: RequestId, force: bool, deadline: Time, out: &mut Effects<Self>) {
         if let Some(term) = self.leads_term() {
             let answer = Ok(Answer::Promoted { term, may_lose: Some(0), unheard: BTreeSet::new() });
@@ -222,7 +222,7 @@ impl Replica {
             (ahead, _) if by_force => {
                 let may_lose = ahead.map_or(0, |(_, entries)| entries);
                 self.wait(now, id, Work::Promote { may_lose, is_certain: false }, deadline, out);
-                self.differs = false; // the operator takes it as it is
+                self.differs = false; // a forced promotion accepts this node's state as correct
                 self.lead(now, Reason::Promoted, out);
             }
             (_, Some(leader)) => {
@@ -230,7 +230,7 @@ impl Replica {
                 self.send(leader, Body::HandOver, out);
             }
             (_, None) => {
-                let is_certain = self.config.rule == Rule::Vote; // a majority promises, none of which has more
+                let is_certain = self.config.rule == Rule::Vote; // a majority of voters confirms that this log is up to date
                 self.wait(now, id, Work::Promote { may_lose: 0, is_certain }, deadline, out);
                 match self.config.rule {
                     Rule::Vote if self.may_stand() => self.canvass(now, Reason::Promoted, out),
@@ -238,19 +238,18 @@ impl Replica {
                     Rule::Lowest | Rule::Highest if self.may_stand() && self.has_listened(now) => {
                         self.lead(now, Reason::Promoted, out);
                     }
-                    // When it has waited for its leader for long enough, it knows who has more.
+                    // Decide at the election timeout. By then, the live peers have reported their positions.
                     Rule::Lowest | Rule::Highest => {}
                 }
             }
         }
     }
 
-    /// Whether an operator waits for this node to lead.
     pub(super) fn is_promoted(&self) -> bool {
         self.requests.values().any(|pending| matches!(pending.work, Work::Promote { .. }))
     }
 
-    /// This node leads: who has asked for that is answered.
+    /// Responds to the pending promotion requests after this node has become the leader.
     pub(super) fn end_promotions(&mut self, out: &mut Effects<Self>) {
         let term = self.term();
         let mut promoted = Vec::new();

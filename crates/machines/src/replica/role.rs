@@ -1,4 +1,4 @@
-//! Roles, each with the data that only it has.
+//! The roles of a node (follower, candidate, leader) and the data of each role.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,40 +21,39 @@ pub(super) enum Role {
 
 #[derive(Debug)]
 pub(super) struct Follower {
-    /// Whom it follows.
     pub(super) leader: Option<Leadership>,
-    /// Why it will stand when it has waited long enough.
+    /// Reason to report if the election timeout expires and this node starts an election.
     pub(super) reason: Reason,
-    /// It has entries that the leader has not, and waits until they are in a file.
+    /// Set while this node waits until its writes that the leader lacks are saved in a file.
     pub(super) diverged: Option<Diverged>,
-    /// Without votes: it has writes that the leader lacks, and has told the leader so.
+    /// Set when this node has reported to the leader that it has writes that the leader lacks. Only used by rules without votes.
     pub(super) objection: Option<Objection>,
-    /// Last entry that this node shares with its leader, if the entries after it cannot be removed one by one. A full copy then replaces
-    /// them.
+    /// Last entry in common with the leader. Set only if the later entries cannot be rolled back, so that a full copy must replace them.
     pub(super) kept: Option<Position>,
-    /// True if the writes after `kept` are not saved in a file yet, because a snapshot has replaced some of them.
+    /// True if the writes after `resync_fork` are not saved in a file yet, because a snapshot has replaced some of them.
     pub(super) is_unsaved: bool,
-    /// A whole copy that comes in parts.
+    /// Full copy that this node is receiving from the leader.
     pub(super) incoming: Option<Box<Incoming>>,
 }
 
-/// A leadership, as a follower sees it.
+/// A follower's information about its current leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Leadership {
     pub(super) leader: NodeId,
     pub(super) epoch: Epoch,
     pub(super) heard: Time,
-    /// When the leader said the latest of what was heard, by its own clock.
+    /// Send time of the newest message from the leader, by the leader's clock.
     pub(super) sent: Time,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Diverged {
-    /// The last entry in common.
+    /// Last entry that this node and the leader have in common.
     pub(super) fork: Position,
 }
 
-/// A follower without votes does not remove its writes before the leader has answered that it has accepted writes, too.
+/// A follower's report to the leader that it has writes that the leader lacks. Without votes, the follower delays the rollback of these
+/// writes until the leader responds that it has also accepted writes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Objection {
     pub(super) since: Time,
@@ -66,7 +65,7 @@ pub(super) struct Incoming {
     pub(super) base: Base,
     pub(super) next: u64,
     pub(super) restorer: Restorer,
-    /// The complete copy. It is installed after the values that only the old state has are saved in a file.
+    /// The complete copy. It is installed after the values that exist only in the old state are saved in a file.
     pub(super) whole: Option<State>,
 }
 
@@ -76,45 +75,44 @@ pub(super) struct Candidate {
     pub(super) stage: Stage,
 }
 
-/// How far a candidate has come.
+/// Phase of a candidate's election.
 #[derive(Debug)]
 pub(super) enum Stage {
-    /// Asks who would promise.
+    /// The candidate collects pre-vote grants.
     Canvassing { willing: BTreeSet<NodeId> },
-    /// Asks for promises of its term.
+    /// The candidate collects votes for its new term.
     Claiming { promised: BTreeSet<NodeId> },
 }
 
 #[derive(Debug)]
 pub(super) struct Leader {
     pub(super) epoch: Epoch,
-    /// The first entry of its epoch.
+    /// Offset of the first entry of this epoch.
     pub(super) first: Offset,
     pub(super) followers: BTreeMap<NodeId, Progress>,
-    /// Writes that wait to be appended together.
+    /// Writes that the next flush appends to the log.
     pub(super) proposals: Vec<(RequestId, EncodedRequest)>,
-    /// Writes in the log that are not acknowledged.
+    /// Writes that are in the log but not yet acknowledged.
     pub(super) writes: BTreeMap<Offset, RequestId>,
     pub(super) transfer: Option<Transfer>,
-    /// Entries since the state was hashed last.
+    /// Number of writes since the last `HashDue` entry.
     pub(super) since_hash: u64,
-    /// A timer runs.
     pub(super) resend_set: bool,
     pub(super) note_set: bool,
 }
 
-/// Leadership on its way to another node: no write is appended meanwhile.
+/// A leadership transfer in progress. The leader stops appending writes when a successor has almost caught up.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Transfer {
-    /// To whom; None: to whoever has everything first.
+    /// Requested new leader. `None` selects the first follower that catches up.
     pub(super) to: Option<NodeId>,
-    /// The node that was asked to lead. As long as it is connected, no other node is asked, because both could lead.
+    /// The node that was sent `TakeOver`. While it is connected, no other node is sent `TakeOver`, because both could become leaders.
     pub(super) asked: Option<NodeId>,
-    /// How often it was asked again without an effect.
+    /// Number of times that `TakeOver` was resent to the successor.
     pub(super) repeats: u8,
-    /// A node that did not take over. Another one is asked if there is any.
+    /// An earlier successor that did not take over. The leader prefers any other follower.
     pub(super) passed_over: Option<NodeId>,
-    /// Until then.
+    /// Time at which the leader abandons the transfer.
     pub(super) until: Time,
 }
 
@@ -124,61 +122,62 @@ impl Transfer {
     }
 }
 
-/// What a leader knows of a follower.
+/// Replication progress of one follower, as tracked by the leader.
 #[derive(Debug)]
 pub(super) struct Progress {
-    /// It has everything up to here on its disk.
+    /// Offset of the last entry that is known to be on the follower's disk.
     pub(super) matched: Offset,
-    /// What is sent next: `matched < next`.
+    /// Offset of the next entry to send. Always greater than `matched`.
     pub(super) next: Offset,
     pub(super) flow: Flow,
-    /// When the leadership began.
+    /// Time when the leader started to track this follower, usually the start of the epoch.
     pub(super) began: Time,
-    /// When this leader said the latest of what it has answered. When the answer comes tells nothing: it may have lain in a
-    /// socket while this node was paused.
+    /// Send time of the newest message that the follower has acknowledged. The arrival time of the response is not used, because the
+    /// response may have waited in a socket while the leader was paused.
     pub(super) heard: Option<Time>,
-    /// When it last came further, or something was sent that it has to answer.
+    /// Start of the resend timeout: the time of the follower's last progress, or of the send that the leader waits on.
     pub(super) moved: Time,
-    /// How often something was sent again since it last came further.
+    /// Number of resends since `matched` last advanced.
     pub(super) resent: u32,
-    /// How many bytes the log had up to `matched`, once the log begins after that.
+    /// Size of the log up to `matched`. Saved when compaction removes that entry, so that the lag in bytes stays known.
     pub(super) bytes: u64,
-    /// Since when it has not had everything.
+    /// Time since which the follower has been behind the leader. `None` if it has all entries.
     pub(super) behind_since: Option<Time>,
-    /// When it has this, it had everything at that time.
+    /// The leader's last offset at an earlier time, and that time. When the follower reaches the offset, `behind_since` advances to the
+    /// time.
     pub(super) mark: (Offset, Time),
-    /// Since it began to get a whole copy it has not had everything: until then the log keeps what it lacks.
+    /// True from the start of a full copy until the follower has caught up. Meanwhile the leader keeps the entries that the follower lacks.
     pub(super) recovers: bool,
-    /// When it last said that it has less than what was sent to it.
+    /// Time when the follower last reported a log that ends before `matched`.
     pub(super) fell_back: Option<Time>,
-    /// The commit offset that it was told.
+    /// Last commit offset that was sent to the follower.
     pub(super) told: Offset,
-    /// It was asked to take over.
+    /// True if `TakeOver` was sent to the follower since the last heartbeat.
     pub(super) asked: bool,
 }
 
-/// How entries go to a follower.
+/// How the leader sends entries to a follower.
 #[derive(Debug)]
 pub(super) enum Flow {
-    /// One append at a time, until logs are known to agree; whether one is on its way.
+    /// Sends one append at a time until the logs are known to match. `sent` is true while an append is in flight.
     Probe { sent: bool },
-    /// As many as the window holds: the last offset and the bytes of each append on its way.
+    /// Sends appends until the window is full. `in_flight` has the last offset and the size of each unacknowledged append.
     Stream { in_flight: Vec<(Offset, usize)> },
-    /// The whole state, a chunk at a time.
+    /// Sends a full copy of the state, one chunk at a time.
     Install(Box<Install>),
 }
 
 #[derive(Debug)]
 pub(super) struct Install {
     pub(super) view: ViewId,
-    /// The chunk on its way.
+    /// The chunk that is in flight.
     pub(super) chunk: Chunk,
-    /// When it began.
+    /// Start time of the full copy.
     pub(super) since: Time,
 }
 
 impl Progress {
-    /// A follower of whom nothing is known.
+    /// Creates the progress of a follower whose log is still unknown.
     pub(super) fn new(last: Offset, now: Time) -> Self {
         Self {
             matched: Offset(0),
@@ -198,19 +197,19 @@ impl Progress {
         }
     }
 
-    /// It has answered what this leader said at `sent`.
+    /// Records that the follower has responded to the message that was sent at `sent`.
     pub(super) fn on_answer(&mut self, sent: Time, now: Time) {
         self.heard = self.heard.max(Some(sent.min(now)));
     }
 
-    /// It has everything up to `matched`, of a log that ends at `last`.
+    /// Records that the follower has all entries up to `matched`. `last` is the end of the leader's log.
     pub(super) fn on_matched(&mut self, matched: Offset, last: Offset, now: Time) {
         if matched > self.matched {
             self.matched = matched;
             self.moved = now;
             self.resent = 0;
         }
-        let answers_probe = matched.next() >= self.next; // and not something of long ago
+        let answers_probe = matched.next() >= self.next; // false for a stale response
         self.next = self.next.max(self.matched.next());
         match &mut self.flow {
             Flow::Probe { .. } if answers_probe => self.flow = Flow::Stream { in_flight: Vec::new() },
@@ -227,7 +226,7 @@ impl Progress {
         }
     }
 
-    /// It gets no whole copy any more, and the log keeps nothing for it. The view to be closed.
+    /// Abandons the full copy, so that the log no longer keeps entries for this follower. Returns the view that the caller must close.
     pub(super) fn give_up_copy(&mut self) -> Option<ViewId> {
         self.recovers = false;
         let Flow::Install(install) = &self.flow else { return None };
@@ -236,7 +235,7 @@ impl Progress {
         Some(view)
     }
 
-    /// There is an entry that it has not.
+    /// Records that the leader has appended entries, so the follower is behind.
     pub(super) fn on_appended(&mut self, last: Offset, now: Time) {
         if self.behind_since.is_none() {
             self.behind_since = Some(now);
@@ -244,13 +243,12 @@ impl Progress {
         }
     }
 
-    /// How long it may take to answer: longer each time that it does not, for a slow one is not made faster by getting
-    /// everything twice.
+    /// Returns how long to wait for a response. The timeout doubles with each resend, because duplicates do not help a slow follower.
     pub(super) fn patience(&self, resend: Duration, longest: Duration) -> Duration {
         resend.saturating_mul(1 << self.resent.min(16)).min(longest).max(resend)
     }
 
-    /// Whether something is on its way that it has to answer.
+    /// Returns true if an append or a chunk still waits for the follower's response.
     pub(super) fn awaits(&self) -> bool {
         match &self.flow {
             Flow::Probe { sent } => *sent,

@@ -1,4 +1,4 @@
-//! This node's own snapshot, from its state into its log of records, and what may go after that.
+//! Writes snapshots of this node's state to disk, and compacts the in-memory log.
 
 use super::log::in_parts;
 use super::message::{Answer, RequestError, Timer};
@@ -10,16 +10,15 @@ use super::types::Offset;
 use crate::defaults::SNAPSHOT_PAUSE;
 use crate::protocol::Effects;
 
-/// Entries that go in one step: to give back the memory of many takes longer than a write may wait.
+/// Maximum number of entries that one step compacts. Freeing more memory at once would delay writes for too long.
 const TRIM: u64 = 2000;
-/// Entries begin to go when they take so great a part more than the backlog.
+/// Compaction starts when the log exceeds the backlog by more than `backlog / TRIM_SLACK_DIVISOR`.
 const LOT: u64 = 16;
-/// Memory for an entry and its undo data, in addition to the size of the entry. Measured as the growth of a process during 60,000 small
-/// writes.
+/// Memory overhead of one entry and its undo data, in bytes. Measured as the growth of a process during 60,000 small writes.
 const ENTRY_MEMORY: u64 = 350;
 
 impl Replica {
-    /// Up to where the latest snapshot on this disk reaches.
+    /// Returns the offset of the last entry that the latest snapshot on disk covers.
     pub const fn snapshot_offset(&self) -> Offset {
         self.snapshot.at
     }
@@ -28,7 +27,7 @@ impl Replica {
         let entries = self.log.last().offset.since(self.snapshot.at);
         let old_values = self.undo.total().saturating_sub(self.snapshot.undone);
         let memory = self.log.bytes() - self.snapshot.bytes + entries * ENTRY_MEMORY + old_values;
-        // A snapshot cannot replace entries that wait for an acknowledgement.
+        // Uncommitted entries do not count, because a snapshot cannot replace them.
         let waiting = || self.memory_after(self.applied);
         let backlog = self.config.backlog;
         if memory > backlog && self.applied > self.snapshot.at && memory.saturating_sub(waiting()) > backlog {
@@ -58,7 +57,7 @@ impl Replica {
         }
         let Some(Taking { view, base }) = self.snapshot.taking.take() else { return };
         out.persist(Record::SnapshotEnd);
-        // What was noted before goes with the older records.
+        // Persist the commit offset again, because the records before the snapshot will be deleted.
         self.noted = self.commit;
         out.persist(Record::Committed(self.commit));
         self.state.close_view(view);
@@ -66,7 +65,7 @@ impl Replica {
         self.end_snapshot_requests(&Ok(Answer::Done), out);
     }
 
-    /// What it is of is not there any more, or something newer comes.
+    /// Abandons the snapshot in progress, and fails the requests that wait for it.
     pub(super) fn give_up_own_snapshot(&mut self, out: &mut Effects<Self>) {
         if let Some(taking) = self.snapshot.taking.take() {
             self.state.close_view(taking.view);
@@ -81,7 +80,7 @@ impl Replica {
         }
     }
 
-    /// What was read of the state after `offset` is void: it goes back there.
+    /// Abandons the snapshot and the hashes that become invalid when the state is rolled back to `offset`.
     pub(super) fn give_up_what_rests_on(&mut self, offset: Offset) {
         if let Some(taking) = self.snapshot.taking.take_if(|taking| taking.base.at.offset >= offset) {
             self.state.close_view(taking.view);
@@ -91,7 +90,7 @@ impl Replica {
         }
     }
 
-    /// How much followers lack is known by bytes although the log begins after what they have.
+    /// Saves the log size at `matched` for each follower that compaction up to `through` overtakes, so that its lag in bytes stays known.
     fn note_bytes_before(&mut self, through: Offset) {
         let Role::Leader(leader) = &mut self.role else { return };
         let base = self.log.base();
@@ -101,13 +100,13 @@ impl Replica {
         }
     }
 
-    /// Forgets the oldest entries that a snapshot replaces, while they take more than the backlog; not those that are needed after
-    /// a whole copy.
+    /// Compacts the oldest entries while the log is larger than the backlog. Keeps the entries that no snapshot covers, and those that a
+    /// follower needs after a full copy.
     pub(super) fn trim(&mut self) {
         self.give_up_slow_copies();
         let most = self.needed_by_copies().map_or(self.snapshot.at, |needed| needed.min(self.snapshot.at));
         let excess = self.log_memory().saturating_sub(self.config.backlog);
-        // In lots: what is forgotten is looked at.
+        // Compact many entries at a time, because each compaction scans the log.
         if excess <= self.config.backlog / LOT || self.log.base().at.offset >= most {
             return;
         }
@@ -127,12 +126,12 @@ impl Replica {
         self.log.compact(through);
     }
 
-    /// Returns the memory for the entries after `offset`.
+    /// Returns the memory that the entries after `offset` use.
     pub(super) fn memory_after(&self, offset: Offset) -> u64 {
         self.log.bytes_after(offset) + self.log.last().offset.since(offset) * ENTRY_MEMORY
     }
 
-    /// Returns the memory for the log, including the old values that its entries replaced.
+    /// Returns the memory that the log uses, including the old values in the undo data.
     pub(super) fn log_memory(&self) -> u64 {
         let entries = self.log.last().offset.since(self.log.base().at.offset);
         self.log.kept_bytes() + entries * ENTRY_MEMORY + self.undo.bytes()

@@ -1,4 +1,4 @@
-//! From the log to the state, and back.
+//! Applies committed log entries to the key-value state.
 
 use bytes::Bytes;
 
@@ -12,7 +12,7 @@ use crate::mutant;
 use crate::protocol::{Effects, Time};
 
 impl Replica {
-    /// Applies what is acknowledged, and answers who asked for it.
+    /// Applies the committed entries, and responds to the requests that wait for them.
     pub(super) fn apply(&mut self, now: Time, out: &mut Effects<Self>) {
         let through = if mutant!("replica_reads_unreplicated") { self.log.last().offset } else { self.commit };
         while self.applied < through {
@@ -29,7 +29,7 @@ impl Replica {
         self.serve_reads(now, out);
     }
 
-    /// The same after a restart, when nobody has asked for anything.
+    /// Applies the committed entries after a restart, when no request is pending.
     pub(super) fn apply_quietly(&mut self) {
         while self.applied < self.commit {
             let offset = self.applied.next();

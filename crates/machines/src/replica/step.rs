@@ -1,4 +1,4 @@
-//! One input at a time: which rule it meets.
+//! Dispatches each input to its handler, and validates incoming messages.
 
 use super::invariants;
 use super::message::{Body, Command, Event, Message, Timer};
@@ -9,8 +9,8 @@ use super::types::{Position, Rule, Term};
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Protocol, Time};
 
-/// No cluster has so many leaders while one node is away: a term further ahead is a mistake, and believing it would use up the
-/// terms there are.
+/// Largest accepted increase of the term in one message. No cluster holds this many elections while a node is down. A larger jump is an
+/// error, and accepting it could exhaust the term numbers.
 const MAX_TERM_JUMP: u64 = 1 << 32;
 
 impl Protocol for Replica {
@@ -38,7 +38,7 @@ impl Protocol for Replica {
             Input::Requested(Command::Introduced { peer }) => drop(self.introduce(peer)),
             Input::Requested(Command::NoPeer) => {
                 self.forget_unnamed();
-                self.end_relearning(out); // it may be alone
+                self.end_relearning(out); // this node may have no other peers to wait for
             }
             Input::Synced { .. } => {}
         }
@@ -82,7 +82,7 @@ impl Replica {
         }
     }
 
-    /// Ends the state that [`Replica::without_memory`] begins, as soon as its conditions are met.
+    /// Lets a node that lost its data ([`Replica::without_memory`]) vote again, once it has caught up with every peer.
     fn end_relearning(&mut self, out: &mut Effects<Self>) {
         let own = self.log.last().reach();
         let has_all = |peer: &Peer| peer.heard.is_some() && peer.last.reach() <= own;
@@ -92,7 +92,7 @@ impl Replica {
         }
     }
 
-    /// Whether the node is a peer; one whose name was not known becomes it.
+    /// Returns true if `peer` is a member of the cluster. An unknown name is accepted as long as an unnamed peer remains.
     pub(super) fn introduce(&mut self, peer: NodeId) -> bool {
         if self.peers.contains_key(&peer) {
             return true;
@@ -105,8 +105,8 @@ impl Replica {
         true
     }
 
-    /// One that has no name is none: it was counted twice. A majority of fewer nodes is one of all that there are, since what is
-    /// left out never was another node.
+    /// Removes an unnamed peer that turned out to be a duplicate. The smaller majority is safe, because that peer was never a separate
+    /// node.
     fn forget_unnamed(&mut self) {
         if self.unnamed > 0 && self.config.unnamed > 0 {
             self.unnamed -= 1;
@@ -114,7 +114,7 @@ impl Replica {
         }
     }
 
-    /// Whether a correct peer could have said that.
+    /// Returns true if a correct peer could have sent this message.
     fn may_be_sane(&self, term: Term, body: &Body) -> bool {
         let votes = self.config.rule == Rule::Vote;
         term.0 <= self.seen.0.saturating_add(MAX_TERM_JUMP)
@@ -134,7 +134,7 @@ impl Replica {
             }
     }
 
-    /// A peer is there. One that was not is told at once who is here.
+    /// Updates the information about the sender of a message. If the peer was down, sends it a heartbeat at once.
     fn hear(&mut self, now: Time, from: NodeId, body: &Body, out: &mut Effects<Self>) {
         let peer = self.peers.entry(from).or_default();
         peer.heard = Some(now);
@@ -173,12 +173,12 @@ impl Replica {
         }
     }
 
-    /// Says that this node is there: as a leader, what it has.
+    /// Sends a heartbeat: an empty append from a leader, or `Alive` from any other node.
     pub(super) fn greet(&self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         match &self.role {
             Role::Leader(_) => self.send_probe(now, to, out),
             Role::Follower(_) | Role::Candidate(_) => {
-                // A state that is not what it should be is none: nobody waits for such a node to lead.
+                // A node with a wrong state reports an empty log, so that no peer waits for it to become the leader.
                 let last = if self.differs { Position::ORIGIN } else { self.standing() };
                 let alive = Body::Alive { last, leader: self.leader() };
                 self.send(to, alive, out);
@@ -186,12 +186,11 @@ impl Replica {
         }
     }
 
-    /// Says something in the node's term.
+    /// Sends a message with the current term.
     pub(super) fn send(&self, to: NodeId, body: Body, out: &mut Effects<Self>) {
         out.send(to, Message { term: self.promise.term, body });
     }
 
-    /// Says it to all peers.
     pub(super) fn tell_all(&self, body: &Body, out: &mut Effects<Self>) {
         for peer in self.peers.keys() {
             self.send(*peer, body.clone(), out);
@@ -199,7 +198,7 @@ impl Replica {
     }
 }
 
-/// Whether these entries can follow each other, and belong to a log that ends where it says.
+/// Returns true if the entries are consecutive, their terms never decrease, and no offset is beyond the leader's last entry.
 fn is_well_formed(append: &super::message::Append) -> bool {
     let mut before = append.prev;
     let consecutive = append.entries.iter().all(|entry| {

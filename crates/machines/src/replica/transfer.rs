@@ -1,4 +1,4 @@
-//! Leadership handed to another node that has everything (thesis §3.10).
+//! Transfers the leadership to a follower that has all entries (Raft thesis §3.10).
 
 use super::message::{Body, Reason, Timer};
 use super::node::Replica;
@@ -7,13 +7,13 @@ use super::types::{Rule, Term};
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
-/// So few entries reach a follower within a moment: writes may wait for that.
+/// The leader pauses writes when a successor lacks at most this many entries. The successor catches up quickly, so the pause is short.
 const NEARLY: u64 = 1000;
-/// If a node does not take over after so many repeated requests, another one is asked.
+/// Number of times that `TakeOver` is resent to one successor before the leader tries another follower.
 const REPEATS: u8 = 1;
 
 impl Replica {
-    /// A peer wants to lead.
+    /// Starts a leadership transfer to the peer that requested it.
     pub(super) fn on_hand_over(&mut self, now: Time, from: NodeId, out: &mut Effects<Self>) {
         let until = now + self.config.timeout();
         let Role::Leader(leader) = &mut self.role else { return };
@@ -23,11 +23,11 @@ impl Replica {
         }
     }
 
-    /// Asks the successor to lead, once it has everything.
+    /// Sends `TakeOver` to the successor once it has all entries.
     pub(super) fn go_on_with_transfer(&mut self, out: &mut Effects<Self>) {
         let last = self.log.last().offset;
         if self.commit < last {
-            return; // who waits for a write is answered first
+            return; // pending writes must be committed first
         }
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(Transfer { to, asked, passed_over, .. }) = &mut leader.transfer else { return };
@@ -52,7 +52,7 @@ impl Replica {
         }
     }
 
-    /// Whether writes wait, since a successor needs hardly more than they would add.
+    /// Returns true if a successor has almost caught up, so that new writes must wait.
     pub(super) fn is_almost_handed_over(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let Some(Transfer { to, .. }) = leader.transfer else { return false };
@@ -64,7 +64,7 @@ impl Replica {
         })
     }
 
-    /// What was asked may have been lost: it is asked again.
+    /// Resends `TakeOver`, because the message may have been lost. Tries another follower if the successor does not react.
     pub(super) fn ask_successors_again(&mut self, out: &mut Effects<Self>) {
         if let Role::Leader(leader) = &mut self.role {
             leader.followers.values_mut().for_each(|progress| progress.asked = false);
@@ -78,7 +78,7 @@ impl Replica {
         }
     }
 
-    /// It has not come about in time: this node goes on.
+    /// Ends the transfer if its deadline has passed. This node remains the leader.
     pub(super) fn end_late_transfer(&mut self, now: Time, out: &mut Effects<Self>) {
         if let Role::Leader(leader) = &self.role
             && leader.transfer.is_some_and(|transfer| now >= transfer.until)
@@ -94,7 +94,7 @@ impl Replica {
         out.set_timer(Timer::Flush, std::time::Duration::ZERO..=std::time::Duration::ZERO);
     }
 
-    /// The leader says that this node has everything, and is to lead.
+    /// Handles the leader's `TakeOver`: requests votes without a pre-vote, or becomes the leader at once if the rule has no votes.
     pub(super) fn on_take_over(&mut self, now: Time, from: NodeId, term: Term, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let is_leader = follower.leader.is_some_and(|leadership| leadership.leader == from);

@@ -1,4 +1,4 @@
-//! Numbers and what the log is made of: terms, histories, offsets, positions, entries.
+//! Basic types of the log (terms, epochs, offsets, positions, entries), the election rules and the replication modes.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,12 +7,11 @@ use bytes::Bytes;
 
 use crate::node_id::NodeId;
 
-/// The number of a leadership, and the fencing token of its writes. Zero before the first one.
+/// Election term, which is also the fencing token of the leader's writes. Zero before the first election.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Term(pub u64);
 
 impl Term {
-    /// The term after this one.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
@@ -25,24 +24,23 @@ impl fmt::Debug for Term {
     }
 }
 
-/// A place in the log. The first entry has offset 1; zero is the place before it.
+/// Index of a log entry. The first entry has offset 1, and zero means "before the first entry".
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Offset(pub u64);
 
 impl Offset {
-    /// The offset after this one.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 
-    /// The offset before this one; zero has none before it and stays.
+    /// Returns the previous offset, or zero for offset zero.
     #[must_use]
     pub const fn prev(self) -> Self {
         Self(self.0.saturating_sub(1))
     }
 
-    /// How many entries lie between `earlier` and this one; zero when it is not after it.
+    /// Returns `self - earlier`, or zero if `earlier` is greater.
     pub const fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
@@ -54,13 +52,12 @@ impl fmt::Debug for Offset {
     }
 }
 
-/// One leadership: its term, and a random number that no other leadership has. Without votes two leaders can have one term;
-/// by their histories their entries are told apart (the replication id of Redis, PSYNC).
+/// Identifies one period of leadership by its term and a random id. Without votes, two leaders can have the same term, and the random id
+/// distinguishes their entries (like the replication id of Redis, PSYNC).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Epoch {
-    /// Its term.
     pub term: Term,
-    /// Drawn at random by its leader.
+    /// Random id that the leader generates when it is elected.
     pub history: u64,
 }
 
@@ -70,20 +67,19 @@ impl fmt::Debug for Epoch {
     }
 }
 
-/// Names one entry. Who has an entry at a position has all entries before it that its leader had.
+/// Identifies a log entry. Two logs that contain the same position also have the same entries before that position.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Position {
-    /// Whose entry it is.
+    /// Epoch of the leader that created the entry.
     pub epoch: Epoch,
-    /// Where it stands.
     pub offset: Offset,
 }
 
 impl Position {
-    /// The place before the first entry.
+    /// The position before the first entry.
     pub const ORIGIN: Self = Self { epoch: Epoch { term: Term(0), history: 0 }, offset: Offset(0) };
 
-    /// What tells who has more: the term of the last entry, then its offset (Raft §5.4.1).
+    /// Returns the key that decides which log is more up to date: the term, then the offset (Raft §5.4.1).
     pub const fn reach(self) -> (Term, Offset) {
         (self.epoch.term, self.offset)
     }
@@ -95,37 +91,32 @@ impl fmt::Debug for Position {
     }
 }
 
-/// An entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
-    /// Its name.
     pub position: Position,
-    /// What it says.
     pub payload: Payload,
 }
 
-/// What an entry says.
+/// Content of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Payload {
-    /// A leadership begins: the first entry of its epoch.
+    /// First entry of an epoch, which a new leader appends.
     Begin,
-    /// From here on these nodes, the leader among them, are in sync (`sync` only): a write is acknowledged when all of them
-    /// have it.
+    /// New in-sync set, including the leader (`sync` mode only). Later writes are acknowledged when all these nodes have them.
     InSync(BTreeSet<NodeId>),
-    /// A change of the store: a [request](crate::kv::command::SessionRequest) as bytes.
+    /// A change of the store, as an encoded [request](crate::kv::command::SessionRequest).
     Write(Bytes),
-    /// Everybody takes a hash of the state as it is here.
+    /// Makes every node hash its state when it applies this entry.
     HashDue,
-    /// What hash the leader's state had at an earlier [`Payload::HashDue`].
+    /// Hash of the leader's state at an earlier [`Payload::HashDue`] entry.
     Hash {
-        /// Where that stands.
+        /// Offset of the `HashDue` entry.
         at: Offset,
-        /// SHA-256 of the state.
         hash: StateHash,
     },
 }
 
-/// SHA-256 of the chunks of a view of the state.
+/// SHA-256 of the key-value state, computed over the chunks of a view.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct StateHash(pub [u8; 32]);
 
@@ -141,11 +132,11 @@ impl fmt::Debug for StateHash {
     }
 }
 
-/// What every entry costs beside its payload, in memory and on the way.
+/// Size that each entry adds to its payload, in memory and in messages.
 const ENTRY_BYTES: usize = 32;
 
 impl Entry {
-    /// About how many bytes it takes: the same on every node.
+    /// Returns the approximate size in bytes. The result is the same on every node.
     pub fn size(&self) -> usize {
         ENTRY_BYTES
             + match &self.payload {
@@ -157,23 +148,22 @@ impl Entry {
     }
 }
 
-/// Who leads, and how that is decided.
+/// How the leader is chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub enum Rule {
-    /// Of those that have the most, the one with the lowest id, without a vote.
+    /// The node with the latest write becomes the leader without a vote. The lowest id breaks a tie.
     #[default]
     Lowest,
-    /// Of those that have the most, the one with the highest id, without a vote.
+    /// The node with the latest write becomes the leader without a vote. The highest id breaks a tie.
     Highest,
-    /// Whoever has the promises of a majority, none of which has more.
+    /// A candidate needs the votes of a majority. A node does not vote for a candidate whose log is behind its own.
     Vote,
 }
 
 impl Rule {
-    /// Every rule.
     pub const ALL: [Self; 3] = [Self::Lowest, Self::Highest, Self::Vote];
 
-    /// Its name on command lines.
+    /// Returns the name that is used on the command line.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Lowest => "lowest",
@@ -182,7 +172,7 @@ impl Rule {
         }
     }
 
-    /// Whether `a` leads rather than `b`, of two that have the same.
+    /// Returns true if `a` wins against `b` when their logs are equally up to date.
     pub fn prefers(self, a: NodeId, b: NodeId) -> bool {
         match self {
             Self::Lowest | Self::Vote => a < b,
@@ -191,23 +181,22 @@ impl Rule {
     }
 }
 
-/// When a write is acknowledged.
+/// Replication mode, which decides when a write is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub enum Replication {
-    /// When the leader has it on its disk.
+    /// A write is acknowledged when it is on the leader's disk.
     #[default]
     Async,
-    /// When the leader and so many followers have it on their disks.
+    /// A write is acknowledged when it is on the disks of the leader and of `min_replicas` followers.
     SemiSync,
-    /// When all nodes of the in-sync set have it on their disks.
+    /// A write is acknowledged when it is on the disks of all nodes in the in-sync set.
     Sync,
 }
 
 impl Replication {
-    /// Every mode.
     pub const ALL: [Self; 3] = [Self::Async, Self::SemiSync, Self::Sync];
 
-    /// Its name on command lines.
+    /// Returns the name that is used on the command line.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Async => "async",

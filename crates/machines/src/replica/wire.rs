@@ -1,5 +1,5 @@
-//! Messages and records as bytes: a tag and its fields, in the order of the type's declaration. Numbers are big-endian. Offsets
-//! of consecutive entries are not written: they follow the first one's.
+//! Binary encoding of messages and records: a tag, followed by the fields. Numbers are big-endian. A list of entries stores only the first
+//! offset, because the offsets are consecutive.
 
 use std::collections::BTreeSet;
 
@@ -13,12 +13,12 @@ use crate::kv::command::SessionRequest;
 use crate::node_id::NodeId;
 use crate::wire::{Wire, WireError, at_end, put_sized, put_time, take, take_bool, take_sized, take_time};
 
-/// Counts up with what nodes say to each other and keep.
+/// Version of the message and record formats.
 pub const PROTOCOL: u32 = 1;
 
-/// Most nodes in one in-sync set.
+/// Maximum number of nodes in an in-sync set.
 const MOST_NODES: usize = 1000;
-/// Nothing gets so far: an offset beyond is a mistake, and would leave no room for what follows it.
+/// Upper limit for decoded offsets. No real log gets this long, and a larger offset could overflow when entries are appended.
 const MOST_ENTRIES: u64 = 1 << 62;
 
 impl Wire for Message {
@@ -192,7 +192,7 @@ impl Wire for Record {
     }
 }
 
-/// The kind of a payload; with this added when the entry is of another leadership than the one before it.
+/// Flag in the kind byte of an entry. It is set if an epoch follows, which is omitted when the previous entry has the same epoch.
 const NEW_EPOCH: u8 = 0x80;
 
 fn put_entries(out: &mut BytesMut, entries: &[Entry]) {
@@ -258,7 +258,7 @@ fn take_entries(from: &mut Bytes) -> Result<Vec<Entry>, WireError> {
     Ok(entries)
 }
 
-/// What is written into a log can be carried out.
+/// Reads a request and validates it, so that every write in the log can be applied.
 fn take_request(from: &mut Bytes) -> Result<Bytes, WireError> {
     let request = take_sized(from)?;
     SessionRequest::decode(request.clone()).map_err(|_| WireError::Bad("request"))?;
@@ -422,7 +422,7 @@ mod tests {
         ]
     }
 
-    /// Consecutive entries of a few leaderships.
+    /// Generates consecutive entries from several epochs.
     fn entries() -> impl Strategy<Value = Vec<Entry>> {
         (offset(), vec((payload(), any::<bool>()), 0..8), epoch()).prop_map(|(first, payloads, epoch)| {
             let (mut epoch, mut offset) = (epoch, first);
@@ -520,23 +520,23 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_message_survives_its_encoding(message in message()) {
+        fn message_encoding_round_trips(message in message()) {
             prop_assert_eq!(Message::decode(encoded(&message)), Ok(message));
         }
 
         #[test]
-        fn a_record_survives_its_encoding(record in record()) {
+        fn record_encoding_round_trips(record in record()) {
             prop_assert_eq!(Record::decode(encoded(&record)), Ok(record));
         }
 
         #[test]
-        fn a_shortened_message_is_refused(message in message(), cut in any::<prop::sample::Index>()) {
+        fn truncated_message_is_rejected(message in message(), cut in any::<prop::sample::Index>()) {
             let whole = encoded(&message);
             prop_assert!(Message::decode(whole.slice(..cut.index(whole.len()))).is_err());
         }
 
         #[test]
-        fn arbitrary_bytes_are_refused_or_are_what_they_say(tag in 0u8..16, rest in vec(any::<u8>(), 0..120)) {
+        fn arbitrary_bytes_are_rejected_or_round_trip(tag in 0u8..16, rest in vec(any::<u8>(), 0..120)) {
             let bytes = Bytes::from([vec![tag], rest].concat());
             if let Ok(message) = Message::decode(bytes.clone()) {
                 prop_assert_eq!(encoded(&message), bytes.clone());
@@ -547,7 +547,7 @@ mod tests {
         }
 
         #[test]
-        fn a_changed_byte_never_panics(message in message(), at in any::<prop::sample::Index>(), flip in 1u8..) {
+        fn decoding_corrupted_message_does_not_panic(message in message(), at in any::<prop::sample::Index>(), flip in 1u8..) {
             let mut bytes = encoded(&message).to_vec();
             let at = at.index(bytes.len());
             bytes[at] ^= flip;
@@ -556,7 +556,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_of_entries_of_four_billion_takes_no_memory() {
+    fn huge_entry_count_is_rejected_without_allocation() {
         let mut bytes = BytesMut::new();
         bytes.put_u8(2);
         bytes.put_u32(u32::MAX);

@@ -1,4 +1,4 @@
-//! Whole copies.
+//! Tests of full copies from the leader to a follower.
 
 use bytes::Bytes;
 
@@ -12,7 +12,7 @@ fn chunk_numbers(did: &Did<Replica>) -> Vec<u64> {
     sent_to(did, 2).into_iter().filter_map(number).collect()
 }
 
-/// The leader begins a copy for node 2.
+/// Makes the leader start a full copy for node 2.
 fn begin_copy(leader: &mut Node) -> Did<Replica> {
     let Some((epoch, _)) = leader.machine().log().histories().last().copied() else { panic!("it leads") };
     let (base, last) = (Offset(0), Offset(0));
@@ -20,7 +20,7 @@ fn begin_copy(leader: &mut Node) -> Did<Replica> {
 }
 
 #[test]
-fn entries_that_come_before_a_copy_ends_do_not_void_it_on_the_disk() {
+fn full_copy_interleaved_with_appends_survives_restart() {
     let mut follower = Node::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     follower.chunk(at(1, 5), 5, 0, parts("copied", "yes").remove(0), false);
@@ -33,7 +33,7 @@ fn entries_that_come_before_a_copy_ends_do_not_void_it_on_the_disk() {
 }
 
 #[test]
-fn a_copy_ends_when_its_follower_has_what_it_brings() {
+fn leader_ends_full_copy_when_follower_has_caught_up() {
     let mut leader = leader(config(1));
     leader.write(1, "a", "1".into());
     assert_eq!(chunk_numbers(&begin_copy(&mut leader)), [0]);
@@ -45,7 +45,7 @@ fn a_copy_ends_when_its_follower_has_what_it_brings() {
 }
 
 #[test]
-fn a_follower_that_was_away_gets_a_copy_when_it_is_back() {
+fn returning_follower_gets_new_full_copy() {
     let mut leader = leader(config(1));
     leader.write(1, "a", "1".into());
     begin_copy(&mut leader);
@@ -57,7 +57,7 @@ fn a_follower_that_was_away_gets_a_copy_when_it_is_back() {
 }
 
 #[test]
-fn a_part_of_another_copy_does_not_count() {
+fn chunk_of_another_copy_is_not_accepted() {
     let mut follower = Node::new(config(2));
     follower.chunk(at(1, 5), 5, 0, parts("a", "5").remove(0), false);
     let did = follower.chunk(at(1, 6), 6, 1, Bytes::new(), true);
@@ -73,7 +73,7 @@ fn a_part_of_another_copy_does_not_count() {
 }
 
 #[test]
-fn a_late_part_of_a_copy_takes_nothing_back() {
+fn stale_chunk_does_not_roll_back_state() {
     let mut follower = Node::new(config(2));
     follower.chunk(at(1, 5), 5, 0, parts("a", "5").remove(0), false);
     follower.rest_of_copy(at(1, 5), 5, "a", "5");
@@ -85,10 +85,10 @@ fn a_late_part_of_a_copy_takes_nothing_back() {
 }
 
 #[test]
-fn what_follows_a_copy_in_the_leader_s_log_is_not_rejected() {
+fn full_copy_keeps_later_entries_that_leader_also_has() {
     let mut follower = Node::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=7, "a"), 7);
-    follower.bench.machine.differs = true; // a hash has shown it
+    follower.bench.machine.differs = true; // simulates a failed hash comparison
     let mut did = follower.chunk(at(1, 5), 7, 0, parts("a", "5").remove(0), false);
     assert!(told(&did, |event| if let Event::Rejected(rejected) = event { Some(rejected) } else { None }).is_empty());
     did = follower.rest_of_copy(at(1, 5), 7, "a", "5");
@@ -97,7 +97,7 @@ fn what_follows_a_copy_in_the_leader_s_log_is_not_rejected() {
 }
 
 #[test]
-fn parts_of_an_earlier_copy_of_the_same_state_count() {
+fn leader_skips_chunks_that_follower_already_has() {
     let mut leader = leader(config(1));
     for (id, key) in (1..).zip(["a", "b", "c"]) {
         leader.write(id, key, vec![b'x'; 300 << 10].into());
@@ -109,7 +109,7 @@ fn parts_of_an_earlier_copy_of_the_same_state_count() {
 }
 
 #[test]
-fn a_copy_that_the_log_has_overtaken_is_over() {
+fn follower_drops_full_copy_after_catching_up_by_appends() {
     let mut follower = Node::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     follower.chunk(at(1, 5), 5, 0, parts("a", "5").remove(0), false);
@@ -119,7 +119,7 @@ fn a_copy_that_the_log_has_overtaken_is_over() {
 }
 
 #[test]
-fn who_has_lost_parts_of_a_copy_says_so() {
+fn follower_restarts_full_copy_after_missing_chunk() {
     let mut follower = Node::new(config(2));
     follower.chunk(at(1, 5), 5, 0, parts("a", "5").remove(0), false);
     let did = follower.chunk(at(1, 5), 5, 2, Bytes::new(), true);
@@ -131,7 +131,7 @@ fn who_has_lost_parts_of_a_copy_says_so() {
 }
 
 #[test]
-fn of_many_answers_that_a_follower_has_less_one_counts() {
+fn duplicate_rejections_cause_only_one_resend() {
     let mut leader = leader(config(1));
     for id in 1..=20 {
         leader.write(id, "a", "1".into());

@@ -1,4 +1,4 @@
-//! What a node has and its leader has not.
+//! Tests of the rollback of entries that a node has and its leader lacks.
 
 use bytes::Bytes;
 
@@ -15,7 +15,7 @@ fn rejected(did: &Did<Replica>) -> Vec<Rejected> {
     told(did, |event| if let Event::Rejected(rejected) = event { Some(rejected.clone()) } else { None })
 }
 
-/// A new leader sends entries, answers the objection of the node, and sends them again.
+/// Acts as a new leader that sends conflicting entries, overrules the node's objection, and sends the entries again.
 fn insist(node: &mut Node, from: usize, prev: Position, entries: impl Fn() -> Vec<Entry>) -> Did<Replica> {
     let did = node.append(from, prev, entries(), prev.offset.0);
     assert!(rejected(&did).is_empty(), "{did:?}");
@@ -24,7 +24,7 @@ fn insist(node: &mut Node, from: usize, prev: Position, entries: impl Fn() -> Ve
     node.append(from, prev, entries(), prev.offset.0)
 }
 
-/// Node 2 with entries 1 to 6 of term 1, all in a snapshot on its disk and also in memory.
+/// Returns node 2 with entries 1 to 6 of term 1. The entries are in memory and also covered by a snapshot on disk.
 fn with_a_snapshot() -> Node {
     let mut node = Node::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=6, "a"), 6);
@@ -36,7 +36,7 @@ fn with_a_snapshot() -> Node {
 }
 
 #[test]
-fn a_cut_takes_the_writes_out_of_the_state_once_they_are_in_a_file() {
+fn diverged_writes_are_rolled_back_only_after_they_are_saved() {
     let mut node = Node::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=6, "a"), 6);
     let did = insist(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
@@ -54,7 +54,7 @@ fn a_cut_takes_the_writes_out_of_the_state_once_they_are_in_a_file() {
 }
 
 #[test]
-fn what_a_snapshot_on_the_disk_has_is_not_taken_back_there_and_a_whole_copy_comes() {
+fn fork_inside_snapshot_makes_follower_request_full_copy() {
     let mut node = with_a_snapshot();
     let did = insist(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
     assert_eq!(rejected(&did).len(), 1);
@@ -64,13 +64,13 @@ fn what_a_snapshot_on_the_disk_has_is_not_taken_back_there_and_a_whole_copy_come
     node.append(3, at(1, 4), entries(2, 5..=5, "b"), 5);
     let mut node = Node::restarted(config(2), node.records);
     assert_eq!(node.machine().log().last(), at(1, 6), "its disk can still be read");
-    // Another leader, which has what this one has: no copy is needed after all.
+    // A later leader has the same entries as this node, so the full copy becomes unnecessary.
     node.append_of(1, epoch(3), at(1, 6), Vec::new(), 6);
     assert!(!node.machine().differs());
 }
 
 #[test]
-fn values_that_only_a_snapshot_has_are_in_a_file_before_a_copy_replaces_them() {
+fn snapshot_values_are_saved_before_full_copy_replaces_them() {
     let mut node = Node::restarted(config(2), with_a_snapshot().records);
     let did = insist(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
     assert!(rejected(&did).is_empty(), "it does not know yet which values the leader has: {did:?}");
@@ -95,14 +95,14 @@ fn values_that_only_a_snapshot_has_are_in_a_file_before_a_copy_replaces_them() {
     }
 }
 
-/// The state in the copy is older than that of the node. The node reported that it had this state already, and never followed the leader.
+/// The node must install the copy although it has already applied later entries. Otherwise it could never follow the new leader.
 #[test]
-fn copy_is_taken_if_a_snapshot_has_replaced_the_fork() {
+fn older_full_copy_is_installed_if_fork_is_compacted() {
     let mut node = Node::restarted(config(2), with_a_snapshot().records);
     let base = Base { at: at(1, 3), bytes: 0, histories: vec![(epoch(1), Offset(1))], ..Base::default() };
     let chunks = parts("b", "3").into_iter().chain([Bytes::new()]);
     for (number, data) in (0..).zip(chunks) {
-        // The node first objects, then saves its writes, and then begins the copy.
+        // Each chunk is sent three times, because the node first objects, then saves its writes, and only then accepts the copy.
         for _ in 0..3 {
             let (sent, later, done) = (node.bench.now, vec![(epoch(2), Offset(5))], data.is_empty());
             let (base, data) = (base.clone(), data.clone());
@@ -118,7 +118,7 @@ fn copy_is_taken_if_a_snapshot_has_replaced_the_fork() {
 }
 
 #[test]
-fn a_late_heartbeat_about_what_a_snapshot_has_replaced_is_no_question() {
+fn late_heartbeat_for_compacted_entry_is_acknowledged() {
     let mut node = Node::restarted(config(2), with_a_snapshot().records);
     let did = node.append(1, at(1, 4), Vec::new(), 4);
     assert_eq!(
@@ -128,14 +128,14 @@ fn a_late_heartbeat_about_what_a_snapshot_has_replaced_is_no_question() {
 }
 
 #[test]
-fn a_hash_of_another_history_is_not_compared() {
+fn hash_from_another_epoch_is_ignored() {
     let mut leader = leader(config(1));
     let due = leader.machine().log().last().offset.next();
     leader.ask(1, Ask::Verify);
     for _ in 0..4 {
         leader.fire(Timer::Hash);
     }
-    leader.bench.pass(leader.machine().config().heartbeat); // it does not wait longer for those of others
+    leader.bench.pass(leader.machine().config().heartbeat); // the leader waits one heartbeat interval for the followers' hashes
     let did = leader.fire(Timer::Heartbeat);
     let hash = did.persisted.iter().find_map(|record| match record {
         Record::Append(entries) => match &entries[0].payload {
@@ -154,7 +154,7 @@ fn a_hash_of_another_history_is_not_compared() {
 }
 
 #[test]
-fn follower_keeps_its_writes_until_the_leader_answers() {
+fn follower_delays_rollback_while_objection_is_unanswered() {
     let mut node = Node::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=6, "a"), 6);
     let again = |node: &mut Node| node.append(3, at(1, 4), entries(2, 5..=5, "b"), 4);

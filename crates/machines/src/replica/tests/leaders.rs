@@ -1,4 +1,4 @@
-//! What a leader does about followers that are slow, gone or back.
+//! Tests of the leader, mainly with followers that are slow, down or returning.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::protocol::Time;
 use crate::replica::{Append, Event, Replication, RequestError, RoleName, StateHash, Term, Timer};
 
-/// How many bytes of entries went to a node.
+/// Returns the number of entries that were sent to node `to`.
 fn entries_to(did: &Did<Replica>, to: usize) -> usize {
     let appends = did.sent.iter().filter(|(peer, _)| *peer == id(to)).filter_map(|(_, message)| match &message.body {
         Body::Append(Append { entries, .. }) => Some(entries.len()),
@@ -19,14 +19,14 @@ fn chunks_to(did: &Did<Replica>, to: usize) -> usize {
     did.sent.iter().filter(|(peer, message)| *peer == id(to) && matches!(message.body, Body::Chunk(_))).count()
 }
 
-/// A leader whose log begins after what its follower has.
+/// Returns a leader that has compacted entries that its follower still lacks.
 fn with_a_short_log() -> Bench<Replica> {
     let mut bench = leader(Config { backlog: 8000, ..config(2) });
     appended(&mut bench, 2, 1);
     for number in 0..60 {
         put(&mut bench, number, &format!("key-{number}"), &"x".repeat(100));
         for _ in 0..4 {
-            bench.fire(Timer::Snapshot); // its parts, if one is being written
+            bench.fire(Timer::Snapshot); // writes the next chunk if a snapshot is in progress
         }
     }
     assert!(bench.machine.log().base().at.offset > Offset(1));
@@ -34,7 +34,7 @@ fn with_a_short_log() -> Bench<Replica> {
 }
 
 #[test]
-fn a_follower_that_dies_inside_a_whole_copy_gets_another_one_when_it_is_back() {
+fn full_copy_is_abandoned_on_timeout_and_restarted_on_return() {
     let mut bench = with_a_short_log();
     let epoch = epoch(&bench);
     let knows = |whole| Body::Histories {
@@ -59,7 +59,7 @@ fn a_follower_that_dies_inside_a_whole_copy_gets_another_one_when_it_is_back() {
 }
 
 #[test]
-fn what_a_follower_lacks_is_known_in_bytes_although_the_log_begins_after_it() {
+fn follower_lag_in_bytes_is_known_after_compaction() {
     let bench = with_a_short_log();
     let follower = bench.machine.followers(bench.now)[0];
     assert_eq!(follower.entries, bench.machine.log().last().offset.0 - 1);
@@ -68,7 +68,7 @@ fn what_a_follower_lacks_is_known_in_bytes_although_the_log_begins_after_it() {
 }
 
 #[test]
-fn a_slow_follower_is_not_sent_everything_again_and_again() {
+fn resends_to_slow_follower_back_off() {
     let mut bench = leader(config(2));
     appended(&mut bench, 2, 1);
     put(&mut bench, 1, "key", "value");
@@ -76,7 +76,7 @@ fn a_slow_follower_is_not_sent_everything_again_and_again() {
     let mut sent = 0;
     for _ in 0..16 {
         bench.pass(resend);
-        bench.step(says(2, 1, Body::Alive { last: Position::ORIGIN, leader: Some(id(1)) })); // it is there
+        bench.step(says(2, 1, Body::Alive { last: Position::ORIGIN, leader: Some(id(1)) })); // keeps the follower from timing out
         sent += entries_to(&bench.fire(Timer::Resend), 2);
     }
     assert!((2..=6).contains(&sent), "{sent} times in four seconds");
@@ -87,7 +87,7 @@ fn a_slow_follower_is_not_sent_everything_again_and_again() {
 }
 
 #[test]
-fn a_split_vote_costs_less_than_a_whole_time_out_where_time_outs_differ() {
+fn candidate_retries_early_if_election_timeout_is_a_range() {
     let vote = Config { rule: Rule::Vote, ..config(3) };
     let (timeout, fixed) = (vote.election_timeout.clone(), vote.timeout()..=vote.timeout());
     let spread = *timeout.end() - *timeout.start();
@@ -101,7 +101,7 @@ fn a_split_vote_costs_less_than_a_whole_time_out_where_time_outs_differ() {
 }
 
 #[test]
-fn an_acknowledgement_follows_the_leaders_own_record_and_those_of_its_mode() {
+fn write_is_acknowledged_after_required_copies_are_durable() {
     let semi_sync = Config { replication: Replication::SemiSync, ..config(3) };
     let mut bench = leader(semi_sync);
     for follower in [2, 3] {
@@ -117,13 +117,13 @@ fn an_acknowledgement_follows_the_leaders_own_record_and_those_of_its_mode() {
 }
 
 #[test]
-fn a_leader_that_starts_again_has_promised_its_term_to_itself() {
+fn leader_has_voted_for_itself() {
     let bench = leader(config(2));
     assert_eq!(bench.machine.promise(), Promise { term: Term(1), to: Some(id(1)) });
 }
 
 #[test]
-fn a_leader_that_lost_its_data_takes_nobodys_away_when_they_come_back() {
+fn empty_leader_steps_down_when_peer_with_data_returns() {
     let mut empty = Bench::start(Replica::recover(config(3), []).unwrap());
     empty.pass(*empty.machine.config().election_timeout.end());
     empty.fire(Timer::Election);
@@ -136,7 +136,7 @@ fn a_leader_that_lost_its_data_takes_nobodys_away_when_they_come_back() {
 }
 
 #[test]
-fn a_leader_whose_state_no_other_has_leads_no_longer_and_gives_it_to_nobody() {
+fn leader_steps_down_if_majority_agrees_on_another_hash() {
     let verified = |theirs: [u8; 2]| {
         let mut bench = leader(config(3));
         put(&mut bench, 1, "key", "value");
@@ -157,7 +157,7 @@ fn a_leader_whose_state_no_other_has_leads_no_longer_and_gives_it_to_nobody() {
 }
 
 #[test]
-fn a_node_whose_state_differs_keeps_nobody_from_leading() {
+fn node_with_wrong_state_reports_empty_log() {
     let mut bench = Bench::start(Replica::recover(config(2), []).unwrap());
     bench.machine.differs = true;
     bench.pass(Duration::from_secs(2));
@@ -166,7 +166,7 @@ fn a_node_whose_state_differs_keeps_nobody_from_leading() {
 }
 
 #[test]
-fn a_leader_that_is_to_hand_over_takes_writes_until_somebody_has_nearly_everything() {
+fn transfer_pauses_writes_once_successor_is_almost_caught_up() {
     let mut bench = leader(config(2));
     let step_down = |to| {
         Input::Requested(Command::Ask { id: RequestId(9), ask: Ask::StepDown { to }, timeout: Duration::from_secs(60) })
@@ -194,7 +194,7 @@ fn a_leader_that_is_to_hand_over_takes_writes_until_somebody_has_nearly_everythi
     assert!(matches!(&dead[..], [Event::Answered { answer: Err(RequestError::Unheard(_)), .. }]), "{dead:?}");
 }
 
-/// On a busy machine, both followers led in the same term.
+/// If two followers received `TakeOver`, both could become leaders of the same term.
 #[test]
 fn stopping_leader_asks_only_one_successor() {
     let mut bench = leader(config(3));
@@ -212,7 +212,7 @@ fn stopping_leader_asks_only_one_successor() {
 }
 
 #[test]
-fn backlog_limits_the_memory_of_small_entries_too() {
+fn backlog_limit_counts_memory_overhead_of_small_entries() {
     let mut bench = leader(Config { backlog: 40_000, ..config(2) });
     for number in 0..1000 {
         put(&mut bench, number, "key", "x");
@@ -228,7 +228,7 @@ fn backlog_limits_the_memory_of_small_entries_too() {
 }
 
 #[test]
-fn a_copy_is_not_followed_by_another_one_because_the_log_grew_meanwhile() {
+fn log_is_kept_until_follower_catches_up_after_full_copy() {
     let mut bench = with_a_short_log();
     let (epoch, backlog) = (epoch(&bench), bench.machine.config().backlog);
     let (histories, first) = (vec![(epoch, Offset(1))], Offset(1));
@@ -263,9 +263,9 @@ fn a_copy_is_not_followed_by_another_one_because_the_log_grew_meanwhile() {
     assert!(bench.machine.log().kept_bytes() < 2 * backlog, "it has everything: nothing is kept for it");
 }
 
-/// The writes waited for the follower, and the copy for it was given up because of these writes.
+/// In `sync` mode, the writes wait for the follower. If their size made the leader abandon the copy, they would never be committed.
 #[test]
-fn copy_goes_on_while_writes_wait_for_its_follower() {
+fn full_copy_continues_while_writes_wait_for_the_follower() {
     let mut bench = leader(Config { backlog: 8000, replication: Replication::Sync, min_replicas: 1, ..config(2) });
     for number in 0..200 {
         put(&mut bench, number, "key", &"x".repeat(100));
@@ -283,7 +283,7 @@ fn copy_goes_on_while_writes_wait_for_its_follower() {
 }
 
 #[test]
-fn a_copy_that_comes_in_more_slowly_than_the_log_grows_is_given_up() {
+fn full_copy_is_abandoned_if_log_grows_too_large() {
     let mut bench = with_a_short_log();
     let (epoch, first) = (epoch(&bench), Offset(1));
     let asks = |bench: &Bench<Replica>| {

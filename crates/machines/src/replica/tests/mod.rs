@@ -1,4 +1,4 @@
-//! The machine by hand.
+//! Unit tests that drive one replica with scripted inputs.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "a test looks for one thing among many")]
 
@@ -23,7 +23,7 @@ fn id(number: usize) -> NodeId {
     NodeId::numbered(number)
 }
 
-/// Node 1 of so many, without votes.
+/// Returns the configuration of node 1 in a cluster of size `nodes`, with the default rule (no votes).
 fn config(nodes: usize) -> Config {
     Config::new(id(1), 7, (2..=nodes).map(id))
 }
@@ -32,7 +32,7 @@ fn says(from: usize, term: u64, body: Body) -> Input<Replica> {
     Input::Received { from: id(from), message: Message { term: super::Term(term), body } }
 }
 
-/// Node 1, which leads: its peers have told that they have nothing.
+/// Returns node 1 as the leader. All its peers have reported empty logs.
 fn leader(config: Config) -> Bench<Replica> {
     let peers: Vec<_> = config.peers.iter().copied().collect();
     let rule = config.rule;
@@ -50,12 +50,12 @@ fn leader(config: Config) -> Bench<Replica> {
     bench
 }
 
-/// The leadership of a bench's leader.
+/// Returns the current epoch of the leader.
 fn epoch(bench: &Bench<Replica>) -> Epoch {
     bench.machine.log().last().epoch
 }
 
-/// The leader is asked to set a key, and appends that.
+/// Sends a write request to the leader, and flushes the write to the log.
 fn put(bench: &mut Bench<Replica>, number: u64, key: &str, value: &str) -> Did<Replica> {
     let (key, value) = (Bytes::from(key.to_owned()), Bytes::from(value.to_owned()));
     let request = SessionRequest::once(Operation::Set { key, value, condition: None }).encode();
@@ -68,7 +68,7 @@ fn put(bench: &mut Bench<Replica>, number: u64, key: &str, value: &str) -> Did<R
     bench.fire(super::Timer::Flush)
 }
 
-/// A follower has everything up to there.
+/// Delivers an acknowledgement of all entries up to `offset` from the follower `from`.
 fn appended(bench: &mut Bench<Replica>, from: usize, offset: u64) -> Did<Replica> {
     let epoch = epoch(bench);
     let sent = bench.now;

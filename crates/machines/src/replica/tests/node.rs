@@ -1,4 +1,4 @@
-//! A node by hand: a follower that hears what a leader says, a leader that hears what followers answer, and what is on the disk.
+//! Test helper that feeds messages to one replica and collects the records that it persists.
 
 use bytes::Bytes;
 
@@ -28,7 +28,7 @@ pub(super) fn request(key: &'static str, value: Bytes) -> EncodedRequest {
     SessionRequest::once(Operation::Set { key: key.into(), value, condition: None }).encode()
 }
 
-/// A leadership begins at offset 1; all other entries are writes of `key`, with their offsets for values.
+/// Returns entries for `offsets`. Offset 1 is a `Begin` entry, and each other entry sets `key` to the entry's offset.
 pub(super) fn entries(term: u64, offsets: std::ops::RangeInclusive<u64>, key: &'static str) -> Vec<Entry> {
     let payload = |offset: u64| match offset {
         1 => Payload::Begin,
@@ -37,12 +37,12 @@ pub(super) fn entries(term: u64, offsets: std::ops::RangeInclusive<u64>, key: &'
     offsets.map(|offset| Entry { position: at(term, offset), payload: payload(offset) }).collect()
 }
 
-/// One of three nodes.
+/// Returns the configuration of node `id` in a cluster of three nodes.
 pub(super) fn config(id: usize) -> Config {
     Config::new(n(id), 0, (1..=3).filter(|other| *other != id).map(n))
 }
 
-/// A node, and all that it has made durable.
+/// A replica under test, with all records that it has persisted.
 pub(super) struct Node {
     pub(super) bench: Bench<Replica>,
     pub(super) records: Vec<Record>,
@@ -82,7 +82,7 @@ impl Node {
         self.fire(Timer::Flush)
     }
 
-    /// Entries of leader `from`, after `prev`; everything up to `commit` is acknowledged.
+    /// Delivers an append from the leader `from`. The append has the epoch of its last entry.
     pub(super) fn append(&mut self, from: usize, prev: Position, entries: Vec<Entry>, commit: u64) -> Did<Replica> {
         let last = entries.last().map_or(prev, |entry| entry.position);
         self.append_of(from, last.epoch, prev, entries, commit)
@@ -102,18 +102,18 @@ impl Node {
         self.hear(from, epoch.term.0, Body::Append(append))
     }
 
-    /// The follower `from` has what this leader has said by now, and its log up to `matched` on the disk.
+    /// Delivers an up-to-date acknowledgement of all entries up to `matched` from the follower `from`.
     pub(super) fn appended(&mut self, from: usize, matched: u64) -> Did<Replica> {
         self.appended_late(from, matched, self.bench.now)
     }
 
-    /// The same of what the leader said at `sent`.
+    /// Like `appended`, but acknowledges a message that the leader sent at the time `sent`.
     pub(super) fn appended_late(&mut self, from: usize, matched: u64, sent: Time) -> Did<Replica> {
         let Some((epoch, _)) = self.machine().log().histories().last().copied() else { panic!("it leads") };
         self.hear(from, epoch.term.0, Body::Appended { epoch, sent, matched: Offset(matched) })
     }
 
-    /// A part of the state of leader 1 of term 1, whose log ends at `last`.
+    /// Delivers one chunk of a full copy from node 1, which leads term 1 and whose log ends at `last`.
     pub(super) fn chunk(&mut self, base: Position, last: u64, number: u64, data: Bytes, done: bool) -> Did<Replica> {
         let base = Base { at: base, bytes: 0, histories: vec![(epoch(1), Offset(1))], ..Base::default() };
         let chunk = Chunk {
@@ -129,7 +129,7 @@ impl Node {
         self.hear(1, 1, Body::Chunk(chunk))
     }
 
-    /// All parts of a state in which `key` has this value but the first, and the end.
+    /// Delivers all chunks except the first of a full copy in which `key` has `value`.
     pub(super) fn rest_of_copy(
         &mut self,
         base: Position,
@@ -155,7 +155,7 @@ impl Node {
     }
 }
 
-/// The parts of a state in which `key` has this value.
+/// Returns the chunks of a state in which `key` has `value`.
 pub(super) fn parts(key: &'static str, value: &'static str) -> Vec<Bytes> {
     let mut state = State::default();
     let request = SessionRequest::decode(request(key, value.into()).into_bytes()).unwrap();
@@ -164,14 +164,14 @@ pub(super) fn parts(key: &'static str, value: &'static str) -> Vec<Bytes> {
     std::iter::from_fn(|| state.next_chunk(view)).collect()
 }
 
-/// Node 1, which leads the others, whose terms are heard.
+/// Returns node 1 as the leader of three nodes.
 pub(super) fn leader(config: Config) -> Node {
     let mut node = Node::new(config);
     for other in [2, 3] {
         node.hear(other, 0, Body::Alive { last: Position::ORIGIN, leader: None });
     }
     if node.machine().leader().is_none() {
-        // With votes, others are asked first.
+        // With `Rule::Vote`, the node first needs a pre-vote grant and a vote.
         node.hear(2, 0, Body::Willing);
         node.hear(2, 1, Body::Promise);
     }

@@ -1,4 +1,4 @@
-//! Rules as sentences.
+//! One test for each rule of the replication protocol.
 
 use super::node::{Node, answers, at, config, entries, leader, n, parts, request, sent_to};
 use crate::kv::command::{Operation, SessionRequest};
@@ -13,7 +13,7 @@ fn votes() -> Config {
 }
 
 #[test]
-fn a_term_is_promised_once_and_a_restart_does_not_forget_to_whom() {
+fn node_votes_once_per_term_even_after_restart() {
     let mut node = Node::new(Config { id: n(2), peers: [n(1), n(3)].into(), ..votes() });
     let claim = || Body::Claim { last: Position::ORIGIN, transfer: false };
     assert_eq!(sent_to(&node.hear(1, 1, claim()), 1).last(), Some(&Body::Promise));
@@ -24,7 +24,7 @@ fn a_term_is_promised_once_and_a_restart_does_not_forget_to_whom() {
 }
 
 #[test]
-fn nobody_promises_a_term_to_who_has_less() {
+fn vote_is_denied_to_candidate_with_shorter_log() {
     let mut node = Node::new(Config { id: n(2), peers: [n(1), n(3)].into(), ..votes() });
     node.append(1, Position::ORIGIN, entries(1, 1..=3, "a"), 3);
     node.bench.pass(node.machine().config().timeout() * 2);
@@ -34,7 +34,7 @@ fn nobody_promises_a_term_to_who_has_less() {
 }
 
 #[test]
-fn a_leader_of_a_lower_term_is_not_followed() {
+fn follower_rejects_leader_with_stale_term() {
     let mut node = Node::new(config(2));
     node.append(3, Position::ORIGIN, entries(2, 1..=2, "a"), 2);
     let did = node.append(1, Position::ORIGIN, entries(1, 1..=2, "b"), 2);
@@ -42,7 +42,7 @@ fn a_leader_of_a_lower_term_is_not_followed() {
 }
 
 #[test]
-fn of_two_leaders_of_one_term_the_preferred_one_stays() {
+fn preferred_leader_ignores_other_leader_of_same_term() {
     let mut node = leader(config(1));
     let term = node.machine().term();
     node.append_of(2, Epoch { term, history: 77 }, Position::ORIGIN, Vec::new(), 0);
@@ -50,7 +50,7 @@ fn of_two_leaders_of_one_term_the_preferred_one_stays() {
 }
 
 #[test]
-fn with_votes_a_leader_that_hears_no_majority_refuses_on_waking() {
+fn paused_leader_without_majority_rejects_write() {
     let mut node = leader(votes());
     node.bench.pass(node.machine().config().timeout() * 2);
     let did = node.ask(1, Ask::Write { request: request("a", "late".into()), term: None });
@@ -58,7 +58,7 @@ fn with_votes_a_leader_that_hears_no_majority_refuses_on_waking() {
 }
 
 #[test]
-fn a_read_that_waited_for_a_write_knows_its_lag() {
+fn read_that_waited_for_an_offset_reports_current_lag() {
     let mut node = Node::new(config(2));
     node.ask(1, Ask::Read { key: "a".into(), after: Some(Offset(2)) });
     let did = node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
@@ -67,7 +67,7 @@ fn a_read_that_waited_for_a_write_knows_its_lag() {
 }
 
 #[test]
-fn who_is_behind_a_peer_that_it_hears_does_not_lead() {
+fn node_behind_a_live_peer_does_not_become_leader() {
     let mut node = Node::new(config(1));
     node.hear(2, 1, Body::Alive { last: at(1, 3), leader: None });
     node.fire(Timer::Election);
@@ -78,7 +78,7 @@ fn who_is_behind_a_peer_that_it_hears_does_not_lead() {
 }
 
 #[test]
-fn answers_that_a_leader_reads_on_waking_do_not_make_it_lead() {
+fn stale_acks_after_pause_do_not_confirm_leadership() {
     let mut node = leader(votes());
     assert!(
         !node.machine().leads(node.bench.now),
@@ -91,7 +91,7 @@ fn answers_that_a_leader_reads_on_waking_do_not_make_it_lead() {
     assert!(node.machine().leads(node.bench.now));
     node.bench.pass(node.machine().config().timeout());
     for other in [2, 3] {
-        node.appended_late(other, 1, asked); // they lay in its socket while it was paused
+        node.appended_late(other, 1, asked); // these responses waited in the socket while the leader was paused
     }
     assert!(!node.machine().leads(node.bench.now));
     let did = node.ask(1, Ask::Write { request: request("a", "1".into()), term: None });
@@ -99,7 +99,7 @@ fn answers_that_a_leader_reads_on_waking_do_not_make_it_lead() {
 }
 
 #[test]
-fn a_follower_says_what_it_has_heard_of_its_leader() {
+fn follower_echoes_send_time_of_leader() {
     let mut node = Node::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     node.bench.pass(node.machine().config().heartbeat);
@@ -114,7 +114,7 @@ fn a_follower_says_what_it_has_heard_of_its_leader() {
 }
 
 #[test]
-fn a_write_that_has_not_its_copies_is_seen_by_nobody_also_when_its_client_has_given_up() {
+fn timed_out_write_is_invisible_until_it_has_enough_copies() {
     let mut node = leader(votes());
     node.write(1, "a", "unseen".into());
     node.bench.pass(std::time::Duration::from_secs(6));
@@ -130,7 +130,7 @@ fn a_write_that_has_not_its_copies_is_seen_by_nobody_also_when_its_client_has_gi
 }
 
 #[test]
-fn in_sync_mode_nothing_is_acknowledged_without_a_node_before_the_smaller_set_is_durable() {
+fn sync_write_waits_until_smaller_in_sync_set_is_durable() {
     let mut node = leader(Config { replication: Replication::Sync, ..config(1) });
     for other in [2, 3] {
         node.appended(other, 2);
@@ -151,7 +151,7 @@ fn in_sync_mode_nothing_is_acknowledged_without_a_node_before_the_smaller_set_is
 }
 
 #[test]
-fn a_delete_goes_to_the_followers() {
+fn delete_is_replicated_to_followers() {
     let mut node = leader(config(1));
     for other in [2, 3] {
         node.appended(other, 1);
@@ -168,7 +168,7 @@ fn a_delete_goes_to_the_followers() {
 }
 
 #[test]
-fn the_old_state_stays_until_the_new_one_is_whole() {
+fn follower_keeps_old_state_until_full_copy_is_complete() {
     let mut follower = Node::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     follower.chunk(at(1, 5), 5, 0, parts("b", "5").remove(0), false);
@@ -178,7 +178,7 @@ fn the_old_state_stays_until_the_new_one_is_whole() {
 }
 
 #[test]
-fn an_answer_to_the_leader_comes_after_the_record() {
+fn follower_persists_entries_before_acknowledging() {
     let mut follower = Node::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=1, "a"), 1);
     let did = follower.append(1, at(1, 1), entries(1, 2..=2, "a"), 1);
@@ -187,7 +187,7 @@ fn an_answer_to_the_leader_comes_after_the_record() {
 }
 
 #[test]
-fn a_node_that_has_just_started_and_is_to_lead_listens_first() {
+fn promotion_right_after_start_waits_for_peers() {
     let mut node = Node::new(config(3));
     assert!(answers(&node.ask(1, Ask::Promote { force: false })).is_empty(), "it has heard nobody");
     node.hear(2, 1, Body::Alive { last: at(1, 3), leader: None });
@@ -202,7 +202,7 @@ fn a_node_that_has_just_started_and_is_to_lead_listens_first() {
 }
 
 #[test]
-fn in_sync_without_votes_nobody_leads_who_hears_too_few_to_hear_one_of_the_in_sync_set() {
+fn sync_leader_without_votes_must_reach_an_in_sync_node() {
     let sync = || Config { replication: Replication::Sync, ..config(3) };
     let in_sync = || {
         let set = Entry { position: at(1, 1), payload: Payload::InSync([n(1), n(2), n(3)].into()) };
@@ -216,22 +216,22 @@ fn in_sync_without_votes_nobody_leads_who_hears_too_few_to_hear_one_of_the_in_sy
             node.hear(2, 1, Body::Alive { last: Position::ORIGIN, leader: None });
         }
         node.fire(Timer::Election);
-        // The set may have shrunk to the other two, which have acknowledged more since.
+        // An isolated node must not lead: the in-sync set may have shrunk to the other two nodes, which may have newer writes.
         assert_eq!(node.machine().role() == RoleName::Leader, leads, "{min_replicas} {hears}");
     }
 }
 
 #[test]
-fn who_follows_another_leader_keeps_what_it_has_not_heard_to_be_acknowledged() {
+fn follower_keeps_uncommitted_entries_when_leader_changes() {
     let mut node = Node::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=3, "a"), 1);
     node.append_of(3, Epoch { term: Term(2), history: 2 }, at(1, 3), Vec::new(), 1);
     assert_eq!((node.machine().leader(), node.machine().log().last()), (Some(n(3)), at(1, 3)));
 }
 
-/// Node 2 has lost writes and promises for which it was needed in the majority.
+/// Node 2 has lost its disk. An earlier majority may have depended on its votes and on its copies of writes.
 #[test]
-fn node_that_lost_its_disk_votes_again_when_it_has_what_all_others_have() {
+fn node_with_lost_disk_votes_only_after_catching_up() {
     let config = Config { rule: Rule::Vote, replication: Replication::SemiSync, ..config(2) };
     let machine = Replica::recover(config, []).unwrap().without_memory();
     let mut node = Node { bench: Bench::start(machine), records: Vec::new() };
