@@ -1,4 +1,4 @@
-//! What a node is told once, and which of it cannot work.
+//! Configuration of a node, and its validation.
 
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
@@ -11,52 +11,41 @@ use super::types::{Id, Rule};
 use crate::defaults::{BULLY_GRACE, BULLY_HEARTBEAT, BULLY_TIMEOUT};
 use crate::mutant;
 
-/// What a node is told once, at its start. The times, the rule and the modes are the same on every node.
+/// Configuration of a node. All fields except `id` and `peers` must be the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// This node.
     pub id: Id,
-    /// All other nodes, living or not.
+    /// All other nodes, including those that are down.
     pub peers: BTreeSet<Id>,
-    /// Which id is the better one.
     pub rule: Rule,
-    /// A leader needs a majority of durable promises, and goes on only while a majority hears it.
+    /// Enables quorum mode: a leader needs durable votes from a majority, and steps down if it loses contact with the majority.
     pub quorum: bool,
-    /// A better node that comes back does not take over.
+    /// If true, a returning node with a better id does not take over from the current leader.
     pub sticky: bool,
-    /// How often a node says that it is there.
+    /// Interval between heartbeats.
     pub heartbeat: Duration,
-    /// Who is silent for so long is taken for dead.
+    /// Time without a message after which a peer counts as down.
     pub timeout: Duration,
-    /// How long a leader's command may take to end.
+    /// Time that the leader's command may take to exit.
     pub grace: Duration,
 }
 
-/// A configuration that cannot work.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum ConfigError {
-    /// Two nodes with one number are one too many.
     #[error("node {0} lists itself as a peer: give every node its own ID")]
     OwnPeer(Id),
-    /// A node that never speaks is dead to all others.
+    /// Without heartbeats, the peers would consider this node dead.
     #[error("the heartbeat must be longer than zero, such as 500ms")]
     NoHeartbeat,
-    /// A leader that is cut off could not end its command before another one leads.
+    /// A partitioned leader could not stop its command before another node becomes the leader.
     #[error(
         "the heartbeat ({heartbeat:?}) and the grace ({grace:?}) together must be shorter than the timeout ({timeout:?}): raise \
          --timeout, or lower --heartbeat or --grace"
     )]
-    TimeoutTooShort {
-        /// The heartbeat.
-        heartbeat: Duration,
-        /// The grace.
-        grace: Duration,
-        /// The time-out.
-        timeout: Duration,
-    },
+    TimeoutTooShort { heartbeat: Duration, grace: Duration, timeout: Duration },
 }
 
-/// A configuration never changes: to a model checker, the id stands for it.
+/// Hashes only the id. This is enough for a model checker, because the configuration of a node never changes.
 impl Hash for Config {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.id.hash(hasher);
@@ -64,7 +53,7 @@ impl Hash for Config {
 }
 
 impl Config {
-    /// The classic algorithm with the usual times.
+    /// Creates a configuration for classic mode with the default timeouts.
     pub fn new(id: Id, peers: impl IntoIterator<Item = Id>) -> Self {
         Self {
             id,
@@ -78,10 +67,10 @@ impl Config {
         }
     }
 
-    /// Refuses what cannot work: see [`Config::lease`] for the reason of `heartbeat + grace < timeout`.
+    /// Checks that the settings are consistent. [`Config::lease`] explains why `heartbeat + grace < timeout` is required.
     ///
     /// # Errors
-    /// Says which setting is wrong and how to mend it.
+    /// The error names the wrong setting and how to correct it.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let Self { heartbeat, grace, timeout, .. } = *self;
         if self.peers.contains(&self.id) {
@@ -96,20 +85,23 @@ impl Config {
         Ok(())
     }
 
-    /// How long a leader may lead after it has said something that a majority has answered: `timeout - grace`. Then it steps
-    /// down, and `grace` later its command is over: `timeout` after it spoke. Whoever has heard it promises nobody another
-    /// term until [`Config::silence`] after that, which is longer. It is renewed every `heartbeat`, and must be longer.
+    /// Returns the length of the leader's lease, `timeout - grace`.
+    ///
+    /// The lease starts when the leader sends a message that a majority then acknowledges. When the lease ends, the leader steps down, and
+    /// its command exits within `grace`. The followers vote for no other node during [`Config::silence`], which is longer than the lease
+    /// and the grace together. Heartbeats renew the lease, so the lease must be longer than `heartbeat`.
     pub fn lease(&self) -> Duration {
         if mutant!("bully_lease_without_grace") { self.timeout } else { self.timeout - self.grace }
     }
 
-    /// How long a follower waits for its leader. The least is a tenth more than the time-out: for clocks of different speed,
-    /// and for the moment that killing a process takes. The spread keeps followers from standing all at once.
+    /// Returns the range of the election timeout, which is how long a follower waits for its leader. The minimum is a tenth above
+    /// `timeout`, to allow for clock drift and for the time to kill a process. The random spread keeps followers from starting elections at
+    /// the same time.
     pub fn silence(&self) -> RangeInclusive<Duration> {
         self.timeout + self.margin()..=self.timeout + self.timeout / 4
     }
 
-    /// How much longer others wait than they need to, if all clocks are right.
+    /// Returns the safety margin that is added to timeouts to allow for clock drift.
     pub fn margin(&self) -> Duration {
         self.timeout / 10
     }

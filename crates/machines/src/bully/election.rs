@@ -1,4 +1,4 @@
-//! Elections: from silence to a leader (the paper's procedures Recovery, Timeout and Election).
+//! Leader election (the paper's procedures Recovery, Timeout and Election).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,8 +11,10 @@ use crate::mutant;
 use crate::protocol::{Effects, Time};
 
 impl Bully {
-    /// Recovery: a node that starts calls an election, but listens first: for one heartbeat, so that it knows the terms of
-    /// the others; for a whole silence if it would not take over, or if somebody may rely on what it promised before.
+    /// Starts the node and schedules its first election (the paper's procedure Recovery).
+    ///
+    /// The node first waits one heartbeat interval to learn the terms of its peers. It waits a full election timeout instead if `sticky` is
+    /// set, or if a leader may depend on a vote from before the restart.
     pub(super) fn start(&mut self, now: Time, out: &mut Effects<Self>) {
         let is_relied_on = self.config.quorum && self.promise.is_some();
         if is_relied_on && !mutant!("bully_promises_right_after_a_restart") {
@@ -30,7 +32,7 @@ impl Bully {
         out.set_timer(Timer::Silence, listens);
     }
 
-    /// What was awaited has not come.
+    /// Handles the timeout of the current role.
     pub(super) fn on_silence(&mut self, now: Time, out: &mut Effects<Self>) {
         match &mut self.role {
             Role::Follower { reason, .. } => {
@@ -38,7 +40,7 @@ impl Bully {
                 self.stand_soon(now, reason, out);
             }
             Role::Candidate { asked, .. } if !asked.is_empty() => {
-                asked.clear(); // who does not answer in time is down (assumption 8)
+                asked.clear(); // peers that did not respond in time count as down (the paper's assumption 8)
                 self.proceed(now, out);
                 if let Role::Candidate { reason, .. } = self.role {
                     self.stand(now, reason, out);
@@ -54,13 +56,13 @@ impl Bully {
         }
     }
 
-    /// Waits for a leader without knowing one.
+    /// Becomes a follower without a leader, and restarts the election timer.
     pub(super) fn wait(&mut self, reason: Reason, out: &mut Effects<Self>) {
         self.role = Role::Follower { leader: None, reason };
         out.set_timer(Timer::Silence, self.config.silence());
     }
 
-    /// There is no leader: stands, as soon as it may.
+    /// Starts an election at once if that is allowed. Otherwise sets the timer for the earliest allowed time.
     pub(super) fn stand_soon(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         if self.may_stand(now) {
             return self.stand(now, reason, out);
@@ -70,8 +72,8 @@ impl Bully {
         out.set_timer(Timer::Silence, rest..=rest + self.config.margin());
     }
 
-    /// Election, first part: asks all that are better whether they are there. Those that were silent for a time-out are not
-    /// waited for. With a quorum the worse ones are asked, too, whether they would promise.
+    /// Sends `Election` to all peers with a better id (first part of the paper's procedure Election). The node does not wait for peers that
+    /// have already timed out. In quorum mode, the message also goes to all other peers as a pre-vote.
     pub(super) fn stand(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         if !matches!(self.role, Role::Candidate { .. } | Role::Claimant { .. }) {
             self.counters.elections += 1;
@@ -94,7 +96,7 @@ impl Bully {
         self.proceed(now, out);
     }
 
-    /// Somebody holds an election. Who is better answers, and stands itself.
+    /// Handles a peer's `Election`. If this node has the better id, it responds with `Answer` and starts its own election.
     pub(super) fn on_election(&mut self, now: Time, from: Id, out: &mut Effects<Self>) {
         let mine = !self.is_better(from);
         match self.role {
@@ -108,13 +110,13 @@ impl Bully {
             Role::Follower { .. } | Role::Candidate { .. } | Role::Claimant { .. } if self.is_held(now) => {}
             Role::Follower { leader, .. } if mine && self.may_stand(now) => {
                 self.send(from, Body::Answer, out);
-                // Who has just held an election, and has found somebody better, holds no other one: they would breed.
+                // Start at most one election per timeout. Otherwise each election would trigger more elections on the other nodes.
                 let has_just_stood = self.stood_at.is_some_and(|at| now.since(at) < self.config.timeout);
                 if !has_just_stood && (leader.is_none() || !self.config.sticky) {
                     self.stand(now, Reason::WorseIdAsked, out);
                 }
             }
-            Role::Follower { reason: Reason::Start, .. } if mine => {} // it will stand as soon as it has listened
+            Role::Follower { reason: Reason::Start, .. } if mine => {} // this node starts an election after its initial wait
             Role::Candidate { .. } | Role::Claimant { .. } if mine => self.send(from, Body::Answer, out),
             Role::Follower { .. } | Role::Candidate { .. } | Role::Claimant { .. } => {
                 if mine || self.config.quorum {
@@ -124,11 +126,11 @@ impl Bully {
         }
     }
 
-    /// Returns true if this leader steps down for a better node. With a quorum, the better node may never become the leader, and each
-    /// attempt ends the command. Therefore the pause between two attempts doubles until another node has led.
+    /// Returns true if this leader should step down for a node with a better id. In quorum mode, that node may never win, and each attempt
+    /// stops the leader's command. Therefore the backoff between attempts doubles until another node has become the leader.
     fn makes_way(&mut self, now: Time) -> bool {
         let pause = match self.made_way {
-            _ if !self.config.quorum => return true, // the better node leads in any case
+            _ if !self.config.quorum => return true, // in classic mode, the better node becomes the leader anyway
             Some((at, pause)) if now.since(at) < pause => return false,
             Some((_, pause)) => Duration::min(2 * pause, MAX_LEADERSHIP_PAUSE),
             None => 2 * self.config.timeout,
@@ -137,14 +139,13 @@ impl Bully {
         true
     }
 
-    /// Somebody better is there: leaves it to him, and calls another election if nothing comes of it.
+    /// Leaves the election to the peer with the better id. This node starts a new election if no leader appears in time.
     pub(super) fn on_answer(&mut self, from: Id, out: &mut Effects<Self>) {
         if matches!(self.role, Role::Candidate { .. }) && self.is_better(from) {
             self.wait(Reason::NoCoordinator, out);
         }
     }
 
-    /// Somebody is no obstacle.
     pub(super) fn on_willing(&mut self, now: Time, from: Id, out: &mut Effects<Self>) {
         if let Role::Candidate { asked, willing, .. } = &mut self.role {
             asked.remove(&from);
@@ -153,7 +154,8 @@ impl Bully {
         }
     }
 
-    /// Election, second part, once nobody better is left.
+    /// Continues the election once no response from a better peer is pending. In classic mode, this node becomes the leader. In quorum
+    /// mode, it requests votes if a majority has granted the pre-vote.
     fn proceed(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Candidate { reason, asked, willing } = &self.role else { return };
         let reason = *reason;
@@ -165,7 +167,7 @@ impl Bully {
         }
     }
 
-    /// Asks everybody for a promise of the next term, itself first.
+    /// Starts the next term, votes for this node, and sends a vote request to all peers.
     fn claim(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         self.make_promise(Promise { term: self.seen.next(), to: self.config.id }, out);
         self.role = Role::Claimant { reason, promised: BTreeMap::new() };
@@ -174,12 +176,12 @@ impl Bully {
         self.count_promises(now, out);
     }
 
-    /// Promises each term once, and none while somebody may rely on an earlier promise.
+    /// Handles a vote request. Grants at most one vote per term, and no vote while a leader's lease may depend on this node.
     pub(super) fn on_claim(&mut self, now: Time, from: Id, term: Term, sent: Time, out: &mut Effects<Self>) {
         let promise = Promise { term, to: from };
         let is_new = term > self.term() || (mutant!("bully_two_promises_a_term") && term == self.term());
         let is_busy = matches!(self.role, Role::Leader { .. } | Role::Leaving { .. }) || self.is_held(now);
-        // The first answer may be lost: say it again, relied on from now. Who has a leader by now need not.
+        // Repeat the vote for the same candidate, because the first response may be lost. This is unnecessary once a leader is known.
         let is_again = self.promise == Some(promise) && self.leader().is_none();
         if !is_again && (is_busy || !is_new) {
             return;
@@ -192,7 +194,7 @@ impl Bully {
         self.send(from, Body::Promise { sent }, out);
     }
 
-    /// A promise of the term that this node claims.
+    /// Counts a vote if it is for this candidate's current term.
     pub(super) fn on_promise(&mut self, now: Time, from: Id, term: Term, sent: Time, out: &mut Effects<Self>) {
         let is_claimed = term == self.term();
         if let Role::Claimant { promised, .. } = &mut self.role
@@ -207,14 +209,14 @@ impl Bully {
         let Role::Claimant { reason, promised } = &self.role else { return };
         let (reason, promised) = (*reason, promised.clone());
         let is_majority = self.is_majority(promised.len()) || mutant!("bully_leads_without_majority");
-        // What was promised too long ago may be promised to another one by now.
+        // Votes expire with the lease, because the voters may then vote for another node in a later term.
         let is_in_time = self.lease_end(&promised).is_none_or(|end| end > now);
         if is_majority && is_in_time {
             self.lead(now, reason, promised, out);
         }
     }
 
-    /// One durable promise a term; what follows waits for the disk.
+    /// Records a vote and writes it to disk. Later effects wait until the vote is durable.
     pub(super) fn make_promise(&mut self, promise: Promise, out: &mut Effects<Self>) {
         self.promise = Some(promise);
         self.seen = self.seen.max(promise.term);

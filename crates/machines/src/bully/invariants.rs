@@ -1,11 +1,11 @@
-//! What must always hold, as plain functions: `check_local` runs at the end of every step, in release builds too; the others
-//! look at a whole cluster, for the simulator and a model checker.
+//! Checks of the invariants. `check_local` runs after every step, also in release builds. The simulator and the model checker use the
+//! checks of a whole cluster.
 
 use super::message::{Promise, RoleName};
 use super::state::{Bully, Role};
 use super::types::{Id, Term};
 
-/// Panics when a single node's state cannot be.
+/// Panics if the state of the node is inconsistent.
 pub(super) fn check_local(node: &Bully) {
     assert!(
         node.term() <= node.seen,
@@ -40,10 +40,11 @@ pub(super) fn check_local(node: &Bully) {
     }
 }
 
-/// At most one leader a term: with a quorum, always; without one, as long as the paper's assumptions 8 and 9 hold.
+/// Checks that no term has two leaders. This always holds in quorum mode. In classic mode, it holds only if no message is lost or late and
+/// no node pauses (the paper's assumptions 8 and 9).
 ///
 /// # Errors
-/// Names the two leaders.
+/// The error names the two leaders.
 pub fn one_leader_a_term<'a>(nodes: impl IntoIterator<Item = &'a Bully>) -> Result<(), String> {
     let leads = |node: &&Bully| node.role() == RoleName::Leader;
     let mut leaders: Vec<(Term, Id)> =

@@ -1,4 +1,4 @@
-//! To lead and to follow: heartbeats, leases, and the end of a leadership.
+//! Heartbeats, leases and role changes (becoming the leader, following, stepping down).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,8 @@ use crate::mutant;
 use crate::protocol::{Effects, Time};
 
 impl Bully {
-    /// Election, last part: tells everybody. In the classic mode a new term begins here; with a quorum it was claimed.
+    /// Makes this node the leader and announces it to all peers. In classic mode, this starts a new term. In quorum mode, the vote request
+    /// has already started the term.
     pub(super) fn lead(&mut self, now: Time, reason: Reason, answered: BTreeMap<Id, Time>, out: &mut Effects<Self>) {
         if !self.config.quorum {
             self.seen = self.seen.next();
@@ -22,7 +23,7 @@ impl Bully {
         self.renew(now, out);
     }
 
-    /// A leader runs out of time when its majority falls silent; without a quorum it never does.
+    /// Sets the timer to the end of the leader's lease, or cancels the timer if no lease is needed.
     fn renew(&self, now: Time, out: &mut Effects<Self>) {
         match self.leads_until() {
             Some(end) => out.set_timer(Timer::Silence, end.since(now)..=end.since(now)),
@@ -30,7 +31,7 @@ impl Bully {
         }
     }
 
-    /// Tells everybody that this node is there, and notes who is not (Check).
+    /// Sends heartbeats to all peers, and marks timed-out peers as down (the paper's procedure Check).
     pub(super) fn beat(&mut self, now: Time, out: &mut Effects<Self>) {
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
         self.tell_all(self.greeting(now), out);
@@ -43,7 +44,7 @@ impl Bully {
         }
     }
 
-    /// What this node says when it has nothing else to say.
+    /// Returns the heartbeat message for the current role.
     pub(super) const fn greeting(&self, now: Time) -> Body {
         match self.role {
             Role::Leader { reason, .. } => Body::Coordinator { sent: now, reason },
@@ -53,7 +54,7 @@ impl Bully {
         }
     }
 
-    /// A peer is there. One that was not is told at once who is here, and the term.
+    /// Records that a message from the peer has arrived. If the peer was down, sends it a heartbeat at once so that it learns the term.
     pub(super) fn hear(&mut self, now: Time, from: Id, out: &mut Effects<Self>) {
         let Some(peer) = self.peers.get_mut(&from) else { return };
         peer.heard = peer.heard.max(now);
@@ -63,9 +64,9 @@ impl Bully {
         }
     }
 
-    /// Somebody holds to a term beyond this leader's. With a quorum he cannot follow any more until there is a new leader.
-    /// In the classic mode the leader takes a term beyond that, unless it has to do with another leader: see
-    /// [`Bully::on_classic_coordinator`].
+    /// Handles a message with a higher term than this leader's. In quorum mode, the leader steps down, because the sender cannot follow it.
+    /// In classic mode, the leader moves to an even higher term, unless the sender is also a leader (see
+    /// [`Bully::on_classic_coordinator`]).
     pub(super) fn on_newer_term(&mut self, now: Time, body: Body, out: &mut Effects<Self>) {
         match self.role {
             Role::Leader { .. } if self.config.quorum => self.step_down(now, Reason::HigherTerm, out),
@@ -80,7 +81,7 @@ impl Bully {
         }
     }
 
-    /// A leader speaks, in the classic mode. `held` is the term that this node held to until now.
+    /// Handles a leader's heartbeat in classic mode. `previous_term` is this node's term before the message arrived.
     pub(super) fn on_classic_coordinator(
         &mut self,
         now: Time,
@@ -92,7 +93,7 @@ impl Bully {
     ) {
         let from_better = self.is_better(from);
         if let Role::Leader { .. } = self.role {
-            // Two leaders have found each other: by the rule, or when nobody is to take over, by the newer term.
+            // Both nodes are leaders. The better id wins. With `sticky`, the higher term wins and the id only breaks a tie.
             let yields = if self.config.sticky { (term, from_better) > (held, false) } else { from_better };
             if !yields && term >= held && !self.config.sticky {
                 return self.lead(now, Reason::HigherTerm, BTreeMap::new(), out);
@@ -114,7 +115,7 @@ impl Bully {
             | Role::Leaving { .. } => term < held,
         };
         if is_older {
-            self.send(from, Body::Alive, out); // which tells him the term
+            self.send(from, Body::Alive, out); // informs the stale leader of the current term
         } else if from_better || self.config.sticky || !self.may_stand(now) {
             self.follow(from, term, reason, out);
         } else if !matches!(self.role, Role::Candidate { .. } | Role::Leaving { .. }) {
@@ -122,8 +123,8 @@ impl Bully {
         }
     }
 
-    /// A leader speaks that has a quorum: it is followed unless this node has promised a later term, and told that others
-    /// will not get a promise for a while. Who is better, and reaches a majority, asks it to make way.
+    /// Handles a leader's heartbeat in quorum mode. Follows the leader and extends its lease, unless this node has voted in a later term.
+    /// If this node has a better id and reaches a majority, it also asks the leader to step down.
     pub(super) fn on_coordinator(
         &mut self,
         now: Time,
@@ -134,13 +135,13 @@ impl Bully {
         out: &mut Effects<Self>,
     ) {
         if term < self.term() && !mutant!("bully_follows_a_lower_term") {
-            return self.send(from, Body::Alive, out); // which tells him the term
+            return self.send(from, Body::Alive, out); // informs the stale leader of the current term
         }
         if !self.unheard.is_empty() {
-            return self.follow(from, term, reason, out); // nobody can rely on it yet
+            return self.follow(from, term, reason, out); // no acknowledgement, because this node may have lost earlier votes
         }
         if term > self.term() {
-            self.make_promise(Promise { term, to: from }, out); // his majority needs no other: a restart knows the term
+            self.make_promise(Promise { term, to: from }, out); // persists the term for a restart; the leader already has its majority
         }
         self.hold(now);
         self.follow(from, term, reason, out);
@@ -151,7 +152,7 @@ impl Bully {
         }
     }
 
-    /// A leader relies on this node from now on.
+    /// Blocks voting for one election timeout, because a leader's lease may depend on this node.
     pub(super) fn hold(&mut self, now: Time) {
         self.held_until = self.held_until.max(now + *self.config.silence().start());
     }
@@ -166,7 +167,7 @@ impl Bully {
         out.set_timer(Timer::Silence, self.config.silence());
     }
 
-    /// A follower has heard what this leader said at `sent`.
+    /// Extends the lease after a follower has acknowledged the heartbeat that was sent at `sent`.
     pub(super) fn on_following(&mut self, now: Time, from: Id, term: Term, sent: Time, out: &mut Effects<Self>) {
         let is_led = term == self.term();
         if let Role::Leader { answered, .. } = &mut self.role
@@ -178,7 +179,7 @@ impl Bully {
         }
     }
 
-    /// Hands over when asked to, and rests for so long at least.
+    /// Steps down at the application's request. The node starts no election for `rest`, and at least until its peers can elect a leader.
     pub(super) fn resign(&mut self, now: Time, reason: Reason, rest: Duration, out: &mut Effects<Self>) {
         if matches!(self.role, Role::Leader { .. }) {
             let others_need = self.config.grace + self.config.timeout + self.config.margin();
@@ -187,8 +188,8 @@ impl Bully {
         }
     }
 
-    /// Leads no longer. It tells the others once its command is over, and until then promises nothing itself. In the
-    /// classic mode somebody else leads already, unless it has resigned.
+    /// Gives up the leadership. The node does not vote until its command has exited, and then notifies its peers. In classic mode, a node
+    /// that another leader has replaced becomes a follower at once.
     pub(super) fn step_down(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         if mutant!("bully_no_step_down") && reason == Reason::LostQuorum {
             return;
@@ -205,7 +206,7 @@ impl Bully {
         }
     }
 
-    /// The command is over: everybody may elect at once.
+    /// Notifies all peers that the leader's command has exited, so that they can start an election at once.
     pub(super) fn on_ended(&mut self, now: Time, out: &mut Effects<Self>) {
         if let Role::Leaving { reason, .. } = self.role {
             self.held_until = now;
@@ -214,7 +215,7 @@ impl Bully {
         }
     }
 
-    /// The leader that this node follows, or the one of the term that it promised, leads no longer.
+    /// Starts an election as soon as allowed, after the leader of the current term has announced that it has stepped down.
     pub(super) fn on_released(&mut self, now: Time, from: Id, term: Term, reason: Reason, out: &mut Effects<Self>) {
         let Role::Follower { leader, .. } = self.role else { return };
         if leader.map_or(term == self.term(), |leader| leader == (from, term)) {

@@ -1,89 +1,86 @@
-//! What nodes say to each other, what they are asked and what they tell.
+//! Messages between nodes, commands from the application, and events for the application.
 
 use std::time::Duration;
 
 use super::types::{Id, Rule, Term};
 use crate::protocol::Time;
 
-/// A message: the sender's term and what it says.
+/// A message between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Message {
-    /// The newest term that the sender holds to; of a leader, the one that it leads.
+    /// The sender's current term.
     pub term: Term,
-    /// The rest.
     pub body: Body,
 }
 
-/// What a message says. ELECTION, ANSWER and COORDINATOR have their names from the textbooks (Coulouris et al.,
-/// *Distributed Systems*, §15.3); the paper has a probe and its answer, and NewCoordinator. CLAIM and PROMISE stand where
-/// the paper has Halt; with a quorum they make its leader safe.
+/// Content of a message. The names ELECTION, ANSWER and COORDINATOR come from the textbooks (Coulouris et al., *Distributed Systems*,
+/// §15.3). The paper has a probe, its response and NewCoordinator instead. In quorum mode, the vote request (CLAIM) and the vote (PROMISE)
+/// replace the paper's Halt, and ensure one leader per term.
 ///
-/// `sent` is the sender's own clock, and comes back as it was: only who sent it first looks at it.
+/// Each `sent` field is a time on the clock of the candidate or leader. Responses return it unchanged, and no other node interprets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
-    /// "Is anybody better alive?" With a quorum everybody is asked, and it also asks a worse leader to make way.
+    /// Asks if a node with a better id is alive. In quorum mode, it goes to all peers as a pre-vote, and asks a leader with a worse id to
+    /// step down.
     Election,
-    /// "Yes, I am: leave it to me."
+    /// Response to `Election` from a node with a better id, which continues the election itself.
     Answer,
-    /// "I do not stand in your way": from a better node that does not want to lead now; with a quorum, from everybody who
-    /// would promise. It binds nobody.
+    /// Pre-vote grant: a non-binding response to `Election`. It comes from a node with a better id that cannot be a candidate at the
+    /// moment. In quorum mode, it also comes from every node that would vote for the candidate.
     Willing,
-    /// "Promise me this term" (quorum).
+    /// Vote request for the term of the message (quorum mode only).
     Claim {
-        /// When it was asked.
+        /// Send time, by the candidate's clock.
         sent: Time,
     },
-    /// "This term is yours, and for one time-out since I heard you I promise nobody another" (quorum).
+    /// Vote: the sender votes for the receiver (quorum mode only). For one timeout after the request, the sender votes for no other node.
     Promise {
-        /// When it was asked.
+        /// Send time of the vote request.
         sent: Time,
     },
-    /// "I lead this term": at its beginning, and as the leader's heartbeat.
+    /// Announces that the sender is the leader of the term. The leader repeats this message as its heartbeat.
     Coordinator {
-        /// When it was said.
+        /// Send time, by the leader's clock.
         sent: Time,
-        /// Why it stood for election.
+        /// Reason why the leader started its election.
         reason: Reason,
     },
-    /// "You lead me, and for one time-out since I heard you I promise nobody another term" (quorum).
+    /// Acknowledges the leader's heartbeat (quorum mode only). The sender votes for no other node for one timeout after it received the
+    /// heartbeat.
     Following {
-        /// When the leader said what is answered.
+        /// Send time of the acknowledged heartbeat.
         sent: Time,
     },
-    /// "I am here", from whoever does not lead.
+    /// Heartbeat of a node that is not the leader.
     Alive,
-    /// "I lead no longer, and nothing runs here that should not: elect at once."
-    Released {
-        /// Why.
-        reason: Reason,
-    },
+    /// Announces that the leader has stepped down and its command has exited, so the peers can start an election at once.
+    Released { reason: Reason },
 }
 
-/// Why something happened.
+/// Reason for an election or for a leader to step down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reason {
-    /// The node has just started, and hears no leader.
+    /// The node has just started and has found no leader.
     Start,
-    /// The leader was silent for a time-out.
+    /// No heartbeat arrived from the leader within the timeout.
     HeartbeatTimeout,
-    /// A node that is better by the rule has come.
+    /// A node with a better id than the leader has joined.
     BetterIdStarted,
-    /// A node that is worse by the rule holds an election.
+    /// A node with a worse id has started an election.
     WorseIdAsked,
-    /// A better node has answered, and did not become leader in time.
+    /// A node with a better id responded, but did not become the leader in time.
     NoCoordinator,
-    /// The leader was asked to resign.
+    /// The application told the leader to resign.
     Resigned,
-    /// The leader was not heard by a majority.
+    /// The leader's lease expired because no majority acknowledged its heartbeats.
     LostQuorum,
-    /// Somebody holds to a term beyond the leader's.
+    /// A peer has a higher term than the leader.
     HigherTerm,
-    /// What runs while the leader leads was ended by its guard, or cannot be started there.
+    /// The leader's command was stopped by its guard, or could not be started.
     CommandLost,
 }
 
 impl Reason {
-    /// Every reason.
     pub const ALL: [Self; 9] = [
         Self::Start,
         Self::HeartbeatTimeout,
@@ -96,7 +93,7 @@ impl Reason {
         Self::CommandLost,
     ];
 
-    /// Its name in events: better is higher, or lower, by the rule.
+    /// Returns the name that is used in events. `rule` decides whether a better id is called "higher" or "lower".
     pub const fn name(self, rule: Rule) -> &'static str {
         match (self, rule) {
             (Self::Start, _) => "start",
@@ -114,94 +111,77 @@ impl Reason {
     }
 }
 
-/// What must survive a crash (quorum only): the latest promise. Recovery is a fold: the highest term holds.
+/// Vote: the only record that a node stores on disk (quorum mode only). Recovery keeps the vote with the highest term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Promise {
-    /// The term promised.
     pub term: Term,
-    /// To whom; none other gets it.
+    /// The only node that gets this node's vote in `term`.
     pub to: Id,
 }
 
-/// What the local application asks.
+/// Input from the local application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Let another node lead, and do not stand for one time-out. A node that does not lead has nothing to resign.
+    /// Makes the leader step down and start no election for at least one timeout. Other nodes ignore this command.
     Resign,
-    /// What is to run while this node leads was lost, or does not start: let another node lead, and do not stand for so long,
-    /// nor for one time-out.
+    /// Reports that the leader's command was stopped or failed to start. The leader steps down.
     Lose {
-        /// How long it rests.
+        /// Time during which the node starts no election. The node always waits at least one timeout.
         rest: Duration,
     },
-    /// What ran because this node led is over, every process of it: nobody needs to wait out its grace.
+    /// Reports that all processes of the leader's command have exited, so the next election need not wait for the grace period.
     Ended,
 }
 
-/// What the local application is told.
+/// Report of the node to the local application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// This node begins an election. Repetitions of one that comes to nothing are not told.
-    Election {
-        /// Why.
-        reason: Reason,
-    },
-    /// There is a leader, this node or another one.
+    /// This node has started an election. Retries of a failed election are not reported.
+    Election { reason: Reason },
+    /// This node or a peer has become the leader.
     Leader {
-        /// Who.
         leader: Id,
-        /// The term that it leads: the fencing token.
+        /// The leader's term, which is also its fencing token.
         term: Term,
-        /// Why it stood for election.
+        /// Reason why the leader started its election.
         reason: Reason,
     },
-    /// This node leads no longer: what runs because it led must be over within the grace.
+    /// This node has stepped down. The application must stop the leader's command within the grace period.
     StepDown {
-        /// The term that it led.
+        /// The term in which this node was the leader.
         term: Term,
-        /// Why.
         reason: Reason,
     },
-    /// Nothing was heard of a peer for a time-out.
-    PeerDown {
-        /// Which.
-        peer: Id,
-    },
-    /// A peer is heard, for the first time or again.
-    PeerUp {
-        /// Which.
-        peer: Id,
-    },
+    /// No message has arrived from the peer within the timeout.
+    PeerDown { peer: Id },
+    /// A message has arrived from a peer that was down or not yet contacted.
+    PeerUp { peer: Id },
 }
 
-/// The timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// Tell everybody that this node is here.
+    /// Sends a heartbeat to all peers.
     Heartbeat,
-    /// Something was awaited, and has not come: to a follower the leader's word, to a candidate answers, to a leader its
-    /// majority, to one that has stepped down the end of its command.
+    /// Timeout of the current role. A follower waits for the leader's heartbeat, and a candidate for responses. For a leader, the timer
+    /// ends the lease. After a leader steps down, it ends the grace period.
     Silence,
 }
 
-/// What a node is, as `status` shows it.
+/// Role of a node, as shown by `status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RoleName {
-    /// It follows, or waits for a leader.
+    /// The node follows a leader or waits for a leader.
     Follower,
-    /// It stands for election.
+    /// The node has started an election.
     Candidate,
-    /// It leads.
     Leader,
-    /// It led, and waits for what ran because of that to end.
+    /// The node has stepped down as the leader, and waits for its command to exit.
     Leaving,
 }
 
 impl RoleName {
-    /// Every role.
     pub const ALL: [Self; 4] = [Self::Follower, Self::Candidate, Self::Leader, Self::Leaving];
 
-    /// Its name in lower case.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Follower => "follower",

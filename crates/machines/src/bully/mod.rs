@@ -1,38 +1,43 @@
-//! Bully: who leads, by number, as a pure state machine.
+//! The bully algorithm, which elects a leader by its id, as a state machine without I/O.
 //!
-//! The source is Garcia-Molina, "Elections in a Distributed Computing System" (IEEE Transactions on Computers C-31, 1982),
-//! cited by the names that it gives to its assumptions, assertions and procedures.
+//! The source is Garcia-Molina, "Elections in a Distributed Computing System" (IEEE Transactions on Computers C-31, 1982). Comments use the
+//! paper's names for its assumptions, assertions and procedures. A node is "better" than another node if the configured rule prefers its
+//! id.
 //!
-//! | the paper's bully algorithm | here |
+//! | in the paper | implementation |
 //! |---|---|
-//! | the state vector `S(i)`: status, coordinator, halt | [`Bully`], its role |
-//! | procedures Recovery and Timeout: call an election | `start` and `on_silence` in [`election`](self) |
-//! | procedure Election: ask who is higher, halt who is lower, NewCoordinator | `stand`, `claim`, `lead` in [`election`](self) |
-//! | procedure Check: is anybody missing? | heartbeats, in [`leadership`](self) |
+//! | the state vector `S(i)`: status, coordinator, halt | [`Bully`] and its role |
+//! | procedures Recovery and Timeout, which start an election | `start` and `on_election_timeout` in [`election`](self) |
+//! | procedure Election: probe the higher nodes, halt the lower nodes, NewCoordinator | `start_election`, `request_votes` and `become_leader` in [`election`](self) |
+//! | procedure Check, which detects failed nodes | heartbeats in [`leadership`](self) |
 //!
-//! # What the classic algorithm promises, and what it does not
+//! # Guarantees and limits of the classic mode
 //!
-//! It rests on two assumptions (the paper's 8 and 9): no message is lost and each arrives within a known time, and no node
-//! ever pauses. Where they hold, two nodes that are not in the middle of an election agree on their leader (assertion 1),
-//! and the best living node comes to lead (assertion 2). Real networks and machines keep neither: two halves of a cut
-//! network have a leader each, and a leader that was paused goes on as one. Terms are one more than the highest that the
-//! node has heard of; they are kept in memory. Two leaders that have not heard of each other can have the same term, and
-//! after all nodes were down at once terms begin anew: as fencing tokens they are good as long as the assumptions hold.
+//! The classic algorithm makes two assumptions (8 and 9 in the paper): every message arrives within a known time, and no node ever pauses.
+//! If both hold, all nodes outside an election agree on the leader (assertion 1), and the best live node becomes the leader (assertion 2).
 //!
-//! # With a quorum
+//! Real networks and computers violate both assumptions. Each side of a partition elects its own leader, and a paused leader continues as
+//! the leader when it resumes.
 //!
-//! A leader needs durable promises of a majority for its term, and everybody promises a term once. So a term never has two
-//! leaders, and a new leader's term is above every earlier leader's: any two majorities share a node. A majority that one
-//! can *reach* would not do: when A and B are cut off from each other and C sees both, both reach two of three.
+//! A new leader takes the highest term that it has seen, plus one. Terms are kept only in memory. Two leaders without contact can have the
+//! same term, and terms restart if all nodes are down at once. So terms are valid fencing tokens only while the assumptions hold.
 //!
-//! Who has promised to a leader, or answers its heartbeat, gives no other promise until [`Config::silence`] after it heard
-//! it. A leader counts from when it *spoke*, and stops leading [`Config::lease`] later: [`Bully::leads_until`]. In between
-//! lies the grace in which its command ends. A node that starts again waits out a silence, too, for it does not know whom
-//! it heard. This needs clocks that run at about the same speed, within a tenth, but not the same time of day, and no bound
-//! on delays. A node whose *machine* pauses cannot end its command in time; for that the term is a fencing token.
+//! # Quorum mode
 //!
-//! Promises are asked for only when nobody better stands and a majority is willing. A node that is cut off thus raises no
-//! term, and does no harm when it comes back.
+//! A leader needs durable votes from a majority, and each node votes once per term. Any two majorities share a node, so a term never has
+//! two leaders, and each new leader has a higher term than all earlier leaders. It would not be enough to *reach* a majority: if A and B
+//! are disconnected and both reach C, each reaches two of three nodes.
+//!
+//! After a node grants a vote or receives a heartbeat from the leader, it votes for no other node during [`Config::silence`]. The leader's
+//! lease ends earlier: [`Config::lease`] after it *sent* the acknowledged message (see [`Bully::leads_until`]). The difference is the grace
+//! period in which the leader's command must exit. A restarted node also waits before it votes, because it does not remember its last
+//! heartbeat.
+//!
+//! The lease requires that the clock rates differ by at most a tenth. It needs no synchronised clocks and no bound on message delays. If
+//! the leader's *computer* pauses, the command cannot be stopped in time. The term serves as a fencing token for that case.
+//!
+//! A node requests votes only if no better node is a candidate and a majority has granted its pre-vote. So a partitioned node does not
+//! raise the term, and does not disrupt the cluster when it returns.
 
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 

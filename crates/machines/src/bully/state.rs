@@ -1,4 +1,4 @@
-//! A node's state, and what can be read of it.
+//! The state of a node, and the methods that read it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
@@ -11,72 +11,71 @@ use crate::mutant;
 use crate::protocol::Time;
 use crate::quorum::{majority, reached_by_majority};
 
-/// One node.
+/// State machine of one node in the bully election.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Bully {
     pub(super) config: Config,
-    /// The latest promise (quorum only); on the disk before anybody hears of it.
+    /// Latest vote (quorum mode only). It is stored on disk before any message depends on it.
     pub(super) promise: Option<Promise>,
-    /// The highest term that this node has heard of.
     pub(super) seen: Term,
     pub(super) role: Role,
     pub(super) peers: BTreeMap<Id, Peer>,
-    /// Until then it promises nothing: somebody may lead who relies on it (quorum only).
+    /// The node does not vote before this time, because a leader's lease may depend on it (quorum mode only).
     pub(super) held_until: Time,
-    /// Peers from which this node must receive a message before it promises a term, because it may have lost earlier promises (quorum
-    /// only).
+    /// Peers from which this node must receive a message before it votes, because it may have lost earlier votes (quorum mode only).
     pub(super) unheard: BTreeSet<Id>,
-    /// Until then it does not stand: it listens first, or has resigned.
+    /// The node starts no election before this time, because it has just started or resigned.
     pub(super) rests_until: Time,
-    /// When it last began, or began again, an election.
+    /// Time when this node last started or retried an election.
     pub(super) stood_at: Option<Time>,
-    /// When this leader last stepped down for a better node, and the pause until it does so again if no other node has led (quorum only).
+    /// Time when this node last stepped down for a node with a better id, and the backoff before it does so again (quorum mode only).
+    /// Cleared when this node follows another leader.
     pub(super) made_way: Option<(Time, Duration)>,
     pub(super) counters: Counters,
 }
 
-/// What is known of a peer.
+/// Liveness of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Peer {
-    /// When it was heard last; at first, since when this node listens.
+    /// Arrival time of the peer's last message. Initially the start time of this node.
     pub(super) heard: Time,
     pub(super) alive: bool,
 }
 
-/// A role with the data that only it has.
+/// The role of a node, with the data of that role.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Role {
-    /// Follows a leader in its term, or waits for one. When it has waited long enough it stands, for `reason`.
+    /// Follows `leader`, or waits for a leader. If the timeout expires, the node starts an election and reports `reason`.
     Follower { leader: Option<(Id, Term)>, reason: Reason },
-    /// Has asked who is better. `asked` have not answered; `willing` are no obstacle.
+    /// Has sent `Election`. `pending` holds the better peers that have not responded, and `grants` the peers that granted the pre-vote.
     Candidate { reason: Reason, asked: BTreeSet<Id>, willing: BTreeSet<Id> },
-    /// Has asked for promises of its term; each promise has the time of the question.
+    /// Has sent vote requests. `votes` maps each voter to the send time of the request.
     Claimant { reason: Reason, promised: BTreeMap<Id, Time> },
-    /// Leads; each follower has answered what was said at that time (quorum only).
+    /// Is the leader. In quorum mode, `acks` maps each follower to the send time of the newest message that it has acknowledged.
     Leader { term: Term, reason: Reason, answered: BTreeMap<Id, Time> },
-    /// Led, and waits for its command to end.
+    /// Has stepped down as the leader, and waits for its command to exit.
     Leaving { term: Term, reason: Reason },
 }
 
-/// What happened since the start, for operators.
+/// Statistics since the start of the node, for operators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Elections begun by this node.
+    /// Elections that this node has started.
     pub elections: u64,
-    /// Messages dropped because they came from a stranger or broke a rule.
+    /// Messages that were dropped because the sender was unknown or the content was invalid.
     pub bad_messages: u64,
 }
 
-/// What is counted decides nothing: to a model checker, nodes that differ in it alone are the same.
+/// Hashes nothing. Counters do not affect behaviour, so a model checker should not distinguish states by them.
 impl Hash for Counters {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
 impl Bully {
-    /// A node as it was when the last of `records` became durable: the highest term among them is its promise.
+    /// Restores a node from its durable `records`. The record with the highest term becomes the current vote.
     ///
     /// # Errors
-    /// Those of [`Config::validate`].
+    /// Fails if [`Config::validate`] fails.
     pub fn recover(config: Config, records: impl IntoIterator<Item = Promise>) -> Result<Self, ConfigError> {
         config.validate()?;
         let promise = records.into_iter().max_by_key(|promise| promise.term);
@@ -97,9 +96,8 @@ impl Bully {
         })
     }
 
-    /// Returns the node for a data directory that is empty because the old one may be lost. Each lost promise was given to a peer, and this
-    /// peer still knows the term. Therefore the node promises nothing until it has received a message from every peer. Then it promises
-    /// only higher terms.
+    /// Marks a node whose data directory is empty and may have been lost. Each lost vote went to a peer that still knows its term.
+    /// Therefore the node does not vote until it has received a message from every peer. Afterwards it votes only in higher terms.
     #[must_use]
     pub fn without_memory(mut self) -> Self {
         if self.config.quorum && self.promise.is_none() {
@@ -108,12 +106,10 @@ impl Bully {
         self
     }
 
-    /// What it was configured with.
     pub const fn config(&self) -> &Config {
         &self.config
     }
 
-    /// Its role.
     pub const fn role(&self) -> RoleName {
         match self.role {
             Role::Follower { .. } => RoleName::Follower,
@@ -123,8 +119,8 @@ impl Bully {
         }
     }
 
-    /// The term that it leads; else the newest that it holds to: with a quorum the one it has promised, without one the highest
-    /// it has heard of.
+    /// Returns the current term. A leader returns the term that it leads. Other nodes return the term of their latest vote in quorum mode,
+    /// and the highest term seen in classic mode.
     pub fn term(&self) -> Term {
         match self.role {
             Role::Leader { term, .. } | Role::Leaving { term, .. } => term,
@@ -138,12 +134,12 @@ impl Bully {
         }
     }
 
-    /// The latest promise (quorum only).
+    /// Returns the latest vote (quorum mode only).
     pub const fn promise(&self) -> Option<Promise> {
         self.promise
     }
 
-    /// Who leads, as far as it knows.
+    /// Returns the current leader, if known.
     pub fn leader(&self) -> Option<Id> {
         match self.role {
             Role::Follower { leader, .. } => leader.map(|(leader, _)| leader),
@@ -152,57 +148,54 @@ impl Bully {
         }
     }
 
-    /// Every peer, and whether it was heard within a time-out.
+    /// Returns each peer, with true if a message from that peer arrived within the timeout.
     pub fn peers(&self) -> impl Iterator<Item = (Id, bool)> {
         self.peers.iter().map(|(id, peer)| (*id, peer.alive))
     }
 
-    /// Until when it leads if nobody answers any more. `None` when it does not lead, and when no bound is needed: in the
-    /// classic mode, and alone.
+    /// Returns the end of the leader's current lease. Returns `None` if this node is not the leader, or needs no lease because it runs in
+    /// classic mode or has no peers.
     pub fn leads_until(&self) -> Option<Time> {
         let Role::Leader { answered, .. } = &self.role else { return None };
         self.lease_end(answered)
     }
 
-    /// What happened since the start.
     pub const fn counters(&self) -> Counters {
         self.counters
     }
 
-    /// The end of the lease of a leader whose words of these times were answered: a majority, with itself, relies on it until
-    /// then.
+    /// Returns the end of the lease, counted from the latest send time that a majority, including this node, has acknowledged.
     pub(super) fn lease_end(&self, answered: &BTreeMap<Id, Time>) -> Option<Time> {
         if !self.config.quorum || self.peers.is_empty() {
             return None;
         }
-        let forever = Some(Time::after_epoch(Duration::MAX)); // a node needs no reply from itself
+        let forever = Some(Time::after_epoch(Duration::MAX)); // this node always counts towards the majority
         let answers = self.peers.keys().map(|peer| answered.get(peer).copied());
         let spoke = reached_by_majority(answers.chain([forever])).flatten()?;
         Some(spoke + self.config.lease())
     }
 
-    /// Whether so many peers and this node are a majority.
+    /// Returns true if this node and `peers` other nodes form a majority.
     pub(super) fn is_majority(&self, peers: usize) -> bool {
         peers + 1 >= majority(self.peers.len() + 1)
     }
 
-    /// Whether `peer` is to lead rather than this node.
+    /// Returns true if the rule prefers `peer` to this node.
     pub(super) fn is_better(&self, peer: Id) -> bool {
         self.config.rule.prefers(peer, self.config.id)
     }
 
-    /// Whether somebody may rely on this node as on a part of a leader's majority.
+    /// Returns true if this node must not vote, because a leader's lease may depend on it or because it may have lost earlier votes.
     pub(super) fn is_held(&self, now: Time) -> bool {
         let is_relied_on = now < self.held_until && !mutant!("bully_promises_while_it_hears");
         self.config.quorum && (is_relied_on || !self.unheard.is_empty())
     }
 
-    /// Whether it may stand for election.
     pub(super) fn may_stand(&self, now: Time) -> bool {
         now >= self.rests_until && !self.is_held(now)
     }
 
-    /// Whether a peer was silent for a time-out.
+    /// Returns true if no message has arrived from `peer` within the timeout.
     pub(super) fn is_silent(&self, now: Time, peer: &Peer) -> bool {
         now.since(peer.heard) >= self.config.timeout
     }

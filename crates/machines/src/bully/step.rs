@@ -1,4 +1,4 @@
-//! One input at a time: which rule it meets.
+//! Dispatches each input to its handler, and validates incoming messages.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use super::state::{Bully, Role};
 use super::types::{Id, Term};
 use crate::protocol::{Effects, Input, Protocol, Time};
 
-/// No cluster holds so many elections while one node is away: a term further ahead is a mistake, and believing it would use
-/// up the terms there are.
+/// Largest accepted increase of the term in one message. No cluster holds this many elections while a node is down. A larger jump is an
+/// error, and accepting it could exhaust the term numbers.
 pub(super) const MAX_TERM_JUMP: u64 = 1 << 32;
 
 impl Protocol for Bully {
@@ -47,7 +47,7 @@ impl Bully {
         let held = self.term();
         self.seen = self.seen.max(term);
         if self.unheard.remove(&from) && self.unheard.is_empty() {
-            self.hold(now); // somebody may rely on a promise that this node has lost
+            self.hold(now); // a leader's lease may depend on a vote that this node has lost
             if self.seen > self.term() {
                 self.make_promise(Promise { term: self.seen, to: self.config.id }, out);
             }
@@ -71,7 +71,7 @@ impl Bully {
         }
     }
 
-    /// Whether a correct peer could have said that. What was said once and comes again is sane: every rule bears that.
+    /// Returns true if a correct peer could have sent this message. Duplicates are accepted, because all handlers tolerate them.
     fn may_be_sane(&self, now: Time, from: Id, message: Message) -> bool {
         let Message { term, body } = message;
         let known = self.peers.contains_key(&from) && term.0 <= self.seen.0.saturating_add(MAX_TERM_JUMP);
@@ -83,19 +83,18 @@ impl Bully {
                 Body::Answer => self.is_better(from),
                 Body::Willing => quorum || self.is_better(from),
                 Body::Claim { .. } => quorum && term > Term(0),
-                // Answers to this node's own words, which it cannot have said in the future.
+                // These responses echo a send time from this node's clock, so that time cannot be in the future.
                 Body::Promise { sent } | Body::Following { sent } => quorum && term > Term(0) && sent <= now,
                 Body::Coordinator { .. } => term > Term(0) && !(quorum && leads_here),
                 Body::Released { .. } => term > Term(0),
             }
     }
 
-    /// Says something in the node's term.
+    /// Sends a message with the current term.
     pub(super) fn send(&self, to: Id, body: Body, out: &mut Effects<Self>) {
         out.send(to, Message { term: self.term(), body });
     }
 
-    /// Says it to all peers.
     pub(super) fn tell_all(&self, body: Body, out: &mut Effects<Self>) {
         for peer in self.peers.keys() {
             self.send(*peer, body, out);

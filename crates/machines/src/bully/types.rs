@@ -1,15 +1,15 @@
-//! Numbers: ids, terms, and the rule that compares ids.
+//! Node ids, terms, and the rule that ranks ids.
 
 use std::fmt;
 use std::str::FromStr;
 
 use thiserror::Error;
 
-/// Names a node by a number: "the highest leads" needs one.
+/// Id of a node. It is a number because the election compares ids.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id(pub u64);
 
-/// Text that is no id.
+/// Error for text that is not a valid id.
 #[derive(Debug, Error)]
 #[error("'{0}' is not an ID: write a number from 0 to 18446744073709551615, such as 3")]
 pub struct InvalidId(String);
@@ -19,7 +19,7 @@ impl FromStr for Id {
 
     fn from_str(text: &str) -> Result<Self, InvalidId> {
         let is_number = text.bytes().all(|b| b.is_ascii_digit());
-        let number = if is_number { text.parse().ok() } else { None }; // no sign
+        let number = if is_number { text.parse().ok() } else { None }; // `parse` alone would accept a plus sign
         number.map(Self).ok_or_else(|| InvalidId(text.chars().take(80).collect::<String>().escape_debug().to_string()))
     }
 }
@@ -36,13 +36,12 @@ impl fmt::Debug for Id {
     }
 }
 
-/// The number of a leadership, and the fencing token of whoever acts as leader: what guards a resource refuses a lower one
-/// than it has seen. Zero before the first election.
+/// Election term, zero before the first election. It is also the leader's fencing token: a protected resource should reject a term that is
+/// lower than the highest term it has seen.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Term(pub u64);
 
 impl Term {
-    /// The term after this one.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
@@ -55,18 +54,17 @@ impl fmt::Debug for Term {
     }
 }
 
-/// Which id is the better one.
+/// Decides whether the highest or the lowest id wins an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub enum Rule {
-    /// The highest living id leads (Garcia-Molina 1982).
+    /// The live node with the highest id becomes the leader (Garcia-Molina 1982).
     #[default]
     Highest,
-    /// The lowest one does.
+    /// The live node with the lowest id becomes the leader.
     Lowest,
 }
 
 impl Rule {
-    /// Its name.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Highest => "highest",
@@ -74,7 +72,7 @@ impl Rule {
         }
     }
 
-    /// Whether `a` is to lead rather than `b`.
+    /// Returns true if `a` wins an election against `b`.
     pub fn prefers(self, a: Id, b: Id) -> bool {
         match self {
             Self::Highest => a > b,
@@ -83,7 +81,7 @@ impl Rule {
     }
 }
 
-/// Text that names no rule.
+/// Error for text that is not the name of a rule.
 #[derive(Debug, Error)]
 #[error("there is no rule '{0}': the rules are highest and lowest")]
 pub struct UnknownRule(String);

@@ -1,6 +1,6 @@
-//! Bully's messages and its record as bytes.
+//! Binary encoding of the bully messages and of the vote record.
 //!
-//! A message is a tag, the term and the fields of its body, 18 bytes at the most; a record is the term and the id.
+//! A message consists of a tag, the term and the fields of its body, and has at most 18 bytes. A record consists of a term and an id.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -117,20 +117,20 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_message_survives_its_encoding_and_is_small(message in message()) {
+        fn message_round_trips_in_at_most_18_bytes(message in message()) {
             let bytes = encoded(&message);
             prop_assert!(bytes.len() <= 18);
             prop_assert_eq!(Message::decode(bytes), Ok(message));
         }
 
         #[test]
-        fn a_promise_survives_its_encoding(term: u64, to: u64) {
+        fn vote_record_encoding_round_trips(term: u64, to: u64) {
             let promise = Promise { term: Term(term), to: Id(to) };
             prop_assert_eq!(Promise::decode(encoded(&promise)), Ok(promise));
         }
 
         #[test]
-        fn arbitrary_bytes_are_refused_or_are_what_they_say(tag in 0u8..12, rest in proptest::collection::vec(any::<u8>(), 0..20)) {
+        fn arbitrary_bytes_are_rejected_or_round_trip(tag in 0u8..12, rest in proptest::collection::vec(any::<u8>(), 0..20)) {
             let bytes = Bytes::from([vec![tag], rest].concat());
             if let Ok(message) = Message::decode(bytes.clone()) {
                 prop_assert_eq!(encoded(&message), bytes.clone());
@@ -141,14 +141,14 @@ mod tests {
         }
 
         #[test]
-        fn a_shortened_message_is_refused(message in message(), cut in any::<prop::sample::Index>()) {
+        fn truncated_message_is_rejected(message in message(), cut in any::<prop::sample::Index>()) {
             let whole = encoded(&message);
             prop_assert!(Message::decode(whole.slice(..cut.index(whole.len()))).is_err());
         }
     }
 
     #[test]
-    fn a_reason_is_its_place_in_the_list_of_all() {
+    fn reason_code_equals_its_index_in_reason_all() {
         assert!(Reason::ALL.iter().zip(0..).all(|(reason, place)| *reason as u8 == place));
     }
 }

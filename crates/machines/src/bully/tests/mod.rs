@@ -1,4 +1,4 @@
-//! Rules as sentences, and whatever may happen to a few nodes on a faulty network.
+//! Tests of the protocol rules, and randomised tests of small clusters on a faulty network.
 
 mod network;
 mod rules;
@@ -8,7 +8,8 @@ use proptest::prelude::*;
 use super::{Config, Id, Rule};
 use network::Network;
 
-/// Some minutes of faults drawn from the seed, then peace. Nobody leads beside another one, and in the end all agree.
+/// Injects random faults and then heals the network. Checks that two commands never run at once, and that all nodes finally follow the same
+/// leader.
 fn storm(seed: u64, nodes: u64, sticky: bool, rule: Rule) -> Result<(), TestCaseError> {
     let configure = |config: &mut Config| (config.quorum, config.sticky, config.rule) = (true, sticky, rule);
     let mut network = Network::started(nodes, seed, configure);
@@ -55,7 +56,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
-    fn no_two_commands_run_at_once_whatever_fails_and_one_does_in_the_end(
+    fn commands_never_overlap_and_one_runs_after_random_faults(
         seed: u64,
         nodes in 1u64..=5,
         sticky: bool,
@@ -65,8 +66,8 @@ proptest! {
     }
 }
 
-/// It slept until its guard ended the command, and woke to answers that let it lead on.
+/// With this seed, the guard stops the command of a paused leader. When the leader resumes, queued acknowledgements renew its lease.
 #[test]
-fn a_leader_that_lost_its_command_asleep_leaves_it_to_another_leadership() {
+fn leader_steps_down_if_command_was_stopped_during_pause() {
     storm(11191521022525922757, 5, false, Rule::Highest).unwrap();
 }

@@ -1,5 +1,4 @@
-//! A tiny network for tests: nodes with slow disks, wrong clocks and commands that take their grace, in ticks of a
-//! millisecond.
+//! A small simulated network for tests, with slow disks, clock drift and commands that exit slowly. One tick is one millisecond.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,42 +10,42 @@ use super::super::{Bully, Command, Config, Event, Id, Message, Promise, RoleName
 use crate::host::{Host, Output};
 use crate::protocol::{Input, Time};
 
-/// Nodes 1, 2, .. and everything between them.
+/// A simulated cluster whose nodes are numbered from 1.
 pub(crate) struct Network {
     pub(crate) nodes: BTreeMap<Id, Node>,
     pub(crate) tick: u64,
-    /// Pairs that do not hear each other: who speaks, and to whom.
+    /// Blocked links, as pairs of sender and receiver.
     pub(crate) cuts: BTreeSet<(Id, Id)>,
-    /// Of a hundred messages so many are lost.
+    /// Percentage of messages that are lost.
     pub(crate) loss: u64,
-    /// A message takes so many ticks at the most.
+    /// Maximum delay of a message, in ticks.
     pub(crate) delay: u64,
-    /// A disk takes so many ticks at the most.
+    /// Maximum duration of a disk write, in ticks.
     pub(crate) disk: u64,
-    /// What was told, in order.
+    /// All events that the nodes have emitted, in order.
     pub(crate) told: Vec<(Id, Event)>,
     flying: Vec<(u64, Id, Id, Message)>,
     rng: ChaCha8Rng,
     newest_token: Term,
-    /// Whether two commands ran at once, or one with a token that was not new.
+    /// First safety violation: two commands ran at once, or a command started with a stale fencing token.
     pub(crate) broken: Option<String>,
 }
 
 pub(crate) struct Node {
     config: Config,
     host: Option<Host<Bully>>,
-    /// Its clock runs at so many thousandths of the right speed.
+    /// Clock speed, where 1000 is the correct speed.
     rate: u64,
     disk: Vec<Promise>,
     writing: Option<(u64, Vec<Promise>)>,
     inbox: Vec<(Id, Message)>,
     pub(crate) paused_until: u64,
     command: Option<Running>,
-    /// Its command is over, and it has not said so to its machine: who is paused says nothing.
+    /// True if the command has exited and the state machine has not been notified yet. A paused node delays the notification.
     is_over: bool,
-    /// Leads, and its command waits for the end of the one before.
+    /// Term for which this leader starts a command once its previous command has exited.
     wants: Option<Term>,
-    /// When the guard ends the command unless the node renews it.
+    /// Tick at which the guard stops the command, unless the lease is renewed.
     guard: Option<u64>,
 }
 
@@ -94,7 +93,7 @@ impl Network {
         }
     }
 
-    /// All nodes started.
+    /// Creates a network and starts all nodes.
     pub(crate) fn started(count: u64, seed: u64, configure: impl Fn(&mut Config)) -> Self {
         let mut network = Self::new(count, seed, configure);
         (1..=count).for_each(|id| network.start(id));
@@ -113,13 +112,13 @@ impl Network {
         self.nodes[&Id(id)].host.as_ref().map(Host::machine)
     }
 
-    /// Everybody who believes to lead.
+    /// Returns all nodes that have the leader role.
     pub(crate) fn leaders(&self) -> Vec<u64> {
         let leads = |node: &Node| node.host.as_ref().is_some_and(|host| host.machine().role() == RoleName::Leader);
         self.nodes.iter().filter(|(_, node)| leads(node)).map(|(id, _)| id.0).collect()
     }
 
-    /// Whom each living node takes for the leader.
+    /// Returns the set of leaders that the running nodes follow.
     pub(crate) fn followed(&self) -> BTreeSet<Option<u64>> {
         let hosts = self.nodes.values().filter_map(|node| node.host.as_ref());
         hosts.map(|host| host.machine().leader().map(|id| id.0)).collect()
@@ -135,7 +134,7 @@ impl Network {
         self.step(id, Input::Started);
     }
 
-    /// It loses what is not durable; its guard ends the command.
+    /// Crashes the node. Its pending disk writes are lost, and its guard stops the command.
     pub(crate) fn crash(&mut self, id: u64) {
         let id = Id(id);
         let node = self.nodes.get_mut(&id).unwrap();
@@ -147,7 +146,7 @@ impl Network {
         self.step(Id(id), Input::Requested(command));
     }
 
-    /// Neither hears the other.
+    /// Blocks messages between `a` and `b` in both directions.
     pub(crate) fn cut(&mut self, a: u64, b: u64) {
         self.cuts.extend([(Id(a), Id(b)), (Id(b), Id(a))]);
     }
@@ -262,7 +261,7 @@ impl Network {
             (node.command, node.is_over) = (None, true);
         }
         if node.paused_until <= tick && std::mem::take(&mut node.is_over) {
-            // A guard ends the command of a leader that sleeps; on waking it may find that a majority still follows it.
+            // The guard may stop the command of a paused leader that still has a majority when it resumes. That leader must step down.
             let leads = node.host.as_ref().is_some_and(|host| host.machine().role() == RoleName::Leader);
             if leads && node.wants.is_none() {
                 self.step(id, Input::Requested(Command::Lose { rest: Duration::ZERO }));
@@ -271,7 +270,7 @@ impl Network {
         }
     }
 
-    /// The token that each running command has.
+    /// Returns the node id and the fencing token of each running command.
     pub(crate) fn commands(&self) -> Vec<(u64, u64)> {
         let token = |node: &Node| node.command.as_ref().map(|command| command.token.0);
         self.nodes.iter().filter_map(|(id, node)| Some((id.0, token(node)?))).collect()

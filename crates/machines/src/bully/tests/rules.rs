@@ -1,4 +1,4 @@
-//! Rules as sentences. The paper is Garcia-Molina 1982, cited as in [`super::super`].
+//! One test for each rule of the protocol. "The paper" is Garcia-Molina 1982 (see [`super::super`]).
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ const fn at(ms: u64) -> Time {
     Time::after_epoch(Duration::from_millis(ms))
 }
 
-/// A node of five or fewer that has listened and hears no leader, at three seconds; what it did until then is forgotten.
+/// Returns node `id` of a cluster with `of` nodes, started at time 0.
 fn node(id: u64, of: u64, configure: impl Fn(&mut Config)) -> Bully {
     let mut config = Config::new(Id(id), (1..=of).filter(|peer| *peer != id).map(Id));
     configure(&mut config);
@@ -46,7 +46,7 @@ const fn coordinator(sent: u64) -> Body {
     Body::Coordinator { sent: at(sent), reason: Reason::Start }
 }
 
-/// To whom what was sent, greetings left out.
+/// Returns the receiver and the body of each sent message, except `Alive` heartbeats.
 fn sent(effects: &[Effect<Bully>]) -> Vec<(u64, Body)> {
     let send = |effect: &Effect<Bully>| {
         let Effect::Send { to, message } = effect else { return None };
@@ -64,8 +64,8 @@ fn told(effects: &[Effect<Bully>]) -> Vec<Event> {
 }
 
 #[test]
-fn the_best_node_leads_once_it_has_listened_and_tells_everybody() {
-    // Procedures Recovery and Election: nobody is higher, so nobody is asked.
+fn highest_node_becomes_leader_after_initial_wait() {
+    // The paper's procedures Recovery and Election. No peer has a higher id, so the node sends no `Election`.
     let mut node = node(3, 3, classic);
     let effects = silence(&mut node, 500);
     let expected = Body::Coordinator { sent: at(500), reason: Reason::Start };
@@ -75,8 +75,8 @@ fn the_best_node_leads_once_it_has_listened_and_tells_everybody() {
 }
 
 #[test]
-fn another_node_asks_the_better_ones_alone_and_leads_when_none_answers_in_time() {
-    // Procedure Election, first part; assumption 8: who does not answer within the bound is down.
+fn node_becomes_leader_if_no_higher_node_responds() {
+    // The paper's procedure Election. A peer that does not respond in time counts as down (assumption 8).
     let mut node = node(2, 4, classic);
     assert_eq!(sent(&silence(&mut node, 500)), [(3, Body::Election), (4, Body::Election)]);
     assert_eq!(node.role(), RoleName::Candidate);
@@ -85,7 +85,7 @@ fn another_node_asks_the_better_ones_alone_and_leads_when_none_answers_in_time()
 }
 
 #[test]
-fn an_answer_ends_a_candidacy_and_a_coordinator_that_does_not_come_begins_another() {
+fn election_restarts_if_no_coordinator_follows_answer() {
     let mut node = node(1, 3, classic);
     silence(&mut node, 500);
     assert_eq!(told(&hear(&mut node, 510, 2, 0, Body::Answer)), []);
@@ -95,7 +95,7 @@ fn an_answer_ends_a_candidacy_and_a_coordinator_that_does_not_come_begins_anothe
 }
 
 #[test]
-fn who_is_better_answers_an_election_and_stands_itself() {
+fn higher_node_answers_election_and_starts_its_own() {
     let mut node = node(2, 3, classic);
     hear(&mut node, 400, 3, 1, coordinator(400));
     let effects = hear(&mut node, 600, 1, 0, Body::Election);
@@ -104,7 +104,7 @@ fn who_is_better_answers_an_election_and_stands_itself() {
 }
 
 #[test]
-fn the_lowest_leads_by_the_other_rule_and_reasons_are_named_by_it() {
+fn lowest_rule_elects_lowest_id_and_changes_reason_names() {
     let network = &mut Network::started(3, 1, |config| config.rule = Rule::Lowest);
     network.run(5000);
     assert_eq!(network.followed(), [Some(1)].into());
@@ -115,8 +115,8 @@ fn the_lowest_leads_by_the_other_rule_and_reasons_are_named_by_it() {
 }
 
 #[test]
-fn who_has_left_an_election_to_a_better_node_holds_no_other_one_for_a_time_out_because_worse_ones_ask() {
-    // Else each ELECTION of a worse node costs one to every node, and among 25 of them they breed without end.
+fn lower_nodes_trigger_at_most_one_election_per_timeout() {
+    // Without this limit, each `Election` would trigger further elections, and with 25 nodes they would never stop.
     for configure in [classic, quorum] {
         let mut node = node(2, 4, configure);
         silence(&mut node, 600);
@@ -131,7 +131,7 @@ fn who_has_left_an_election_to_a_better_node_holds_no_other_one_for_a_time_out_b
 }
 
 #[test]
-fn a_better_node_that_comes_back_takes_over_and_a_sticky_one_does_not() {
+fn returning_higher_node_takes_over_unless_sticky() {
     for (is_quorum, sticky) in [(false, false), (false, true), (true, false), (true, true)] {
         let configure = |config: &mut Config| (config.quorum, config.sticky) = (is_quorum, sticky);
         let network = &mut Network::started(3, 7, configure);
@@ -153,7 +153,7 @@ fn a_better_node_that_comes_back_takes_over_and_a_sticky_one_does_not() {
 }
 
 #[test]
-fn in_a_cut_network_the_classic_algorithm_has_two_leaders_of_one_term_which_become_one_when_it_heals() {
+fn classic_mode_has_two_leaders_until_partition_heals() {
     for sticky in [false, true] {
         let network = &mut Network::new(4, 5, |config| config.sticky = sticky);
         [(1, 3), (1, 4), (2, 3), (2, 4)].into_iter().for_each(|(a, b)| network.cut(a, b));
@@ -169,8 +169,8 @@ fn in_a_cut_network_the_classic_algorithm_has_two_leaders_of_one_term_which_beco
 }
 
 #[test]
-fn the_bridge_has_two_leaders_without_a_quorum_and_one_with_it() {
-    // Elasticsearch's zen: A and B are cut, C sees both, and so both reach two of three.
+fn partial_partition_causes_two_leaders_only_without_quorum() {
+    // Nodes 2 and 3 are disconnected, but both reach node 1 and thus a majority (as in Elasticsearch's Zen discovery).
     for (is_quorum, leaders) in [(false, &[2, 3][..]), (true, &[3])] {
         let network = &mut Network::started(3, 2, |config| config.quorum = is_quorum);
         network.run(5000);
@@ -183,7 +183,7 @@ fn the_bridge_has_two_leaders_without_a_quorum_and_one_with_it() {
 }
 
 #[test]
-fn a_classic_leader_that_hears_of_a_newer_term_takes_one_beyond_it() {
+fn classic_leader_raises_its_term_above_newer_peer_term() {
     let mut node = node(3, 3, classic);
     silence(&mut node, 500);
     let effects = hear(&mut node, 600, 1, 7, Body::Alive);
@@ -193,7 +193,7 @@ fn a_classic_leader_that_hears_of_a_newer_term_takes_one_beyond_it() {
 }
 
 #[test]
-fn a_promise_is_durable_before_anybody_hears_of_it() {
+fn vote_is_persisted_before_it_is_sent() {
     let mut node = node(2, 3, quorum);
     let effects = hear(&mut node, 600, 3, 1, Body::Claim { sent: at(42) });
     let promise = Promise { term: Term(1), to: Id(3) };
@@ -205,7 +205,7 @@ fn a_promise_is_durable_before_anybody_hears_of_it() {
 }
 
 #[test]
-fn a_term_is_promised_once_and_to_the_same_node_again() {
+fn node_votes_for_only_one_candidate_per_term() {
     let mut node = node(2, 4, quorum);
     hear(&mut node, 600, 3, 1, Body::Claim { sent: at(1) });
     assert_eq!(sent(&hear(&mut node, 9000, 4, 1, Body::Claim { sent: at(2) })), []);
@@ -213,7 +213,7 @@ fn a_term_is_promised_once_and_to_the_same_node_again() {
 }
 
 #[test]
-fn who_hears_a_leader_promises_nobody_else_until_its_silence_is_over() {
+fn follower_does_not_vote_until_election_timeout_expires() {
     let mut node = node(1, 3, quorum);
     let effects = hear(&mut node, 600, 3, 1, coordinator(590));
     assert_eq!(sent(&effects), [(3, Body::Following { sent: at(590) })]);
@@ -224,7 +224,7 @@ fn who_hears_a_leader_promises_nobody_else_until_its_silence_is_over() {
 }
 
 #[test]
-fn a_node_that_starts_again_remembers_its_promise_and_waits_out_a_silence() {
+fn restarted_node_keeps_its_vote_and_waits_before_voting() {
     let config = Config { quorum: true, ..Config::new(Id(1), [Id(2), Id(3)]) };
     let records = [(1, 2), (4, 3)].map(|(term, to)| Promise { term: Term(term), to: Id(to) });
     let mut node = Bully::recover(config, records).unwrap();
@@ -236,15 +236,15 @@ fn a_node_that_starts_again_remembers_its_promise_and_waits_out_a_silence() {
 }
 
 #[test]
-fn nobody_follows_a_leader_of_an_earlier_term_than_it_has_promised() {
-    // Its promise may just be on the way to the next leader.
+fn node_ignores_leader_with_lower_term_than_its_vote() {
+    // The vote for term 5 may still elect a new leader, so the node must not extend the lease of the old leader.
     let mut node = node(1, 3, quorum);
     hear(&mut node, 600, 2, 5, Body::Claim { sent: at(0) });
     assert_eq!(sent(&hear(&mut node, 700, 3, 4, coordinator(690))), []);
     assert_eq!(node.leader(), None);
 }
 
-/// Node 3 of three, leading term 1 since 510 ms; 1 and 2 have promised what was asked at 500 ms.
+/// Returns node 3 of three as the leader of term 1. It requested votes at 500 ms and received the vote of node 1 at 510 ms.
 fn leader() -> Bully {
     let mut node = node(3, 3, quorum);
     silence(&mut node, 500);
@@ -256,7 +256,7 @@ fn leader() -> Bully {
 }
 
 #[test]
-fn a_leader_steps_down_a_grace_before_a_time_out_since_it_spoke_to_who_heard_it_last() {
+fn leader_steps_down_when_its_lease_expires() {
     let mut node = leader();
     assert_eq!(node.leads_until(), Some(at(1500)), "counted from its question, not from the answer");
     let effects = hear(&mut node, 1100, 2, 1, Body::Following { sent: at(1000) });
@@ -272,7 +272,7 @@ fn a_leader_steps_down_a_grace_before_a_time_out_since_it_spoke_to_who_heard_it_
 }
 
 #[test]
-fn promises_that_come_too_late_make_no_leader() {
+fn late_votes_do_not_elect_candidate() {
     let mut node = node(3, 3, quorum);
     silence(&mut node, 500);
     hear(&mut node, 510, 1, 0, Body::Willing);
@@ -280,9 +280,9 @@ fn promises_that_come_too_late_make_no_leader() {
     assert_eq!(node.role(), RoleName::Candidate);
 }
 
-/// It promised term 5 to node 1, and then lost its disk. If it promised the same term to node 2, the term could have two leaders.
+/// The node voted for node 1 in term 5 and then lost its disk. A second vote in that term could elect a second leader.
 #[test]
-fn node_that_lost_its_promises_hears_all_others_before_it_promises_again() {
+fn node_with_lost_disk_votes_only_after_contact_with_all_peers() {
     let mut config = Config::new(Id(3), [1, 2].map(Id));
     config.quorum = true;
     let mut node = Bully::recover(config, []).unwrap().without_memory();
@@ -297,7 +297,7 @@ fn node_that_lost_its_promises_hears_all_others_before_it_promises_again() {
 }
 
 #[test]
-fn leader_makes_way_less_often_for_a_better_node_that_never_takes_over() {
+fn leader_yields_less_often_to_higher_node_that_never_wins() {
     let mut node = node(2, 3, quorum);
     let (mut now, mut term) = (3000, 0);
     let mut waits = Vec::new();
@@ -321,7 +321,7 @@ fn leader_makes_way_less_often_for_a_better_node_that_never_takes_over() {
 }
 
 #[test]
-fn whoever_resigns_lets_the_others_elect_when_its_command_is_over_and_rests_for_a_time_out() {
+fn resigned_leader_notifies_peers_and_delays_its_next_election() {
     let mut node = leader();
     let effects = step(&mut node, 600, Input::Requested(Command::Resign));
     assert_eq!(told(&effects), [Event::StepDown { term: Term(1), reason: Reason::Resigned }]);
@@ -335,7 +335,7 @@ fn whoever_resigns_lets_the_others_elect_when_its_command_is_over_and_rests_for_
 }
 
 #[test]
-fn whoever_loses_its_command_makes_way_as_well_and_rests_as_long_as_it_is_told() {
+fn leader_with_lost_command_steps_down_for_requested_time() {
     for is_quorum in [false, true] {
         let mut node = node(3, 3, |config| config.quorum = is_quorum);
         silence(&mut node, 500);
@@ -358,7 +358,7 @@ fn whoever_loses_its_command_makes_way_as_well_and_rests_as_long_as_it_is_told()
 }
 
 #[test]
-fn who_hears_that_its_leader_has_left_stands_at_once() {
+fn follower_starts_election_at_once_when_leader_resigns() {
     let mut node = node(2, 3, quorum);
     hear(&mut node, 600, 3, 1, coordinator(590));
     hear(&mut node, 700, 1, 1, Body::Released { reason: Reason::Resigned });
@@ -368,7 +368,7 @@ fn who_hears_that_its_leader_has_left_stands_at_once() {
 }
 
 #[test]
-fn a_resigned_leader_is_followed_by_the_next_best_and_takes_over_again_unless_sticky() {
+fn resigned_leader_is_replaced_and_returns_unless_sticky() {
     for (is_quorum, sticky) in [(false, false), (false, true), (true, false), (true, true)] {
         let network = &mut Network::started(3, 3, |config| (config.quorum, config.sticky) = (is_quorum, sticky));
         network.run(6000);
@@ -382,7 +382,7 @@ fn a_resigned_leader_is_followed_by_the_next_best_and_takes_over_again_unless_st
 }
 
 #[test]
-fn a_node_that_was_cut_off_has_raised_no_term_and_does_no_harm_when_it_comes_back() {
+fn partitioned_node_rejoins_without_changing_term_or_leader() {
     let network = &mut Network::started(3, 4, |config| (config.quorum, config.sticky) = (true, true));
     network.run(6000);
     let leader = network.leaders()[0];
@@ -399,7 +399,7 @@ fn a_node_that_was_cut_off_has_raised_no_term_and_does_no_harm_when_it_comes_bac
 }
 
 #[test]
-fn a_dead_leader_is_replaced_within_two_time_outs() {
+fn crashed_leader_is_replaced_within_two_timeouts() {
     for seed in 0..20 {
         let network = &mut Network::started(5, seed, quorum);
         network.run(6000);
@@ -410,7 +410,7 @@ fn a_dead_leader_is_replaced_within_two_time_outs() {
 }
 
 #[test]
-fn a_lone_node_leads_without_a_bound_and_again_after_it_has_resigned() {
+fn single_node_needs_no_lease_and_is_reelected_after_resigning() {
     let network = &mut Network::started(1, 0, quorum);
     network.run(1000);
     assert_eq!((network.leaders(), network.machine(1).unwrap().leads_until()), (vec![1], None));
@@ -422,7 +422,7 @@ fn a_lone_node_leads_without_a_bound_and_again_after_it_has_resigned() {
 }
 
 #[test]
-fn peers_come_and_go() {
+fn peer_is_reported_down_after_crash_and_up_after_restart() {
     let network = &mut Network::started(3, 1, classic);
     network.run(2000);
     network.crash(1);
@@ -439,18 +439,18 @@ fn peers_come_and_go() {
 }
 
 #[test]
-fn strangers_absurd_terms_and_answers_to_what_was_never_said_are_dropped_and_counted() {
+fn invalid_messages_are_dropped_and_counted() {
     let mut node = leader();
     let before = node.clone();
     let absurd = 2 + (1 << 32);
     let bad = [
-        (9, 1, Body::Alive),                       // a stranger
-        (3, 1, Body::Alive),                       // itself
-        (1, absurd, coordinator(0)),               // a term that nobody can have reached
-        (1, 0, coordinator(0)),                    // a leader of no term
-        (1, 1, coordinator(0)),                    // a second leader of its own term
-        (1, 1, Body::Answer),                      // from who is not better
-        (1, 1, Body::Following { sent: at(700) }), // in answer to the future
+        (9, 1, Body::Alive),                       // unknown sender
+        (3, 1, Body::Alive),                       // the sender is the receiver itself
+        (1, absurd, coordinator(0)),               // implausibly high term
+        (1, 0, coordinator(0)),                    // leader of term 0
+        (1, 1, coordinator(0)),                    // second leader of the receiver's term
+        (1, 1, Body::Answer),                      // `Answer` from a lower id
+        (1, 1, Body::Following { sent: at(700) }), // send time in the future
         (1, 1, Body::Promise { sent: at(700) }),
     ];
     for (from, term, body) in bad {
@@ -466,7 +466,7 @@ fn strangers_absurd_terms_and_answers_to_what_was_never_said_are_dropped_and_cou
 }
 
 #[test]
-fn what_comes_again_changes_nothing() {
+fn duplicate_messages_have_no_effect() {
     let mut node = leader();
     let until = node.leads_until();
     hear(&mut node, 1400, 1, 1, Body::Promise { sent: at(500) });
@@ -481,7 +481,7 @@ fn what_comes_again_changes_nothing() {
 }
 
 #[test]
-fn times_that_let_two_commands_run_are_refused() {
+fn unsafe_or_invalid_config_is_rejected() {
     let config = Config::new(Id(1), [Id(2)]);
     assert_eq!(config.validate(), Ok(()));
     let refused = |change: fn(&mut Config)| {
@@ -498,7 +498,7 @@ fn times_that_let_two_commands_run_are_refused() {
 }
 
 #[test]
-fn an_id_is_a_number() {
+fn id_parses_only_from_unsigned_number() {
     assert_eq!("3".parse::<Id>().unwrap(), Id(3));
     for text in ["", "n1", "-1", "+1", " 1", "18446744073709551616"] {
         assert!(text.parse::<Id>().unwrap_err().to_string().contains("such as 3"), "{text}");
