@@ -1,4 +1,4 @@
-//! What the application asks of a node, and what it is told.
+//! The commands that the application sends to a node, and the events that the node reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,234 +10,192 @@ use super::id::Id;
 use super::item::Item;
 use super::message::Contact;
 
-/// The application's name for what it asks.
+/// Identifies a request. The application chooses the number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// What the local application wants.
+/// A request of the local application.
 #[derive(Clone, Debug)]
 pub enum Command {
-    /// Nodes may be here, through which others are found.
+    /// Joins the network through the nodes at these addresses.
     Bootstrap(Vec<Endpoint>),
-    /// Searches the network; [`Event::Found`] ends it.
+    /// Searches the network. The result is reported as [`Event::Found`].
     Search {
-        /// The name of this request.
         id: RequestId,
-        /// What is looked for.
         search: Search,
-        /// After so long it ends with what it has.
+        /// After this timeout, the search ends with its partial result.
         timeout: Duration,
-        /// Whether each answer is told ([`Event::Answered`]).
+        /// If true, each response or timeout is reported as [`Event::Answered`].
         trace: bool,
     },
-    /// Gives something to nodes that a search has found; [`Event::Stored`] ends it.
+    /// Stores data on the nodes that a search has found. The result is reported as [`Event::Stored`].
     Store {
-        /// The name of this request.
         id: RequestId,
-        /// What to store.
         what: Store,
-        /// Where: [`Found::places`] of the search for it.
+        /// The nodes to store on: [`Found::places`] of the preceding search.
         places: Vec<Place>,
-        /// After so long it ends with what has been answered.
+        /// After this timeout, the request ends with the responses received so far.
         timeout: Duration,
     },
-    /// Nobody waits for that any more: it ends, and nothing is told.
+    /// Cancels a request. No result is reported.
     Cancel(RequestId),
 }
 
-/// What is looked for.
+/// The subject of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Search {
     /// The nodes closest to an id.
     Nodes(Id),
-    /// An item, the newest if it is mutable, and where it would be stored.
+    /// An item (the newest version, if it is mutable), and the nodes that should store it.
     Item {
-        /// Its name.
         target: Id,
-        /// Of a mutable one, its salt: without it nobody can verify it.
+        /// The salt of a mutable item, which is needed to verify the signature.
         salt: Bytes,
-        /// If true, the first copy of an immutable item ends the search. A mutable item never does, because a newer version may exist.
+        /// If true, the search ends at the first copy of an immutable item. Has no effect on a mutable item, because a newer version may
+        /// exist.
         first: bool,
     },
     /// Only the nodes on which to store an item. This needs fewer queries than [`Search::Item`] if the item does not exist yet.
     Places {
-        /// The id of the item.
         target: Id,
         /// The number of nodes, from 1 to 24.
         count: usize,
     },
-    /// Who has a torrent, and where to announce it.
+    /// The peers of a torrent, and the nodes to announce the torrent to.
     Peers(Id),
 }
 
-/// What is to be stored.
+/// The data to store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Store {
-    /// An item.
     Item {
-        /// The item.
         item: Item,
-        /// Only in place of the one with this sequence number.
+        /// Compare-and-swap: if set, the item only replaces a version with this sequence number.
         cas: Option<i64>,
     },
-    /// This host has a torrent.
+    /// An announcement that this host is a peer of a torrent.
     Peer {
-        /// The torrent.
         info_hash: Id,
-        /// Where it is served; None is the node's own port.
+        /// The port that serves the torrent. `None` means the UDP port of this node.
         port: Option<u16>,
     },
 }
 
-/// A node that would store what was looked for.
+/// A node that returned a write token in a search, and can therefore store data for the target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
-    /// The node.
     pub contact: Contact,
-    /// What it wants to see.
+    /// The write token that the node requires.
     pub token: Bytes,
-    /// The version that it has of the item, and the item's value: a node that refuses the same again has it.
+    /// Sequence number (0 if immutable) and value of the item that the node returned, if any.
     pub has: Option<(i64, Bytes)>,
 }
 
-/// What a search has come to.
+/// The result of a search.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Found {
-    /// Nodes that answered and would store it, closest first: eight, or more where somebody crowds the place.
+    /// The closest nodes that returned a write token, closest first. Usually eight, but more if an attacker crowds the target with nodes.
     pub places: Vec<Place>,
-    /// The closest nodes that answered, closest first, whether they would store something or not.
+    /// The closest nodes that responded, closest first, including nodes that returned no write token.
     pub closest: Vec<Contact>,
-    /// The newest genuine item.
+    /// The newest item that passed verification.
     pub item: Option<Item>,
-    /// The number of nodes that have returned this item ([`count_nodes`]).
+    /// Number of nodes that returned `item` ([`count_nodes`]).
     pub copies: usize,
-    /// How many have shown one that is not genuine.
+    /// Number of responses with an item that failed verification.
     pub forged: usize,
-    /// Who has the torrent, each once.
+    /// The peers of the torrent, without duplicates.
     pub peers: Vec<Endpoint>,
-    /// How many nodes have answered.
+    /// Number of nodes that responded.
     pub answered: usize,
-    /// How many have not.
+    /// Number of nodes that timed out or returned an error.
     pub silent: usize,
-    /// The number of silent nodes that are close enough to have the item, or a newer version of it.
+    /// Number of nodes that timed out and are close enough to have the item, or a newer version of it.
     pub silent_closest: usize,
-    /// How many nodes stood between this one and the closest that answered.
+    /// Number of hops from this node to the closest node that responded.
     pub hops: u32,
-    /// Its time was up before it was at its end.
+    /// True if the search timed out before it was complete.
     pub is_late: bool,
 }
 
-/// What has become of something that was to be stored.
+/// The result of a store request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stored {
-    /// The number of nodes that have it ([`count_nodes`]). An item counts only if the node has returned it after the write.
+    /// Number of nodes that hold the data ([`count_nodes`]). For an item, a node counts only if it returned the item after the write.
     pub copies: usize,
     /// The number of nodes that confirmed the write, but then did not return the item.
     pub missing: usize,
-    /// How many have refused it, by the code of their refusal.
+    /// Number of nodes that rejected the write, by error code.
     pub refused: BTreeMap<i64, usize>,
-    /// How many have not answered.
+    /// Number of nodes that did not respond.
     pub silent: usize,
 }
 
-/// What the local application is told.
+/// A report to the local application.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
-    /// This node knows others now, which it did not.
+    /// The node has joined a network: its routing table was empty and has gained nodes.
     Bootstrapped {
-        /// In which network.
         family: Family,
-        /// How many.
+        /// Number of nodes in the routing table.
         nodes: usize,
     },
-    /// Nobody is known any more, or none yet: addresses to ask are wanted.
-    Alone {
-        /// In which network.
-        family: Family,
-    },
+    /// The routing table of a network is empty. The application should provide bootstrap addresses.
+    Alone { family: Family },
     /// A search has ended.
-    Found {
-        /// Which.
-        id: RequestId,
-        /// What it has come to.
-        found: Box<Found>,
-    },
-    /// What was to be stored is, or is not.
-    Stored {
-        /// Which request.
-        id: RequestId,
-        /// Where, and where not.
-        stored: Stored,
-    },
-    /// A node has answered in a search that is traced, or has not.
-    Answered {
-        /// Which search.
-        id: RequestId,
-        /// What it said.
-        hop: Box<Hop>,
-    },
-    /// Somebody has asked something.
-    Queried {
-        /// Who.
-        from: Endpoint,
-        /// What: the name of the method.
-        method: &'static str,
-    },
-    /// An item, or a peer of a torrent, is kept here now.
+    Found { id: RequestId, found: Box<Found> },
+    /// A store request has ended, successfully or not.
+    Stored { id: RequestId, stored: Stored },
+    /// A query of a traced search got a response or timed out.
+    Answered { id: RequestId, hop: Box<Hop> },
+    /// The node has received a query.
+    Queried { from: Endpoint, method: &'static str },
+    /// The node has stored a new item or a new torrent peer.
     Kept {
-        /// Its name.
+        /// The id of the item, or the info hash of the torrent.
         target: Id,
-        /// Whose.
         from: Endpoint,
-        /// Its version, if it is mutable.
+        /// The sequence number, if the item is mutable.
         seq: Option<i64>,
     },
     /// The node has rejected an item because of a limit of its store.
-    Full {
-        /// The id of the item.
-        target: Id,
-        /// The sender.
-        from: Endpoint,
-    },
-    /// An item is kept no more: nobody has renewed it.
-    Expired {
-        /// Its name.
-        target: Id,
-    },
-    /// The world sees this node at another address, and so it has another id (BEP 42).
+    Full { target: Id, from: Endpoint },
+    /// The node has deleted an item that was not renewed in time.
+    Expired { target: Id },
+    /// The node has chosen a new id, because other nodes report a public address for which the old id is not valid (BEP 42).
     Renamed {
-        /// The address.
+        /// The public address of this node. The port is 0.
         endpoint: Endpoint,
-        /// The id.
+        /// The new id.
         id: Id,
     },
 }
 
-/// One question of a search, and its answer.
+/// One query of a traced search, with its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hop {
-    /// Whom: of one that is known by its address alone, and has not answered, there is no id.
+    /// Address of the queried node.
     pub at: Endpoint,
-    /// Its id.
+    /// Id of the queried node. `None` if only the address was known and the node did not respond.
     pub id: Option<Id>,
-    /// How far from what is looked for ([`Distance::bits`](super::id::Distance::bits)).
+    /// Distance of the node from the target ([`Distance::bits`](super::id::Distance::bits)).
     pub distance: Option<u32>,
-    /// How many nodes had to be asked, one after the other, to hear of it.
+    /// Number of hops that led to the node.
     pub depth: u32,
-    /// When it was asked, after the search began.
+    /// Time from the start of the search until the query was sent.
     pub asked: Duration,
-    /// How long it took to answer; None when it has not.
+    /// Round-trip time, or `None` if the query timed out.
     pub took: Option<Duration>,
-    /// Its program.
+    /// Program and version of the queried node.
     pub client: Option<[u8; 4]>,
-    /// How many nodes it told of.
+    /// Number of nodes listed in the response.
     pub nodes: usize,
-    /// Whether it had what is looked for.
+    /// True if the response contained the item, or new peers of the torrent.
     pub has: bool,
 }
 
-/// Returns the number of different nodes among these contacts, or a lower number. A node may have different ids in the IPv4 network and in the
-/// IPv6 network, and no message links these ids. Therefore only the network with more of the contacts counts.
+/// Returns a lower bound for the number of distinct nodes among these contacts. A node may have different ids in the IPv4 and IPv6
+/// networks, and no message links these ids. Therefore only the network with more contacts is counted.
 pub fn count_nodes(contacts: impl IntoIterator<Item = Contact>) -> usize {
     let nodes: BTreeSet<_> = contacts.into_iter().map(|contact| (contact.at.family(), contact.id)).collect();
     let v4 = nodes.iter().filter(|(family, _)| *family == Family::V4).count();

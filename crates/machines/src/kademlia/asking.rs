@@ -1,4 +1,4 @@
-//! Queries to other nodes: sends them at the allowed pace, and passes each answer or timeout to the work that needs it.
+//! Sends queries within the rate limit, and passes each response or timeout to the search, store or handover that waits for it.
 
 use std::time::Duration;
 
@@ -14,13 +14,13 @@ use super::node::Kademlia;
 use super::question::{GRACE, Purpose, Question, State, Transaction};
 use crate::protocol::{Effects, Time};
 
-/// The limit for open queries. It is enough for a large value, and needs only a few megabytes.
+/// Maximum number of pending queries. This is enough for a large value, and needs only a few megabytes.
 const MOST_QUESTIONS: usize = 1 << 16;
-/// The shortest timeout of a query that stores something, because the other node must verify a signature.
+/// Minimum timeout of a query that stores data. The other node needs time to verify a signature.
 const STORE_PATIENCE: Duration = Duration::from_secs(1);
 
 impl Kademlia {
-    /// Sends a query, or queues it until the pace allows it.
+    /// Sends a query, or queues it until the rate limit allows it.
     pub(super) fn ask(&mut self, now: Time, to: Endpoint, id: Option<Id>, purpose: Purpose, out: &mut Effects<Self>) {
         let question = Question { to, id, purpose, at: now, state: State::Waits, is_charged: !self.pace.is_exempt(to) };
         if self.questions.len() >= MOST_QUESTIONS {
@@ -42,12 +42,13 @@ impl Kademlia {
         self.deadlines.set(now, self.pace.next_turn(to.source()), out);
     }
 
-    /// Sends the queued queries for an address, as far as the pace allows.
+    /// Sends as many of the queued queries for `to` as the rate limit allows.
     fn send_queued(&mut self, now: Time, to: Source, out: &mut Effects<Self>) {
         while let Some(transaction) = self.pace.first(to) {
             let question = self.questions[&transaction];
             let method = self.method(now, &question);
-            // Many searches may wait for one dead node. At the allowed pace, the last of them would time out.
+            // Many searches may have queued a query for the same dead node. If all were sent at the limited rate, the last searches would
+            // time out.
             let is_dead = matches!(question.purpose, Purpose::Search { .. }) && self.absent.has(now, question.to);
             if method.is_some() && !is_dead && !self.pace.take_turn(now, to) {
                 return self.deadlines.set(now, self.pace.next_turn(to), out);
@@ -65,7 +66,7 @@ impl Kademlia {
         }
     }
 
-    /// Returns the content of a query, or `None` if the query is not needed any more.
+    /// Returns the method and arguments of a query, or `None` if the query has become unnecessary.
     fn method(&self, now: Time, question: &Question) -> Option<Method> {
         let network = self.networks.get(&question.to.family())?;
         match question.purpose {
@@ -83,7 +84,7 @@ impl Kademlia {
         }
     }
 
-    /// Releases the reservations of an unanswered query. Searches and stores need nothing, because they have deadlines.
+    /// Ends the newcomer ping or handover offer of a query that got no response. Searches and stores end at their own deadlines.
     fn abandon(&mut self, question: &Question) {
         self.newcomers.on_end(question.to);
         if let Purpose::Offer { target, is_put, .. } = question.purpose
@@ -116,7 +117,7 @@ impl Kademlia {
         self.deadlines.set(now, now + self.patience(&question), out);
     }
 
-    /// Returns when a sent query times out, or when a late one is dropped.
+    /// Returns when a sent query times out, or when a timed-out query is dropped.
     fn due(&self, question: &Question) -> Option<Time> {
         match question.state {
             State::Waits => None,
@@ -163,7 +164,6 @@ impl Kademlia {
         self.deadlines.rearm(now, earliest.into_iter(), out);
     }
 
-    /// A query has timed out.
     fn on_silence(&mut self, now: Time, question: &Question, out: &mut Effects<Self>) {
         self.absent.on_silence(now, question.to);
         self.newcomers.on_end(question.to);
@@ -189,7 +189,8 @@ impl Kademlia {
         }
     }
 
-    /// Counts a timeout against a node of the table. Some programs ignore `get` and `put`, so after these queries the node is only pinged.
+    /// Counts a timeout against a node in the routing table. Some programs ignore `get` and `put`, so a timeout of these queries only
+    /// triggers a ping.
     fn suspect(&mut self, now: Time, question: &Question, out: &mut Effects<Self>) {
         let Some((id, network)) = question.id.zip(self.networks.get_mut(&question.to.family())) else { return };
         let contact = Contact { id, at: question.to };
@@ -211,7 +212,7 @@ impl Kademlia {
         }
     }
 
-    /// An answer counts only if it names an open query, and comes from the address to which this query was sent.
+    /// Handles a response. Ignores it unless its transaction id matches a pending query that was sent to `from`.
     pub(super) fn on_answer(
         &mut self,
         now: Time,

@@ -1,4 +1,4 @@
-//! What a node answers at the most: a question's address may be forged, and then the answer hits somebody who did not ask.
+//! Rate limits for responses and pings. Source addresses can be forged, so an unlimited node could be used to flood a third party.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,14 +6,15 @@ use super::config::Limits;
 use super::endpoint::{Endpoint, Source};
 use crate::protocol::Time;
 
-/// What an answer of the largest size counts: a datagram.
+/// Size of the largest response, which fills a datagram.
 const FULL: u64 = 1_472;
-/// Sources that are told apart in a second. Answers to more than these share what one has.
+/// Maximum number of sources tracked in one second. All further sources share the quota of a single source.
 const SOURCES: usize = 16_384;
 
-/// Bytes of answers in the present second. One's own network is not limited: nobody else is hit there.
+/// Counts the bytes of responses in the current second. Responses to local addresses are not limited, because they cannot hit a third
+/// party.
 ///
-/// The limit cannot be a multiple of the query's size, because a `get` of 88 bytes requests an answer of up to 1,439 bytes.
+/// The limit cannot be a multiple of the query's size, because a `get` of 88 bytes requests a response of up to 1,439 bytes.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     second: u64,
@@ -23,7 +24,7 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    /// Whether an answer of so many bytes may go there. It counts as sent.
+    /// Returns true if a response of `bytes` bytes may be sent to `to`. If so, counts the response as sent.
     pub(super) fn allows(&mut self, now: Time, to: Endpoint, bytes: usize, limits: &Limits) -> bool {
         if to.is_local() {
             return true;
@@ -44,9 +45,8 @@ impl Budget {
     }
 }
 
-/// Addresses that are asked because somebody has named them, or seems to have come from there: they may belong to people who
-/// want to hear nothing. Each is asked once at a time, and so many a minute in all, of which one source has a part; one's own network
-/// takes what comes.
+/// Limits pings to unverified addresses, which may belong to hosts outside the DHT. Each address has at most one ping in flight. Pings to
+/// public addresses are also limited per minute, both in total and per source.
 #[derive(Debug, Default)]
 pub(super) struct Newcomers {
     asked: BTreeSet<Endpoint>,
@@ -60,7 +60,7 @@ impl Newcomers {
     const OF_SOURCE: u32 = 10;
     const AT_A_TIME: usize = 4096;
 
-    /// Whether this one may be asked now. It counts as asked until [`Newcomers::on_end`].
+    /// Returns true if `at` may be pinged now. If so, the ping counts as in flight until [`Newcomers::on_end`].
     pub(super) fn allows(&mut self, now: Time, at: Endpoint) -> bool {
         if self.asked.len() >= Self::AT_A_TIME || self.asked.contains(&at) {
             return false;
@@ -81,7 +81,7 @@ impl Newcomers {
         self.asked.insert(at)
     }
 
-    /// It has answered, or has not.
+    /// Records that the ping to `at` got a response or timed out.
     pub(super) fn on_end(&mut self, at: Endpoint) {
         self.asked.remove(&at);
     }

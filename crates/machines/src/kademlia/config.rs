@@ -1,46 +1,43 @@
-//! How a node behaves.
+//! The configuration of a DHT node.
 
 use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 
-/// What a node is told when it is made.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Decides everything that is random.
+    /// Seed for all random choices of the node.
     pub seed: u64,
-    /// The networks in which it is, and its id there; None: it draws one.
+    /// The networks (IPv4, IPv6) that the node joins, each with the id of the node. `None` selects a random id.
     pub networks: Vec<(Family, Option<Id>)>,
-    /// Where nodes were that it knew in an earlier life: it asks them first, and needs no other address if one is there.
+    /// Addresses of nodes from an earlier run. The node queries them first, and needs no other address if any of them responds.
     pub contacts: Vec<Endpoint>,
-    /// Answers no queries and is in nobody's table (BEP 43): for who comes, asks and goes.
+    /// If true, the node responds to no queries and stays out of routing tables (BEP 43). Meant for short-lived clients.
     pub read_only: bool,
-    /// The UDP port of the node, or 0 if it is unknown. Announcements without a port contain this one.
+    /// UDP port of the node, or 0 if unknown. Announcements that specify no port use this port.
     pub port: u16,
-    /// Limits.
     pub limits: Limits,
 }
 
-/// What a node gives others at the most.
+/// Limits on the storage and bandwidth that a node provides to other nodes.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Bytes of items, in all, that are kept for others.
+    /// Maximum total size of the stored items.
     pub item_bytes: usize,
-    /// Items, in all.
+    /// Maximum number of stored items.
     pub items: usize,
-    /// Items of one source.
+    /// Maximum number of items stored for one public source address.
     pub items_per_source: usize,
-    /// Peers of torrents, in all.
+    /// Maximum number of stored peers, over all torrents.
     pub peers: usize,
-    /// Peers of one torrent.
     pub peers_per_torrent: usize,
-    /// Bytes of answers a second, in all.
+    /// Maximum total size of the responses sent per second.
     pub reply_bytes: u64,
-    /// Answers a second to one source, of the largest size: smaller ones count less.
+    /// Maximum number of full-size responses per second to one source. Smaller responses count proportionally less.
     pub replies_per_source: u32,
 }
 
 impl Config {
-    /// A node that answers, in the network of IPv4, with the usual limits.
+    /// Returns the configuration of a full (not read-only) IPv4 node with the default limits.
     pub fn new(seed: u64) -> Self {
         let networks = vec![(Family::V4, None)];
         Self { seed, networks, contacts: Vec::new(), read_only: false, port: 0, limits: Limits::default() }

@@ -1,24 +1,22 @@
-//! Where a node is: an address and a port in 18 bytes, as a table of nodes wants them.
+//! A compact socket address (18 bytes) for routing tables.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// An address and a port. One of IPv4 is the same whether it came over a socket of IPv4 or of both.
+/// An IP address and a port. An IPv4 address has the same value whether it came from an IPv4 socket or a dual-stack socket.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Endpoint(
-    /// As messages have it: the address as IPv6 writes it, which maps those of IPv4 (RFC 4291 §2.5.5.2), and the port.
+    /// The IPv6 address and the port, in wire format. IPv4 addresses are stored IPv4-mapped (RFC 4291 §2.5.5.2).
     [u8; 18],
 );
 
-/// What stands before a mapped address of IPv4.
+/// The prefix of an IPv4-mapped IPv6 address.
 const MAPPED: [u8; 12] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff];
 
-/// Mainline has a network of nodes for each (BEP 32).
+/// An address family. The Mainline DHT has a separate network for each family (BEP 32).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Family {
-    /// IPv4.
     V4,
-    /// IPv6.
     V6,
 }
 
@@ -32,7 +30,6 @@ impl Family {
 }
 
 impl Endpoint {
-    /// An address and a port.
     pub const fn new(ip: IpAddr, port: u16) -> Self {
         let ip = match ip {
             IpAddr::V4(v4) => v4.to_ipv6_mapped(),
@@ -47,7 +44,7 @@ impl Endpoint {
         Self(all).with_port(port)
     }
 
-    /// From 6 or 18 bytes (BEPs 5 and 32).
+    /// Decodes the compact form, which has 6 bytes for IPv4 and 18 bytes for IPv6 (BEPs 5 and 32).
     pub(super) fn from_compact(bytes: &[u8]) -> Option<Self> {
         match bytes.len() {
             6 => Some(Self::from_v4(bytes.try_into().ok()?)),
@@ -56,7 +53,6 @@ impl Endpoint {
         }
     }
 
-    /// From an address of IPv4 and a port.
     pub(super) fn from_v4(bytes: [u8; 6]) -> Self {
         let mut all = [0; 18];
         all[..12].copy_from_slice(&MAPPED);
@@ -64,55 +60,49 @@ impl Endpoint {
         Self(all)
     }
 
-    /// From an address of IPv6 and a port.
     pub(super) const fn from_v6(bytes: [u8; 18]) -> Self {
         Self(bytes)
     }
 
-    /// The address and the port, when it is one of IPv4.
+    /// Returns the 6-byte compact form, or `None` for an IPv6 address.
     pub(super) fn compact_v4(&self) -> Option<&[u8; 6]> {
         self.0.starts_with(&MAPPED).then(|| self.0.last_chunk().expect("18 are more"))
     }
 
-    /// The address as IPv6 writes it, and the port.
+    /// Returns the 18-byte compact form: the IPv6 or IPv4-mapped address, followed by the port.
     pub(super) const fn compact_v6(&self) -> &[u8; 18] {
         &self.0
     }
 
-    /// The address as IPv6 writes it.
+    /// Returns the bytes of the IPv6 or IPv4-mapped address.
     fn octets(self) -> [u8; 16] {
         *self.0.first_chunk().expect("18 are more")
     }
 
-    /// The address.
     pub fn ip(self) -> IpAddr {
         Ipv6Addr::from(self.octets()).to_canonical()
     }
 
-    /// The address, when it is one of IPv4.
+    /// Returns the IPv4 address, or `None` for an IPv6 address.
     pub fn v4(self) -> Option<Ipv4Addr> {
         Ipv6Addr::from(self.octets()).to_ipv4_mapped()
     }
 
-    /// The port.
     pub const fn port(self) -> u16 {
         u16::from_be_bytes([self.0[16], self.0[17]])
     }
 
-    /// To which of the two networks it belongs.
     pub fn family(self) -> Family {
         if self.0.starts_with(&MAPPED) { Family::V4 } else { Family::V6 }
     }
 
-    /// The same address with another port.
     #[must_use]
     pub const fn with_port(mut self, port: u16) -> Self {
         [self.0[16], self.0[17]] = port.to_be_bytes();
         self
     }
 
-    /// Whether rules against many nodes on one address do not apply, for its network is one's own: those ranges that BEP 42 names, and
-    /// their like in IPv6.
+    /// Returns true for the local ranges that BEP 42 lists, and their IPv6 equivalents. Per-address limits do not apply to these ranges.
     pub fn is_local(self) -> bool {
         match self.ip() {
             IpAddr::V4(v4) => v4.is_loopback() || v4.is_private() || v4.is_link_local(),
@@ -120,7 +110,7 @@ impl Endpoint {
         }
     }
 
-    /// The node's own, as far as it knows: where an item comes from that it keeps for itself.
+    /// Returns a placeholder address for this node. It is recorded as the sender of items that the node stores on itself.
     pub(super) const fn own(family: Family) -> Self {
         let ip = match family {
             Family::V4 => Ipv4Addr::LOCALHOST.to_ipv6_mapped(),
@@ -129,7 +119,7 @@ impl Endpoint {
         Self::of(ip.octets(), 0)
     }
 
-    /// Whether a node can be there: it has a port, and an address that is one party's.
+    /// Returns true if a node can listen on this endpoint: the address is unicast and the port is not 0.
     pub(super) fn can_be_asked(self) -> bool {
         let is_one = match self.ip() {
             IpAddr::V4(v4) => !v4.is_unspecified() && !v4.is_multicast() && !v4.is_broadcast(),
@@ -138,16 +128,15 @@ impl Endpoint {
         is_one && self.port() != 0
     }
 
-    /// The network around it, in which neighbours are not independent of each other: 24 bits of an address of IPv4, 48 of one of
-    /// IPv6.
+    /// Returns the /24 (IPv4) or /48 (IPv6) subnet of the address. Nodes in one subnet do not count as independent.
     pub(super) fn neighbourhood(self) -> IpAddr {
         let mut ip = self.octets();
         ip[if self.family() == Family::V4 { 15 } else { 6 }..].fill(0);
         Ipv6Addr::from(ip).to_canonical()
     }
 
-    /// What one party has whole: an address of IPv4, the first 64 bits of one of IPv6; on loopback, where all nodes of a test are, the
-    /// port as well.
+    /// Returns the part of the endpoint that identifies one party: the IPv4 address, or the first 64 bits of the IPv6 address. On loopback
+    /// the port is included, because all nodes of a test share that address.
     pub fn source(self) -> Source {
         match self.ip() {
             ip if ip.is_loopback() => Source { net: self.octets(), port: self.port() },
@@ -161,7 +150,7 @@ impl Endpoint {
     }
 }
 
-/// Who is behind an endpoint, as far as limits are concerned.
+/// The party behind an endpoint. Rate limits and quotas are counted per source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Source {
     net: [u8; 16],
@@ -201,14 +190,14 @@ mod tests {
     }
 
     #[test]
-    fn an_address_of_ipv4_is_one_however_it_came() {
+    fn ipv4_mapped_address_equals_plain_ipv4_address() {
         assert_eq!(at("[::ffff:10.0.0.1]:7"), at("10.0.0.1:7"));
         assert_eq!((at("10.0.0.1:7").family(), at("[::1]:7").family()), (Family::V4, Family::V6));
         assert_eq!(at("[::ffff:10.0.0.1]:7").to_string(), "10.0.0.1:7");
     }
 
     #[test]
-    fn a_source_is_what_one_party_has_whole() {
+    fn source_is_ipv4_address_or_ipv6_prefix_or_loopback_port() {
         assert_eq!(at("192.0.2.1:7").source(), at("192.0.2.1:8").source());
         assert_ne!(at("192.0.2.1:7").source(), at("192.0.2.2:7").source());
         assert_eq!(at("[2001:db8::1]:7").source(), at("[2001:db8::2]:8").source());
@@ -217,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn local_ranges_are_local() {
+    fn loopback_private_and_link_local_addresses_are_local() {
         for local in [
             "127.0.0.1:1",
             "10.9.8.7:1",

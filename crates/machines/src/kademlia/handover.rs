@@ -17,12 +17,13 @@ use super::table::{Change, K, Table};
 use crate::mutant;
 use crate::protocol::Time;
 
-/// The limit for unfinished passes. Further changes are ignored, because the other holders of an item offer it, too.
+/// Maximum number of unfinished passes over the items. Further table changes are ignored, because the other holders also offer each item.
 const MOST_PASSES: usize = 1024;
-/// The limits for offers in flight: in total, and to one node, so that a slow node does not delay the others.
+/// Maximum number of offers in flight.
 const MOST_OFFERS: usize = 32;
+/// Maximum number of offers in flight to one node, so that a slow node does not delay the others.
 const MOST_OFFERS_TO_ONE: usize = 4;
-/// The number of items that are examined before other work gets its turn, and the length of that turn.
+/// After examining this many items, the handover pauses for `PAUSE` so that other work can run.
 const ITEMS_AT_ONCE: usize = 1024;
 const PAUSE: Duration = Duration::from_millis(10);
 
@@ -31,14 +32,14 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub(super) struct Handovers {
     /// Each unfinished pass, with the last target that it has examined.
     passes: VecDeque<(Change, Option<Id>)>,
-    /// The offers in flight. An offer has a token once the `get` was answered.
+    /// The offers in flight. An offer has a write token once the response to its `get` has arrived.
     offers: BTreeMap<(Endpoint, Id), Option<Bytes>>,
     /// When the passes continue after a pause.
     pub(super) resume_at: Option<Time>,
 }
 
 impl Handovers {
-    /// Returns true if this offer waits for the answer to a `put` (`is_put`) or to a `get`.
+    /// Returns true if the offer waits for the response to its `put` (if `is_put` is true) or to its `get` (otherwise).
     pub(super) fn waits_for(&self, to: Endpoint, target: Id, is_put: bool) -> bool {
         self.offers.get(&(to, target)).is_some_and(|token| token.is_some() == is_put)
     }
@@ -55,7 +56,7 @@ impl Handovers {
         self.offers.range((to, Id([0; Id::LEN]))..=(to, Id([u8::MAX; Id::LEN]))).count() >= MOST_OFFERS_TO_ONE
     }
 
-    /// Continues the passes in turn, and returns the offers to begin now.
+    /// Advances the passes in round-robin order, and returns the offers to start.
     pub(super) fn next_offers(&mut self, now: Time, own: Id, table: &mut Table, items: &Items) -> Vec<(Contact, Id)> {
         for change in table.take_changes().into_iter().filter(|_| items.len() > 0 && !mutant!("dht_no_handover")) {
             self.passes.retain(|(other, _)| *other != change);
@@ -106,7 +107,7 @@ impl Handovers {
     }
 }
 
-/// Returns those of the closest nodes of a target that may lack its item because of this change.
+/// Returns the nodes in `closest` that may lack the item of `target` because of `change`.
 fn recipients(change: Change, target: Id, own: Id, mut closest: Vec<Contact>) -> Vec<Contact> {
     if closest.len() == K && closest.last().is_some_and(|last| own.distance(target) < last.id.distance(target)) {
         closest.pop(); // this node is one of the closest

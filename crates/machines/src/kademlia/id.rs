@@ -1,4 +1,4 @@
-//! Names of 160 bits, and how far they are from each other.
+//! 160-bit ids and the XOR distance between them.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -8,41 +8,40 @@ use thiserror::Error;
 
 use super::endpoint::Endpoint;
 
-/// 160 bits that name a node or what is looked for (BEP 5; Kademlia §2.1).
+/// The 160-bit id of a node, an item or a torrent (BEP 5; Kademlia §2.1).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Id(pub [u8; Self::LEN]);
 
-/// How far two ids are from each other: their exclusive or, as a number (Kademlia §2.1).
+/// The distance between two ids: their XOR, read as a number (Kademlia §2.1).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Distance([u8; Id::LEN]);
 
 impl Id {
-    /// Its length in bytes.
+    /// Length of an id in bytes.
     pub const LEN: usize = 20;
 
-    /// How far `other` is from this one.
     pub fn distance(self, other: Self) -> Distance {
         Distance(std::array::from_fn(|at| self.0[at] ^ other.0[at]))
     }
 }
 
 impl Distance {
-    /// Its first 64 bits: enough to compare how far nodes are that are there by chance.
+    /// Returns the first 64 bits, which are enough to compare the distances of nodes with random ids.
     pub fn high(self) -> u64 {
         u64::from_be_bytes(std::array::from_fn(|at| self.0[at]))
     }
 
-    /// The length of the number in bits: 0 for the same id, 160 when the first bit differs.
+    /// Returns the bit length of the distance: 0 for equal ids, 160 if their first bits differ.
     pub fn bits(self) -> u32 {
         let zeros = self.0.iter().position(|byte| *byte != 0);
         zeros.map_or(0, |at| 8 * (Id::LEN - at) as u32 - self.0[at].leading_zeros())
     }
 }
 
-/// BEP 42 ties a node's id to its address, so that nobody can choose his place in the network. 21 bits follow from the address and
-/// the last byte; the rest is free.
+/// BEP 42 binds the id of a node to its IP address, so that an attacker cannot choose a position in the network. The first 21 bits are
+/// derived from the address and the last byte of the id. The other bits are arbitrary.
 impl Id {
-    /// This id with its first bits as they have to be at that address.
+    /// Returns this id with the first 21 bits set as BEP 42 requires for `ip`.
     #[must_use]
     pub fn for_address(mut self, ip: IpAddr) -> Self {
         let [first, second, third, _] = self.bound_to(ip);
@@ -50,12 +49,12 @@ impl Id {
         self
     }
 
-    /// Whether a node at that address may have this id. In local networks any will do: many nodes share few addresses there.
+    /// Returns true if this id is valid for a node at `ip`. Local addresses allow any id, because many nodes share few addresses.
     pub fn fits(self, ip: IpAddr) -> bool {
         Endpoint::new(ip, 0).is_local() || self.for_address(ip) == self
     }
 
-    /// CRC-32C over the address, of which only some bits count, and three bits of the id's last byte.
+    /// Returns the CRC-32C of the masked address and three bits of the last byte of the id.
     fn bound_to(self, ip: IpAddr) -> [u8; 4] {
         let salt = self.0[Self::LEN - 1] & 7;
         let crc = match ip.to_canonical() {
@@ -72,7 +71,7 @@ impl Id {
     }
 }
 
-/// A text that is no id.
+/// Error for a string that is not a valid id.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("'{0}' is not an id: an id has 40 hexadecimal digits")]
 pub struct InvalidId(String);
@@ -118,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn distance_is_the_exclusive_or_as_a_number() {
+    fn distance_is_xor_read_as_number() {
         let id = |first: u8, last: u8| {
             let mut id = Id::default();
             (id.0[0], id.0[19]) = (first, last);
@@ -132,13 +131,13 @@ mod tests {
     }
 
     #[test]
-    fn an_id_is_bound_to_its_address() {
-        let id: Id = "5fbfbff10c5d6a4ec8a88e4c6ab4c28b95eee401".parse().unwrap(); // BEP 42's own example
+    fn id_is_valid_only_for_its_address() {
+        let id: Id = "5fbfbff10c5d6a4ec8a88e4c6ab4c28b95eee401".parse().unwrap(); // the example from BEP 42
         let ip = "124.31.75.21".parse().unwrap();
         assert!(id.fits(ip) && id.fits("::ffff:124.31.75.21".parse().unwrap()) && id.fits("10.0.0.1".parse().unwrap()));
         assert!(!id.fits("124.31.75.22".parse().unwrap()) && !id.fits("2001:db8::1".parse().unwrap()));
         for (id, ip) in [
-            ("077c858ae3a5c2e85e86256912782a81e5350935", "2001:db8:85a3:1234::3c"), // libtorrent 2.0.8 chose them there
+            ("077c858ae3a5c2e85e86256912782a81e5350935", "2001:db8:85a3:1234::3c"), // ids chosen by libtorrent 2.0.8
             ("29856309dd98d538828aaf6a4354021f09fe3c31", "2a02:1210:7abc:de00::3c"),
         ] {
             let (id, ip): (Id, IpAddr) = (id.parse().unwrap(), ip.parse().unwrap());
@@ -150,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_is_forty_digits() {
+    fn id_parses_only_from_40_hex_digits() {
         let text = "5fbfbff10c5d6a4ec8a88e4c6ab4c28b95eee401";
         assert_eq!(text.parse::<Id>().unwrap().to_string(), text);
         for bad in ["", "5f", &text[1..], &format!("+{}", &text[1..]), &"é".repeat(20)] {

@@ -1,4 +1,4 @@
-//! Items that the network keeps (BEP 44): immutable ones, named by what they are, and mutable ones, named by whose they are.
+//! DHT items (BEP 44). An immutable item is addressed by the hash of its value, and a mutable item by its owner's key and a salt.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
@@ -6,44 +6,43 @@ use sha1::{Digest, Sha1};
 
 use super::id::Id;
 
-/// Longest salt, in bytes.
+/// Maximum length of a salt in bytes.
 pub const MAX_SALT: usize = 64;
 
-/// Something to keep.
+/// A mutable or immutable value stored in the DHT.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
     /// The value, bencoded, exactly as it was signed.
     pub value: Bytes,
-    /// What a mutable item has besides.
+    /// `None` if the item is immutable.
     pub signed: Option<Signed>,
 }
 
-/// What makes an item somebody's.
+/// The additional fields of a mutable item.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signed {
-    /// Whose it is.
+    /// The public key of the owner.
     pub key: [u8; 32],
-    /// Which one of this owner; nothing is the same as no salt.
+    /// Distinguishes the items of one owner. An empty salt is the same as no salt.
     pub salt: Bytes,
-    /// Counts its versions; not below zero.
+    /// The sequence number (version), which is never negative.
     pub seq: i64,
-    /// The owner's, over salt, number and value.
+    /// The owner's signature over the salt, the sequence number and the value.
     pub signature: [u8; 64],
 }
 
 impl Item {
-    /// One that is named by its value.
     pub const fn immutable(value: Bytes) -> Self {
         Self { value, signed: None }
     }
 
-    /// One that its owner may replace by another with a higher `seq`.
+    /// Creates and signs an item. The owner can later replace it with an item that has a higher `seq`.
     pub fn mutable(key: &SigningKey, salt: Bytes, seq: i64, value: Bytes) -> Self {
         let signature = key.sign(&signed_bytes(&salt, seq, &value)).to_bytes();
         Self { value, signed: Some(Signed { key: key.verifying_key().to_bytes(), salt, seq, signature }) }
     }
 
-    /// Its name.
+    /// Returns the id under which the item is stored.
     pub fn target(&self) -> Id {
         match &self.signed {
             None => Id(Sha1::digest(&self.value).into()),
@@ -51,7 +50,7 @@ impl Item {
         }
     }
 
-    /// Whether the owner has signed it; an immutable one needs no signature.
+    /// Returns true if the item is immutable or has a valid signature.
     pub fn is_genuine(&self) -> bool {
         let Some(Signed { key, salt, seq, signature }) = &self.signed else { return true };
         let key = VerifyingKey::from_bytes(key);
@@ -60,18 +59,18 @@ impl Item {
         })
     }
 
-    /// Its version, if it is mutable.
+    /// Returns the sequence number, or `None` if the item is immutable.
     pub fn seq(&self) -> Option<i64> {
         self.signed.as_ref().map(|signed| signed.seq)
     }
 }
 
-/// The name of an owner's mutable item.
+/// Returns the id of the mutable item with this public key and salt.
 pub fn mutable_target(key: &[u8; 32], salt: &[u8]) -> Id {
     Id(Sha1::new().chain_update(key).chain_update(salt).finalize().into())
 }
 
-/// What is signed: salt, number and value as they stand in the query, without the dictionary around them.
+/// Returns the bytes to sign: salt, sequence number and value as encoded in a query, without the enclosing dictionary.
 fn signed_bytes(salt: &[u8], seq: i64, value: &[u8]) -> BytesMut {
     let mut out = BytesMut::with_capacity(salt.len() + value.len() + 40);
     if !salt.is_empty() {

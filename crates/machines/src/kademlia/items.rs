@@ -14,7 +14,7 @@ use super::message::Refusal;
 use crate::mutant;
 use crate::protocol::Time;
 
-/// A node deletes an item that no client has stored again for this time (BEP 44).
+/// A node deletes an item that no client has renewed within this time (BEP 44).
 pub const LIFETIME: Duration = Duration::from_secs(2 * 60 * 60);
 /// The bytes that an item needs in addition to its value.
 const OVERHEAD: usize = 256;
@@ -22,7 +22,6 @@ const OVERHEAD: usize = 256;
 /// An item in the store of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredItem {
-    /// The item.
     pub item: Item,
     /// The sender of the item. Its address family selects the network in which the item is stored.
     pub from: Endpoint,
@@ -70,7 +69,7 @@ impl Items {
         self.by_change.range(change + 1..).map(|(_, target)| &self.by_target[target].1)
     }
 
-    /// Stores an item if its signature and its sequence number allow this (BEP 44). Returns true if the target is new.
+    /// Stores an item if its signature and sequence number are valid (BEP 44). Returns true if the target is new.
     pub(super) fn put(&mut self, new: &StoredItem, cas: Option<i64>, change: u64) -> Result<bool, Refusal> {
         let (item, target) = (&new.item, new.item.target());
         let old = self.get(target);
@@ -98,14 +97,14 @@ impl Items {
         self.insert(target, new, change)
     }
 
-    /// Stores a verified item from an earlier run, unless the store has a newer version. The limit for one address does not apply, because
-    /// renewals may have brought an address above it. Returns false if the store is full.
+    /// Stores a verified item from an earlier run, unless the store has a newer version. Returns false if the store is full. The
+    /// per-address limit is not checked, because renewals may have pushed an address above that limit.
     pub(super) fn restore(&mut self, stored: &StoredItem, change: u64) -> bool {
         let target = stored.item.target();
         self.get(target).is_some_and(|old| old.seq() > stored.item.seq()) || self.insert(target, stored, change).is_ok()
     }
 
-    /// Stores a verified item if the store has room. Returns true if the target is new.
+    /// Stores a verified item if the store has space. Returns true if the target is new.
     fn insert(&mut self, target: Id, new: &StoredItem, change: u64) -> Result<bool, Refusal> {
         let old = self.stored(target);
         let is_new = old.is_none();

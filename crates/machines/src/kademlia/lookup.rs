@@ -1,7 +1,7 @@
 //! The iterative search for the nodes closest to an id, in one network (Kademlia §2.3).
 //!
-//! A lookup asks the closest nodes that it knows for closer ones, a few at a time, until the closest nodes have all answered. If a node does
-//! not answer in time, the lookup continues with the next node, but it still accepts a late answer.
+//! A lookup queries the closest known nodes for closer nodes, a few at a time, until the closest nodes have all responded. If a query times
+//! out, the lookup continues with the next node, but still accepts a late response.
 
 use std::collections::BTreeMap;
 
@@ -10,35 +10,33 @@ use super::id::{Distance, Id};
 use super::message::Contact;
 use super::table::K;
 
-/// The number of queries in flight: Kademlia's alpha, and one more.
+/// Maximum number of queries in flight: Kademlia's alpha plus one.
 const ALPHA: usize = 4;
-/// The number of first queries of a lookup in haste. If half of all nodes have stopped, one of five nodes answers in 97 % of the lookups.
+/// Number of initial queries of an urgent lookup. If half of all nodes are offline, at least one of five responds in 97 % of lookups.
 const IN_HASTE: usize = 5;
-/// The number of candidates that a lookup remembers. It is high, so that a crowd of false nodes does not displace all others.
+/// Maximum number of candidates in a lookup. The limit is high so that many fake nodes cannot displace all honest nodes.
 const MEMORY: usize = 256;
-/// The number of nodes that a lookup takes from one answer.
 const MOST_NODES: usize = 2 * K;
-/// The number of nodes that store nothing and that a lookup passes before it gives up.
+/// Maximum number of nodes that a lookup skips because they store no data.
 const MOST_PASSED: usize = 128;
-/// The number of neighbouring ranges of ids in which a lookup searches for more nodes.
+/// Maximum number of neighbouring id ranges that a lookup probes for more nodes.
 const MOST_PROBES: u64 = 32;
 
 #[derive(Debug)]
 pub(super) struct Lookup {
     target: Id,
-    /// Closest first. One id may appear at several addresses, so that a wrong address does not hide the node.
+    /// The candidates, closest first. One id may appear at several addresses, so that a wrong address cannot hide the real node.
     by_distance: BTreeMap<Place, Candidate>,
-    /// Nodes that were known only by their address, each with its id if another node has named it.
+    /// The query state of each bootstrap address, and the id of its node once another node has reported that id.
     entrances: BTreeMap<Endpoint, (State, Option<Id>)>,
-    /// Queries that have not timed out.
+    /// Number of pending queries that have not timed out.
     in_flight: usize,
-    /// True if the latest answer named no closer node. The remaining nodes are then asked at once.
+    /// True if the latest response contained no closer node. All remaining nodes are then queried at once.
     is_closing: bool,
-    /// The limit for queries in flight.
     parallel: usize,
-    /// The number of closest nodes that must answer.
+    /// Number of closest nodes that must respond.
     width: usize,
-    /// The radius of a crowd ([`Distance::high`]), or 0 if there is none. Nodes within this radius do not count for `width`.
+    /// Nodes within this distance ([`Distance::high`]) are suspiciously close to the target and do not count towards `width`. Usually 0.
     crowd: u64,
     is_measured: bool,
     probes: Probes,
@@ -61,7 +59,7 @@ struct Candidate {
 enum State {
     Known,
     Asked,
-    /// The first query has timed out, or (`again`) the second one.
+    /// A query has timed out. `is_retry` is true if it was the second query.
     Silent {
         again: bool,
     },
@@ -71,18 +69,18 @@ enum State {
     },
 }
 
-/// Whether a node has returned the nodes that it knows.
+/// Whether a node has returned its full list of closest nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum List {
     Complete,
-    /// A value left no room for the nodes in the datagram.
+    /// A value left no space for the node list in the datagram.
     Truncated,
-    /// The node did not answer a separate query for the nodes.
+    /// The node did not respond to a separate query for the node list.
     Unavailable,
 }
 
-/// The search for nodes beyond those that answers name. All nodes name the same few nodes near the target. To find the next ones, a lookup
-/// divides the ids into ranges by their distance from the target, and asks for the nodes of one range after the other.
+/// The progress of a search for nodes farther from the target. All responses list the same few nodes near the target. To find more nodes, a
+/// lookup divides the ids into ranges by distance from the target, and queries one range after another.
 #[derive(Clone, Copy, Debug)]
 enum Probes {
     Off,
@@ -94,7 +92,7 @@ enum Probes {
     },
 }
 
-/// The next query.
+/// A query that the lookup needs to have sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Next {
     pub(super) at: Endpoint,
@@ -104,30 +102,29 @@ pub(super) struct Next {
     pub(super) ask: Ask,
 }
 
-/// What a query asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ask {
-    /// The subject of the search, such as an item.
+    /// Requests the subject of the search, such as an item.
     Subject,
-    /// Only nodes, because the first query has timed out. Some programs ignore `get`.
+    /// Retries with `find_node` after the first query has timed out, because some programs ignore `get`.
     Again,
-    /// The subject once more, while the search waits for a close node. The lookup does not count this query as in flight.
+    /// Requests the subject again from a slow node that is close to the target. The lookup does not count this query as in flight.
     Repeat,
-    /// The nodes near this id, from a node that has already answered.
+    /// Requests the nodes near this id from a node that has already responded.
     Nodes(Id),
 }
 
-/// The answer of a node.
+/// The parts of a response that a lookup needs.
 pub(super) struct Answer<'a> {
     pub(super) from: Contact,
     pub(super) nodes: &'a [Contact],
-    /// False if the search needs nodes that store data, and this node has returned no token.
+    /// False if the search needs nodes that store data, and this node returned no write token.
     pub(super) stores: bool,
     pub(super) list: List,
 }
 
 impl Lookup {
-    /// The first answer names much closer nodes than this node knows. Therefore a lookup begins with one query, unless it is `in_haste`.
+    /// Unless `is_urgent` is true, the lookup starts with a single query, because the first response lists much closer nodes than `known`.
     pub(super) fn new(target: Id, known: Vec<Contact>, entrances: &[Endpoint], in_haste: bool) -> Self {
         let entrances = entrances.iter().filter(|at| known.iter().all(|contact| contact.at != **at));
         let mut lookup = Self {
@@ -149,7 +146,7 @@ impl Lookup {
         lookup
     }
 
-    /// Continues until `width` nodes that store data have answered, or until no further nodes can be found.
+    /// Makes the lookup continue until `width` nodes that store data have responded, or until no more nodes can be found.
     pub(super) fn require(&mut self, width: usize) {
         self.width = width;
         if matches!(self.probes, Probes::Off) {
@@ -158,7 +155,7 @@ impl Lookup {
     }
 
     fn add_candidate(&mut self, contact: Contact, depth: u32) {
-        // One query is enough for one address.
+        // Query each address only once.
         if let Some((_, id)) = self.entrances.get_mut(&contact.at).filter(|(state, _)| *state != State::Known) {
             *id = Some(contact.id);
             return;
@@ -180,8 +177,10 @@ impl Lookup {
         (contact.id.distance(self.target), contact.at)
     }
 
-    /// Returns the closest `width` candidates that have not timed out. Three kinds of candidates between them are included but do not count:
-    /// members of a crowd, nodes that store nothing, and further nodes at one public address. Otherwise, a single party could fill the window.
+    /// Returns the closest `width` candidates that have not timed out.
+    ///
+    /// Three kinds of candidates are included but do not count towards `width`: nodes within `crowd_radius`, nodes that store no data, and
+    /// additional nodes at the same public address. Otherwise a single attacker could fill the window.
     fn window(&self, width: usize) -> impl Iterator<Item = &Candidate> {
         let (mut places, mut crowded, mut passed, mut neighbours) = (width, K, MOST_PASSED, width - 1);
         let take = |left: &mut usize| left.checked_sub(1).map(|rest| *left = rest).is_some();
@@ -246,13 +245,14 @@ impl Lookup {
         })
     }
 
-    /// Returns a node that has timed out once, if all other nodes have answered and they are too few.
+    /// Returns a node to retry, if no query is in flight and too few nodes have responded. Each node is retried only once.
     fn second_chance(&self) -> Option<&Candidate> {
         let silent = self.by_distance.values().find(|candidate| candidate.state == State::Silent { again: false });
         silent.filter(|_| self.in_flight == 0 && self.is_short_of(K))
     }
 
-    /// If the whole window has answered but may be incomplete, returns a query for more nodes, and the state of the probes after it.
+    /// Returns a query for more nodes if all candidates in the window have responded but some nodes may be missing. Also returns the new
+    /// value for `probes`.
     fn query_for_nodes(&self) -> Option<(Next, Probes)> {
         if self.waits_for_nodes || matches!(self.probes, Probes::Off) || self.is_open() {
             return None;
@@ -271,7 +271,7 @@ impl Lookup {
         }
         let (size, number) = match self.probes {
             Probes::Started { size, next } => (size, next),
-            // A range of this size has room for about as many nodes as an answer names.
+            // A range of this size contains about as many nodes as one response lists.
             Probes::Off | Probes::NotStarted => (1 << self.by_distance.keys().nth(K - 1)?.0.high().checked_ilog2()?, 1),
         };
         let offset = size.checked_mul(number).filter(|_| number <= MOST_PROBES && self.is_short_of(self.width))?;
@@ -281,7 +281,7 @@ impl Lookup {
         Some((query(node, around), Probes::Started { size, next: number + 1 }))
     }
 
-    /// Records the answer to a query. `in_time` is false if the query has timed out before.
+    /// Records the response to a query. `in_time` is false if the query had already timed out.
     pub(super) fn on_answer(&mut self, asked: Next, in_time: bool, answer: &Answer<'_>) {
         if let Ask::Nodes(around) = asked.ask {
             self.waits_for_nodes &= !in_time;
@@ -301,7 +301,7 @@ impl Lookup {
             None => drop(self.entrances.insert(asked.at, (state, None))),
         }
         let (before, place) = (self.closest_known(), self.place(answer.from));
-        // A slow node answers both of its queries, and only the first answer has a token.
+        // A slow node responds to both the first query and the retry. Keep the first response, because only that response has a token.
         if !self.by_distance.get(&place).is_some_and(|node| matches!(node.state, State::Answered { stores: true, .. }))
         {
             self.by_distance.insert(place, Candidate { contact: answer.from, depth: asked.depth, state });
@@ -310,7 +310,7 @@ impl Lookup {
         self.is_closing = self.closest_known() >= before && before.is_some();
     }
 
-    /// Adds nodes that an answer has named.
+    /// Adds the nodes listed in a response.
     pub(super) fn add_candidates(&mut self, nodes: &[Contact], depth: u32) {
         for contact in nodes.iter().take(MOST_NODES) {
             self.add_candidate(*contact, depth);
@@ -334,7 +334,6 @@ impl Lookup {
         }
     }
 
-    /// Records that a query has timed out.
     pub(super) fn on_silence(&mut self, asked: Next) {
         if let Ask::Nodes(_) = asked.ask {
             self.waits_for_nodes = false;
@@ -347,7 +346,7 @@ impl Lookup {
         }
     }
 
-    /// Returns true if the closest nodes have all answered, and no query is left to send.
+    /// Returns true if the closest nodes have all responded and no query is left to send.
     pub(super) fn is_done(&self) -> bool {
         let is_lost = self.window(K).next().is_none();
         let may_answer = |(state, _): &(State, _)| {
@@ -372,7 +371,7 @@ impl Lookup {
             .map(|(node, _)| node.at)
     }
 
-    /// Returns the distance of the eighth node that has answered, but only once, and only if the lookup is done.
+    /// Returns the distance of the eighth-closest node that responded. Returns `None` before the lookup is done, and on every later call.
     pub(super) fn take_radius(&mut self) -> Option<Distance> {
         if self.is_measured || !self.is_done() {
             return None;
@@ -381,17 +380,16 @@ impl Lookup {
         self.answered(K).nth(K - 1).map(|(contact, _)| contact.id.distance(self.target))
     }
 
-    /// Treats the nodes that are closer than `crowd` as a crowd, so that the lookup also asks the nodes behind them.
+    /// Marks the nodes within `crowd` of the target as suspicious, so that the lookup also queries the nodes beyond them.
     pub(super) fn pass_over(&mut self, crowd: u64) {
         self.crowd = crowd;
     }
 
-    /// Returns the nodes in the window of this width that have answered, closest first, each with its number of hops.
+    /// Returns the closest `width` nodes that responded, each with its number of hops. See `window` for the nodes that do not count.
     pub(super) fn answered(&self, width: usize) -> impl Iterator<Item = (Contact, u32)> {
         self.window(width).filter(|node| node.list().is_some()).map(|node| (node.contact, node.depth))
     }
 
-    /// Adds addresses at which nodes may be.
     pub(super) fn enter(&mut self, entrances: impl Iterator<Item = Endpoint>) {
         for at in entrances {
             if self.by_distance.values().all(|candidate| candidate.contact.at != at) {
@@ -406,7 +404,7 @@ impl Candidate {
         !matches!(self.state, State::Answered { stores: false, .. })
     }
 
-    /// Returns `None` if the node has not answered.
+    /// Returns `None` if the node has not responded.
     const fn list(&self) -> Option<List> {
         if let State::Answered { list, .. } = self.state { Some(list) } else { None }
     }

@@ -1,4 +1,4 @@
-//! What nodes say to each other (KRPC: BEPs 5, 32, 42, 43 and 44), typed; `krpc` has the bytes.
+//! The types of KRPC messages (BEPs 5, 32, 42, 43 and 44). The module `krpc` encodes and decodes them.
 
 use bytes::Bytes;
 
@@ -6,59 +6,55 @@ use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 use super::item::Item;
 
-/// A message: a query, what answers one, or an error that does.
+/// A KRPC message: a query, a reply or an error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// The asker's name for the query, which the answer repeats: `t`.
+    /// The transaction id (`t`), which the sender of a query chooses and the response repeats.
     pub transaction: Bytes,
-    /// Which program speaks, and its version: `v`. netbelt sends `nb` and two bytes.
+    /// The program and version of the sender (`v`). netbelt sends `nb` and two version bytes.
     pub client: Option<[u8; 4]>,
-    /// In an answer, where the asker is as the one who answers sees it: `ip` (BEP 42).
+    /// In a response, the address of the querying node as seen by the responding node (`ip`, BEP 42).
     pub you_are: Option<Endpoint>,
-    /// How many bytes it came as; 0 before it has been sent.
+    /// Size in bytes of the received datagram, or 0 if the message was created locally.
     pub size: u16,
-    /// What it says.
     pub body: Body,
 }
 
 impl Message {
-    /// The program and the version that netbelt sends.
+    /// The `v` field (program and version) that netbelt sends.
     pub(super) const CLIENT: [u8; 4] = *b"nb\0\x01";
-    /// What earlier releases of netbelt send. The letters belong to Net::BitTorrent.
+    /// The `v` field that earlier releases of netbelt send. The letters `NB` are assigned to Net::BitTorrent.
     pub(super) const OLD_CLIENT: [u8; 4] = *b"NB\0\x01";
-    /// The size that a datagram should not exceed (BEP 32). Only an item that needs more may exceed it.
+    /// The size that a datagram should not exceed (BEP 32). Only a message with a large item may exceed it.
     pub(super) const MOST_BYTES: usize = 1024;
 
-    /// A message from this program.
     pub(super) const fn new(transaction: Bytes, body: Body) -> Self {
         Self { transaction, client: Some(Self::CLIENT), you_are: None, size: 0, body }
     }
 
-    /// Returns true if a release of netbelt has sent the message.
+    /// Returns true if the sender is any release of netbelt.
     pub(super) fn is_from_netbelt(&self) -> bool {
         self.client.is_some_and(|client| client[..2] == Self::CLIENT[..2] || client == Self::OLD_CLIENT)
     }
 }
 
-/// What a message says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Body {
-    /// Asks something.
     Query(Query),
-    /// Answers a query.
+    /// A successful response to a query.
     Reply(Reply),
-    /// Answers a query that was refused.
+    /// The response to a rejected query.
     Error(Refusal),
-    /// A query with a missing or bad argument, and the refusal that it deserves: it can be read as far as its transaction.
+    /// A query with a missing or invalid argument. Holds the error with which the node responds.
     Bad(Refusal),
 }
 
-/// Why a query is refused: a code of BEP 5 or BEP 44, and a text for people.
+/// A KRPC error: the reason why a query was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// Which kind; of others any number may come.
+    /// An error code of BEP 5 or BEP 44. Other programs may send any number.
     pub code: i64,
-    /// Why, in words.
+    /// A human-readable explanation.
     pub text: String,
 }
 
@@ -69,55 +65,49 @@ impl Default for Refusal {
 }
 
 impl Refusal {
-    /// Anything else.
     pub const GENERIC: i64 = 201;
-    /// The node has trouble.
+    /// An internal error of the responding node.
     pub const SERVER: i64 = 202;
     /// A malformed packet, invalid arguments, or a bad token.
     pub const PROTOCOL: i64 = 203;
-    /// No such query.
     pub const UNKNOWN_METHOD: i64 = 204;
-    /// `v` is too big.
+    /// The value (`v`) is too big.
     pub const TOO_BIG: i64 = 205;
-    /// The signature is not of this key and these bytes.
+    /// The signature does not match the key and the value.
     pub const BAD_SIGNATURE: i64 = 206;
-    /// `salt` is too big.
     pub const SALT_TOO_BIG: i64 = 207;
-    /// The item has changed: `cas` is not its sequence number.
+    /// Compare-and-swap failed: `cas` differs from the sequence number of the stored item.
     pub const CAS_MISMATCH: i64 = 301;
-    /// A newer item is there.
+    /// The node already stores a newer version of the item.
     pub const SEQ_TOO_OLD: i64 = 302;
 
-    /// A refusal of this kind.
     pub fn new(code: i64, text: impl Into<String>) -> Self {
         Self { code, text: text.into() }
     }
 }
 
-/// A question.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Query {
-    /// Who asks.
+    /// Id of the sender.
     pub id: Id,
-    /// Who asks answers no queries itself, and wants to be in no table: `ro` (BEP 43).
+    /// True if the sender responds to no queries and must not be added to routing tables (`ro`, BEP 43).
     pub read_only: bool,
-    /// Of which networks nodes are wanted: `want` (BEP 32). With neither, of the one over which it came.
+    /// The address families for which the sender requests nodes (`want`, BEP 32). If empty, the family of the sender's address applies.
     pub want: Want,
-    /// What is asked.
     pub method: Method,
 }
 
-/// Of which networks nodes are wanted.
+/// The address families for which a query requests nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Want {
-    /// `n4`.
+    /// IPv4 nodes (`n4`).
     pub v4: bool,
-    /// `n6`.
+    /// IPv6 nodes (`n6`).
     pub v6: bool,
 }
 
 impl Want {
-    /// Whether nodes of this network are wanted by a query that came over `came`.
+    /// Returns true if the query requests nodes of `family`. `received_on` is the address family over which the query arrived.
     pub fn wants(self, family: Family, came: Family) -> bool {
         match (self, family) {
             (Self { v4: false, v6: false }, _) => family == came,
@@ -127,68 +117,60 @@ impl Want {
     }
 }
 
-/// What is asked.
+/// The method of a query, with its arguments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Method {
-    /// Are you there?
     Ping,
-    /// Who is closest to this id?
+    /// Requests the nodes closest to `target`.
     FindNode {
-        /// The id.
         target: Id,
     },
-    /// Who has this torrent?
+    /// Requests the peers of a torrent.
     GetPeers {
-        /// The torrent.
         info_hash: Id,
     },
-    /// I have this torrent.
+    /// Announces that the sender is a peer of a torrent.
     AnnouncePeer {
-        /// The torrent.
         info_hash: Id,
-        /// Where it is served; None is the port that the query comes from (`implied_port`).
+        /// The port that serves the torrent. `None` means the source port of the query (`implied_port`).
         port: Option<u16>,
-        /// From the answer to `get_peers`.
+        /// The write token from the response to `get_peers`.
         token: Bytes,
     },
     /// An `announce_peer` with `implied_port` that also names the source port, for programs that ignore `implied_port` or reject port 0.
     /// It is decoded as [`Method::AnnouncePeer`] without a port.
     AnnounceSourcePort {
-        /// The torrent.
         info_hash: Id,
         /// The port from which the query is sent.
         port: u16,
-        /// From the answer to `get_peers`.
+        /// The write token from the response to `get_peers`.
         token: Bytes,
     },
-    /// What is stored here?
+    /// Requests the item stored under `target`.
     Get {
-        /// The item's name.
         target: Id,
-        /// A mutable item is wanted only if it is newer than this.
+        /// If set, a mutable item is returned only if its sequence number is higher.
         seq: Option<i64>,
     },
-    /// Store this.
+    /// Stores an item.
     Put {
-        /// From the answer to `get`.
+        /// The write token from the response to `get`.
         token: Bytes,
-        /// What to store.
         item: Item,
-        /// Only in place of the item with this sequence number.
+        /// Compare-and-swap: if set, the item only replaces a version with this sequence number.
         cas: Option<i64>,
     },
-    /// A `put` by a node that has the item. Its argument `ttl` is an extension of netbelt, which other programs ignore.
+    /// A `put` that passes a stored item on to another node. The argument `ttl` is a netbelt extension, which other programs ignore.
     HandOver {
-        /// From the answer to `get`.
+        /// The write token from the response to `get`.
         token: Bytes,
-        /// What to store.
         item: Item,
         /// The remaining lifetime of the item: `ttl`.
         seconds: u32,
     },
-    /// A query of a later time. One that names something can be answered as `find_node`.
+    /// An unknown method, perhaps from a later protocol version. If the query has a target, the node treats it as `find_node`.
     Unknown {
-        /// Its `target` or `info_hash`.
+        /// The `target` or `info_hash` argument.
         target: Option<Id>,
     },
 }
@@ -207,7 +189,7 @@ impl Method {
         }
     }
 
-    /// Its name on the wire.
+    /// Returns the method name used on the wire.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Ping => "ping",
@@ -221,39 +203,38 @@ impl Method {
     }
 }
 
-/// An answer. Each method has its fields; others may say anything.
+/// A successful response. Each method uses only some of the fields, but other programs may set any of them.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Reply {
-    /// Who answers.
+    /// Id of the responding node.
     pub id: Id,
-    /// The closest nodes that it knows, of both networks: `nodes`, `nodes6`.
+    /// The closest nodes that the responding node knows, for both address families (`nodes`, `nodes6`).
     pub nodes: Vec<Contact>,
-    /// With this something may be stored: `token`.
+    /// The write token, which a later `put` or `announce_peer` must contain (`token`).
     pub token: Option<Bytes>,
-    /// Who has the torrent: `values`.
+    /// The peers of the torrent (`values`).
     pub peers: Vec<Endpoint>,
-    /// The item, as it came: nobody has verified it. A mutable one has no salt, which who asks knows.
+    /// The received item, not yet verified. A mutable item lacks its salt, because the querying node already knows the salt.
     pub item: Option<Item>,
-    /// The version of the item that is kept; alone when it is not newer than the one that was asked for.
+    /// Sequence number of the stored item. Sent without the item if the item is not newer than the `seq` of the query.
     pub seq: Option<i64>,
 }
 
 impl Reply {
-    /// More nodes than that nobody has to tell: twice eight of each network.
+    /// Maximum number of nodes accepted from one reply: 16 for each address family.
     const MOST_NODES: usize = 32;
 
-    /// Those of its nodes that can be somebody's: who is far away knows nothing of this node's own network.
+    /// Returns the nodes of this reply that have usable addresses. Local addresses are dropped if the sender has a public address, because
+    /// such a sender cannot know this node's local network.
     pub(super) fn plausible(&self, from: Endpoint) -> impl Iterator<Item = Contact> {
         let nodes = self.nodes.iter().take(Self::MOST_NODES).copied();
         nodes.filter(move |node| node.at.can_be_asked() && (from.is_local() || !node.at.is_local()))
     }
 }
 
-/// A node and where it is.
+/// The id and address of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Contact {
-    /// Its name.
     pub id: Id,
-    /// Where it is.
     pub at: Endpoint,
 }

@@ -1,4 +1,4 @@
-//! Kademlia as BitTorrent's Mainline network speaks it (Maymounkov and Mazières 2002; BEPs 5, 32, 42, 43, 44).
+//! Kademlia as used by BitTorrent's Mainline DHT (Maymounkov and Mazières 2002; BEPs 5, 32, 42, 43, 44).
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 
 mod ask;

@@ -1,4 +1,4 @@
-//! What a node is in one of the two networks, that of IPv4 or that of IPv6 (BEP 32): its id, whom it knows, what it keeps.
+//! The state of a node in either the IPv4 or the IPv6 network (BEP 32): its id, routing table and stored data.
 
 use rand_chacha::ChaCha8Rng;
 
@@ -12,9 +12,9 @@ use super::token::Tokens;
 use super::votes::Votes;
 use crate::protocol::Time;
 
-/// Eight nodes in a quarter of the usual space are not there by chance: once in a thousand lookups they are.
+/// A target is crowded if its eight closest nodes lie within 1/4 of the usual radius. By chance, this happens once in 1,000 lookups.
 const CROWDED: u64 = 4;
-/// In a sixteenth of that space there is an honest node half of the time.
+/// Nodes within 1/16 of the usual radius count as part of a crowd. Only half of all targets have an honest node that close.
 const BESIDE: u64 = 16;
 
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub(super) struct Network {
     pub(super) handovers: Handovers,
     pub(super) peers: Peers,
     pub(super) votes: Votes,
-    /// Whether the application has been told that others are known.
+    /// True if the application has been notified that the routing table has nodes.
     pub(super) has_joined: bool,
 }
 
@@ -50,8 +50,9 @@ impl Network {
         self.peers.rename(id);
     }
 
-    /// A lookup has found its eight nodes within this distance. If somebody crowds the place, how close to it hardly anybody is by
-    /// chance: who stores and looks beyond that, too, reaches honest nodes.
+    /// Detects an attacker that crowds a target with nodes. `radius` is the distance of the eighth node that a lookup found.
+    ///
+    /// Returns the radius of the crowd, or `None` if there is no crowd. A lookup must continue beyond the crowd to reach honest nodes.
     pub(super) fn crowd(&self, radius: Distance) -> Option<u64> {
         let usual = self.table.usual_radius().filter(|usual| radius.high() < usual / CROWDED)?;
         Some(usual / BESIDE)

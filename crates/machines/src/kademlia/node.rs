@@ -1,4 +1,4 @@
-//! The machine: what it knows, and who deals with which input.
+//! The state of the Kademlia machine, and the dispatch of its inputs.
 
 use std::collections::BTreeMap;
 
@@ -22,14 +22,14 @@ use super::storing::Storing;
 use crate::deadlines::Deadlines;
 use crate::protocol::{Effects, Input, NoRecord, Protocol, Time};
 
-/// A node of the network.
+/// A node of the DHT.
 #[derive(Debug)]
 pub struct Kademlia {
     pub(super) config: Config,
     pub(super) rng: ChaCha8Rng,
-    /// In boxes, as searches are: a map takes room for eleven at once.
+    /// The values are boxed, as in `searches`, because a `BTreeMap` allocates space for eleven values at once.
     pub(super) networks: BTreeMap<Family, Box<Network>>,
-    /// Where others may be found while few are known.
+    /// Addresses through which the node joins the network while it knows few other nodes.
     pub(super) entrances: Vec<Endpoint>,
     pub(super) questions: BTreeMap<Transaction, Question>,
     pub(super) searches: BTreeMap<SearchId, Box<Searching>>,
@@ -39,14 +39,14 @@ pub struct Kademlia {
     pub(super) pace: Pace,
     pub(super) budget: Budget,
     pub(super) newcomers: Newcomers,
-    /// How often it has looked for its neighbours.
+    /// Number of joins started so far. A join is a search for the node's own id.
     pub(super) joins: u64,
-    /// Who did not answer of late, so that the next search does not wait for him again.
+    /// Addresses that timed out recently. Searches skip them, to avoid another timeout.
     pub(super) absent: Absent,
     pub(super) counts: Counts,
 }
 
-/// The counters of a node, which begin at its start.
+/// The counters of a node since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Valid queries that the node has received.
@@ -59,17 +59,16 @@ pub struct Counts {
     pub writes: u64,
 }
 
-/// The machine's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    /// A question has not been answered, or a request is out of time.
+    /// A query or a request of the application has timed out.
     Deadline,
-    /// Something is due that keeps the node in the network.
+    /// Periodic maintenance of the routing table and the stored data is due.
     Upkeep,
 }
 
 impl Kademlia {
-    /// A node that knows nobody but those of its configuration, whom it asks first.
+    /// Creates a node with an empty routing table. When started, the node first queries `config.contacts`.
     pub fn new(config: Config) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(config.seed);
         let mut networks = BTreeMap::new();
@@ -96,39 +95,37 @@ impl Kademlia {
         }
     }
 
-    /// How it was told to behave.
     pub const fn config(&self) -> &Config {
         &self.config
     }
 
-    /// Its id in this network, if it is in it.
+    /// Returns the id of this node in the network of `family`, or `None` if the node is not in that network.
     pub fn id(&self, family: Family) -> Option<Id> {
         self.networks.get(&family).map(|network| network.id)
     }
 
-    /// Everybody it knows: who has answered a question of this node.
+    /// Returns all nodes in the routing tables. Each of them has responded to a query of this node.
     pub fn contacts(&self) -> impl Iterator<Item = Contact> {
         self.networks.values().flat_map(|network| network.table.contacts())
     }
 
-    /// The item that it keeps under this name in this network.
+    /// Returns the item that this node stores under `target` in the network of `family`.
     pub fn item(&self, family: Family, target: Id) -> Option<&Item> {
         self.networks.get(&family)?.items.get(target)
     }
 
-    /// How many items and how many peers of torrents it keeps.
+    /// Returns the number of stored items and the number of stored torrent peers.
     pub fn kept(&self) -> (usize, usize) {
         self.networks
             .values()
             .fold((0, 0), |(items, peers), network| (items + network.items.len(), peers + network.peers.len()))
     }
 
-    /// Returns the counters of this node.
     pub const fn counts(&self) -> Counts {
         self.counts
     }
 
-    /// Returns the items that were written after [`Counts::writes`] had this value. With 0, it returns all items.
+    /// Returns the items written since [`Counts::writes`] had the value `writes`. With 0, returns all items.
     pub fn items_since(&self, writes: u64) -> impl Iterator<Item = &StoredItem> {
         self.networks.values().flat_map(move |network| network.items.changed_after(writes))
     }

@@ -1,7 +1,8 @@
 //! Limits how fast this node sends queries to one address.
 //!
-//! libtorrent bans an address that sends 50 datagrams within ten seconds, also on a private network. The program of a node is unknown until
-//! the node answers. Therefore each query is charged at the rate that libtorrent accepts, and an answer from netbelt refunds the charge.
+//! libtorrent bans an address that sends 50 datagrams within ten seconds, even on a private network. This node does not know which program
+//! another node runs until that node responds. So each query is charged at the rate that libtorrent accepts, and the charge is refunded if
+//! the response comes from netbelt.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -11,9 +12,9 @@ use super::question::{Transaction, free_if_empty};
 use crate::mutant;
 use crate::protocol::Time;
 
-/// The charge for a query: four queries per second.
+/// The time charged for each query, which allows four queries per second.
 const CHARGE: Duration = Duration::from_millis(250);
-/// The part of the charge that stays if netbelt answers from a public address, where it limits its answers (`Budget`).
+/// The part of the charge that is not refunded for a netbelt node at a public address, because such a node limits its responses (`Budget`).
 const PUBLIC_CHARGE: Duration = Duration::from_millis(32);
 /// A query may be sent while the unpaid charges are at most this high. This allows a burst of four queries.
 const CREDIT: Duration = Duration::from_millis(750);
@@ -25,16 +26,16 @@ pub(super) struct Pace {
 
 #[derive(Debug, Default)]
 struct Account {
-    /// The time at which the balance is zero again, counted from the epoch.
+    /// The time since the epoch at which all charges are paid off.
     paid_at: Duration,
-    /// Queries that wait for their turn.
+    /// Queries that the rate limit delays.
     queue: VecDeque<Transaction>,
-    /// On a private address, the port from which netbelt answered last. Queries to this port are not charged.
+    /// For a private address, the port from which netbelt last responded. Queries to this port are not charged.
     exempt_port: Option<u16>,
 }
 
 impl Pace {
-    /// Charges a query and returns true if it may be sent now.
+    /// If the rate limit allows a query now, charges the query and returns true.
     pub(super) fn take_turn(&mut self, now: Time, to: Source) -> bool {
         let (now, account) = (now.since_epoch(), self.accounts.entry(to).or_default());
         let is_free = account.paid_at <= now + CREDIT || mutant!("dht_no_pace");
@@ -44,7 +45,7 @@ impl Pace {
         is_free
     }
 
-    /// Refunds the charge for a query that a node of netbelt has answered.
+    /// Refunds the charge for a query to which a netbelt node has responded.
     pub(super) fn refund(&mut self, from: Endpoint) {
         if let Some(account) = self.accounts.get_mut(&from.source()) {
             let refund = if from.is_local() { CHARGE } else { CHARGE - PUBLIC_CHARGE };
@@ -77,7 +78,7 @@ impl Pace {
         )
     }
 
-    /// Returns the addresses for which queries wait.
+    /// Returns the addresses that have queued queries.
     pub(super) fn busy(&self) -> impl Iterator<Item = Source> {
         self.accounts.iter().filter(|(_, account)| !account.queue.is_empty()).map(|(source, _)| *source)
     }
@@ -93,7 +94,7 @@ impl Pace {
 mod tests {
     use super::*;
 
-    /// Returns how many queries may be sent within ten seconds, if each one is answered within a millisecond.
+    /// Returns how many queries may be sent within ten seconds, if each response arrives within a millisecond.
     fn queries_in_ten_seconds(to: Endpoint, is_netbelt: bool) -> usize {
         let mut pace = Pace::default();
         let is_sent = |ms: &u64| {
@@ -107,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn pace_depends_on_the_program_and_the_address() {
+    fn query_rate_depends_on_remote_program_and_address() {
         let [private, public] = [[10, 0, 0, 1], [203, 0, 113, 1]].map(|ip| Endpoint::new(ip.into(), 1));
         assert_eq!([private, public].map(|to| queries_in_ten_seconds(to, false)), [43, 43]);
         assert_eq!([private, public].map(|to| queries_in_ten_seconds(to, true)), [10_000, 336]);

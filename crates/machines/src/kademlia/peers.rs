@@ -1,4 +1,4 @@
-//! Who has which torrent, as far as he has told this node (BEP 5).
+//! The torrent peers that have been announced to this node (BEP 5).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,14 +11,14 @@ use super::endpoint::{Endpoint, Family};
 use super::id::{Distance, Id};
 use crate::protocol::Time;
 
-/// Who has a torrent says so again within this time: others do every 15 to 30 minutes.
+/// A peer expires unless it announces itself again within this time. Other programs announce every 15 to 30 minutes.
 const LIFE: Duration = Duration::from_secs(45 * 60);
-/// Ports of one address that have the same torrent: several people may be behind it.
+/// Maximum number of peers of one torrent at one IP address. Several users may share an address.
 const PORTS: usize = 16;
-/// Peers told at a time: what a datagram has room for beside the rest.
+/// This many peers fit into a datagram together with the rest of the response.
 const MOST_TOLD: usize = 100;
 
-/// Ordered by the distance of the torrent from the node. A full node drops the farthest torrent, because other nodes are closer to it.
+/// The torrents, ordered by distance from this node. A full store drops the farthest torrent, because other nodes are closer to it.
 #[derive(Debug)]
 pub(super) struct Peers {
     own: Id,
@@ -30,7 +30,7 @@ pub(super) struct Peers {
 #[derive(Debug)]
 struct Torrent {
     info_hash: Id,
-    /// Each until then.
+    /// Each peer with its expiry time.
     peers: BTreeMap<Endpoint, Time>,
 }
 
@@ -43,7 +43,7 @@ impl Peers {
         self.len
     }
 
-    /// Some of those that have it; if there are many, others each time.
+    /// Returns the peers of a torrent, or a random selection if there are too many for one response.
     pub(super) fn of(&self, info_hash: Id, family: Family, rng: &mut ChaCha8Rng) -> Vec<Endpoint> {
         let Some(torrent) = self.by_distance.get(&self.own.distance(info_hash)) else { return Vec::new() };
         let mut peers: Vec<_> = torrent.peers.keys().filter(|peer| peer.family() == family).copied().collect();
@@ -55,13 +55,13 @@ impl Peers {
         peers
     }
 
-    /// Somebody has it. True when that is new.
+    /// Adds or renews a peer of a torrent. Returns true if the peer is new.
     pub(super) fn add(&mut self, now: Time, info_hash: Id, peer: Endpoint) -> bool {
         let torrent = self.by_distance.entry(self.own.distance(info_hash));
         let torrent = torrent.or_insert_with(|| Torrent { info_hash, peers: BTreeMap::new() });
         let is_new = torrent.peers.insert(peer, now + LIFE).is_none();
         self.len += usize::from(is_new);
-        // Who has too many ports makes room for himself, and for others only whoever is oldest.
+        // If the address has too many ports, evict the oldest peer at that address. If the torrent is full, evict its oldest peer.
         let address = |peer: &Endpoint| peer.with_port(0);
         let ports = torrent.peers.keys().filter(|other| address(other) == address(&peer)).count();
         if ports > PORTS || torrent.peers.len() > self.limits.peers_per_torrent {
@@ -78,7 +78,7 @@ impl Peers {
         is_new
     }
 
-    /// Forgets who has not said it again.
+    /// Removes the peers that have not renewed their announcement in time.
     pub(super) fn expire(&mut self, now: Time) {
         self.by_distance.retain(|_, torrent| {
             torrent.peers.retain(|_, until| *until > now);
@@ -87,7 +87,7 @@ impl Peers {
         self.len = self.by_distance.values().map(|torrent| torrent.peers.len()).sum();
     }
 
-    /// The node has another id.
+    /// Reorders the torrents by distance from the new id of this node.
     pub(super) fn rename(&mut self, own: Id) {
         self.own = own;
         let torrents = std::mem::take(&mut self.by_distance).into_values();

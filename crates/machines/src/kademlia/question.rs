@@ -1,4 +1,4 @@
-//! Questions under way: to whom, what for, and until when an answer is taken.
+//! The state of pending queries, and a cache of addresses that do not respond.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,55 +10,54 @@ use super::lookup::Next;
 use super::storing::Step;
 use crate::protocol::Time;
 
-/// A late answer is taken for so long.
+/// How long after sending a query the node still accepts a late response.
 pub(super) const GRACE: Duration = Duration::from_secs(10);
 
-/// The name of a query, which its answer repeats.
+/// The transaction id of a query, which the response repeats.
 pub(super) type Transaction = [u8; 4];
 
-/// Which search a question belongs to.
+/// Identifies the search that a query belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SearchId {
-    /// The application's.
+    /// A search that the application requested.
     Asked(RequestId),
-    /// For the nodes around this one: with a number, since answers to an earlier one may still come.
+    /// A search for this node's own id. Joins are numbered, because responses to an earlier join may still arrive.
     Join(Family, u64),
 }
 
-/// What a question is for.
+/// The reason why a query is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// One step of a search. With `wants_both`, the query asks for the nodes of both networks.
+    /// One step of a search. If `wants_both` is true, the query requests both IPv4 and IPv6 nodes.
     Search { search: SearchId, next: Next, wants_both: bool },
-    /// One step of a request to store something at one of its places. `again` is true for the second attempt.
+    /// One step of a store request, on the node at index `place` of the request. `is_retry` is true for the second attempt.
     Store { store: RequestId, place: usize, step: Step, again: bool },
-    /// The `get` or the `put` of a handover.
+    /// The `get` or the `put` with which this node hands over an item to another node.
     Offer { target: Id, is_put: bool, again: bool },
-    /// Whether a node is there.
+    /// Checks whether a node is alive.
     Check,
-    /// Who is around this id.
+    /// Refreshes a bucket by requesting the nodes near this id.
     Fill(Id),
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Question {
     pub(super) to: Endpoint,
-    /// As others call it; None: known by its address alone.
+    /// The expected id of the queried node, or `None` if only its address is known.
     pub(super) id: Option<Id>,
     pub(super) purpose: Purpose,
-    /// When it was sent.
     pub(super) at: Time,
     pub(super) state: State,
-    /// False if the query is exempt from `Pace`.
+    /// False if the query is exempt from the rate limit (`Pace`).
     pub(super) is_charged: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// The query waits for its turn in `Pace`.
+    /// The rate limit (`Pace`) delays the query.
     Waits,
     Sent,
-    /// Nobody waits for the answer any more, but it is taken.
+    /// The query has timed out, but a late response is still accepted.
     Late,
 }
 
@@ -69,14 +68,14 @@ pub(super) fn free_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
     }
 }
 
-/// Addresses at which several questions in a row were not answered, and when the last of them was.
+/// Addresses whose queries timed out, each with the time of the last timeout and the number of consecutive timeouts.
 #[derive(Debug, Default)]
 pub(super) struct Absent(BTreeMap<Endpoint, (Time, u8)>);
 
 impl Absent {
-    /// How long nobody asks there again because somebody else names it.
+    /// How long searches skip an unresponsive address, even if other nodes list it.
     const SPELL: Duration = Duration::from_secs(60);
-    /// One lost datagram says little.
+    /// Consecutive timeouts after which an address is skipped. A single timeout may just be a lost datagram.
     const ENOUGH: u8 = 2;
     const MOST: usize = 1024;
 

@@ -1,4 +1,4 @@
-//! Carries out the requests of the application: searches, and requests to store something.
+//! Runs the search and store requests of the application.
 
 use super::ask::{Event, Hop, Place, RequestId, Search, Store};
 use super::endpoint::{Endpoint, Family};
@@ -14,13 +14,13 @@ use super::table::K;
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
-/// The number of known nodes with which a search begins. It needs more than the closest eight, because all of these may have stopped.
+/// Number of known nodes with which a search starts. The closest eight are not enough, because all of them may be offline.
 const FIRST_CANDIDATES: usize = 3 * K;
-/// The bytes that one more node needs in an answer, at most: an IPv6 node and the key `nodes6`.
+/// Maximum number of bytes that one more node adds to a response: an IPv6 node and the key `nodes6`.
 const NODE_BYTES: usize = 50;
 
 impl Kademlia {
-    /// Begins a search with the closest nodes that are known.
+    /// Starts a search from the closest known nodes.
     pub(super) fn search(
         &mut self,
         now: Time,
@@ -54,7 +54,7 @@ impl Kademlia {
         self.go_on(now, id, out);
     }
 
-    /// Sends the next queries of a search, or ends it.
+    /// Sends the next queries of a search, or ends the search if it is complete.
     pub(super) fn go_on(&mut self, now: Time, id: SearchId, out: &mut Effects<Self>) {
         loop {
             while let Some((next, wants_both)) = self.next_query(id) {
@@ -77,7 +77,7 @@ impl Kademlia {
         }
     }
 
-    /// Returns the next query of a search, and whether it must ask for the nodes of both networks.
+    /// Returns the next query of a search, and whether the query must request both IPv4 and IPv6 nodes.
     fn next_query(&mut self, id: SearchId) -> Option<(Next, bool)> {
         let searching = self.searches.get_mut(&id).filter(|searching| !searching.is_done())?;
         let next = searching.lookups.values_mut().find_map(Lookup::next)?;
@@ -87,7 +87,7 @@ impl Kademlia {
         Some((next, is_first && needs_other))
     }
 
-    /// Records that a query of a search got no usable answer in time. `asked` is the time of the query if the node may still answer.
+    /// Records that a query of a search timed out or failed. `sent_at` is set if a late response may still arrive.
     pub(super) fn on_search_silence(&mut self, id: SearchId, next: Next, asked: Option<Time>) {
         let Some(searching) = self.searches.get_mut(&id).filter(|_| next.ask != Ask::Repeat) else { return };
         if !matches!(next.ask, Ask::Nodes(_)) {
@@ -98,7 +98,7 @@ impl Kademlia {
         }
     }
 
-    /// Continues a search after an answer. `reply` is `None` if the answer is an error.
+    /// Continues a search after a response. `reply` is `None` if the response is an error.
     pub(super) fn on_search_answer(
         &mut self,
         now: Time,
@@ -139,7 +139,7 @@ impl Kademlia {
         self.go_on(now, search, out);
     }
 
-    /// Reports an answer or a timeout, if the search is traced. Additional queries for nodes are not reported.
+    /// Reports a response or a timeout if the search is traced. Follow-up queries for more nodes are not reported.
     pub(super) fn emit_hop(
         &self,
         now: Time,
@@ -175,7 +175,7 @@ impl Kademlia {
         }
     }
 
-    /// Ends the requests whose time is over.
+    /// Ends the requests that have timed out, and resumes the searches whose wait for slow nodes is over.
     pub(super) fn on_request_deadlines(&mut self, now: Time, out: &mut Effects<Self>) {
         for id in self.searches.keys().copied().collect::<Vec<_>>() {
             match self.searches.get(&id) {
@@ -209,7 +209,7 @@ impl Kademlia {
         self.end_store_if_done(id, out);
     }
 
-    /// Stores the item on this node, in each network in which the node is one of the closest.
+    /// Stores the item locally, in each network in which this node is among the closest to the target.
     fn keep_own(
         &mut self,
         now: Time,
@@ -232,7 +232,7 @@ impl Kademlia {
         close.into_iter().map(keep).collect()
     }
 
-    /// Continues a request to store something after the answer to a step. `answer` is `None` if both attempts have timed out.
+    /// Continues a store request after the response to a step. `answer` is `None` if both attempts have timed out.
     pub(super) fn on_store_answer(
         &mut self,
         now: Time,
@@ -262,7 +262,7 @@ impl Kademlia {
     }
 }
 
-/// Lets each lookup pass over nodes that are too close to the target to be there by chance. Returns true if there are such nodes.
+/// Extends each lookup beyond nodes that are suspiciously close to the target (a crowd). Returns true if any lookup found a crowd.
 fn pass_over_crowds<'a>(searching: &mut Searching, network: impl Fn(Family) -> Option<&'a Network>) -> bool {
     let mut is_crowded = false;
     for (family, lookup) in &mut searching.lookups {
@@ -274,7 +274,7 @@ fn pass_over_crowds<'a>(searching: &mut Searching, network: impl Fn(Family) -> O
     is_crowded
 }
 
-/// Returns whether an answer may lack nodes because of its data. Some programs send no nodes with any data.
+/// Decides whether the data in a response may have displaced part of its node list. Some programs omit all nodes when they return data.
 fn list_of(message: &Message, reply: &Reply, family: Family) -> List {
     let has_data = reply.item.is_some() || !reply.peers.is_empty();
     let nodes = reply.nodes.iter().filter(|node| node.at.family() == family).count();

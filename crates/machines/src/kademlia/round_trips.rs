@@ -1,15 +1,15 @@
-//! How long an answer is waited for: what round trips have taken so far (RFC 6298, §2).
+//! Computes query timeouts from measured round-trip times (RFC 6298, §2).
 //!
-//! Many nodes of a large network are gone. A search that waits a second for each of them takes seconds; one that knows how
-//! quickly the others answer asks the next one soon, and takes the late answer all the same.
+//! Many nodes of a large network are offline. With a fixed timeout of one second, a search would take several seconds. An adaptive timeout
+//! lets the search query the next node sooner, and late responses are still accepted.
 
 use std::time::Duration;
 
-/// Before anything has been measured (RFC 6298, §2.1).
+/// The timeout until the first round trip has been measured (RFC 6298, §2.1).
 const FIRST: Duration = Duration::from_secs(1);
-/// No less: a busy machine is late by as much.
+/// A busy computer can delay a response by this much.
 const LEAST: Duration = Duration::from_millis(100);
-/// No more: a search has others to ask.
+/// A longer wait is not worthwhile, because a search can query other nodes instead.
 const MOST: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
@@ -28,9 +28,9 @@ impl RoundTrips {
         self.smoothed = Some((smoothed * 7 + took) / 8);
     }
 
-    /// How long to wait for a node, which took `last` to answer when it was asked last.
+    /// Returns the timeout for a query. `last` is the last round-trip time of the queried node, if known.
     pub(super) fn patience(&self, last: Option<Duration>) -> Duration {
-        // Where all take the same, a little longer than that is not too late yet.
+        // Keep a margin of at least 25 %, in case all round trips take the same time.
         let usual = self.smoothed.map_or(FIRST, |smoothed| smoothed + (self.variation * 4).max(smoothed / 4));
         let own = last.map_or(MOST, |last| last * 2 + LEAST / 2);
         usual.min(own).clamp(LEAST, MOST)
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_answers_quickly_is_not_waited_for_as_long() {
+    fn fast_node_gets_shorter_timeout() {
         let ms = Duration::from_millis;
         let mut trips = RoundTrips::default();
         assert_eq!(trips.patience(None), FIRST);

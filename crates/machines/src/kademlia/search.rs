@@ -1,4 +1,4 @@
-//! A search as its application sees it: one lookup in each network, and their common result.
+//! The state of a search: one lookup in each network, and their combined result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,9 +13,9 @@ use super::table::K;
 use crate::mutant;
 use crate::protocol::Time;
 
-/// The number of nodes that must lack an item before it counts as not found. After a network has grown, the holders may not be the closest.
+/// An item counts as not found only after this many nodes lack it. After a network has grown, the holders may not be the closest nodes.
 const WIDE: usize = 3 * K;
-/// How long a search waits for a close node that may have a newer version of the item than all others.
+/// How long a search waits for a slow node that is close to the target and may have the newest version of the item.
 const SLOWEST_HOLDER: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
@@ -27,11 +27,10 @@ pub(super) struct Searching {
     pub(super) wait_ends: Option<Time>,
     pub(super) trace: bool,
     pub(super) lookups: BTreeMap<Family, Lookup>,
-    /// True once the search has sent a query.
     pub(super) has_asked: bool,
-    /// True if the closest nodes lack the item, and the search continues behind them.
+    /// True if the closest nodes lack the item, so that the search has been extended to farther nodes.
     is_wide: bool,
-    /// The nodes that have returned a token.
+    /// The nodes that have returned a write token.
     places: BTreeMap<Contact, Place>,
     /// The nodes that have returned the newest item.
     holders: Vec<Contact>,
@@ -39,7 +38,7 @@ pub(super) struct Searching {
     found: Found,
 }
 
-/// A query for the subject of the search that has timed out.
+/// A timed-out query for the item or the peers. Its response may still arrive.
 #[derive(Debug)]
 struct Overdue {
     query: Next,
@@ -56,7 +55,7 @@ impl Search {
         }
     }
 
-    /// Returns the required number of nodes that store data, or `None` if all nodes count.
+    /// Returns how many nodes that store data the search must find, or `None` if any node counts.
     pub(super) fn places(&self) -> Option<usize> {
         match self {
             Self::Nodes(_) => None,
@@ -94,12 +93,12 @@ impl Searching {
         }
     }
 
-    /// Records an item that this node has itself.
+    /// Records a copy of the item from this node's own store.
     pub(super) fn on_own_item(&mut self, own: Contact, item: &Item) {
         self.judge(own, item);
     }
 
-    /// Records an answer. Returns true if it contains the subject of the search.
+    /// Records a reply. Returns true if the reply contains the item or new peers.
     pub(super) fn on_reply(&mut self, from: Contact, ask: Ask, reply: &Reply) -> bool {
         self.found.answered += 1;
         if ask != Ask::Again {
@@ -120,20 +119,20 @@ impl Searching {
         has
     }
 
-    /// Records an item, and returns it if it is genuine.
+    /// Verifies an item and keeps the newest version seen. Returns the item if it is genuine.
     fn judge(&mut self, holder: Contact, item: &Item) -> Option<Item> {
         let Search::Item { target, salt, .. } = &self.search else { return None };
         let mut item = item.clone();
         if let Some(signed) = &mut item.signed {
-            signed.salt = salt.clone(); // an answer has none
+            signed.salt = salt.clone(); // responses omit the salt
         }
         let is_known = self.found.item.as_ref() == Some(&item);
         if !is_known && !(item.target() == *target && (item.is_genuine() || mutant!("dht_signature_unchecked"))) {
             self.found.forged += 1;
             return None;
         }
-        // `seq` is not a clock: some programs count 1, 2, 3, and others use microseconds. The highest number wins, and of two equal ones
-        // the greater bytes.
+        // `seq` is not a timestamp: some programs count 1, 2, 3, and others use microseconds. The highest `seq` wins. On a tie, the
+        // bytewise greater value wins.
         let age = |item: &Item| (item.seq(), item.value.clone());
         match &self.found.item {
             Some(best) if age(best) > age(&item) => {}
@@ -143,7 +142,7 @@ impl Searching {
         Some(item)
     }
 
-    /// Records that a query got no usable answer in time. `sent` is the time of the query if the node may still answer.
+    /// Records that a query timed out or failed. `sent` is the send time, and is set if a late response may still arrive.
     pub(super) fn on_silence(&mut self, query: Next, sent: Option<Time>) {
         self.found.silent += 1;
         if let (Ask::Subject, Some(sent)) = (query.ask, sent) {
@@ -151,7 +150,7 @@ impl Searching {
         }
     }
 
-    /// Records that a node has answered after its query had timed out.
+    /// Records that a node has responded after its query had timed out.
     pub(super) const fn on_late_answer(&mut self) {
         self.found.silent = self.found.silent.saturating_sub(1);
     }
@@ -166,7 +165,7 @@ impl Searching {
         self.found.item.as_ref().is_some_and(|item| item.signed.is_none())
     }
 
-    /// Continues behind the closest nodes if they lack the item. Returns true if the search has become wider.
+    /// Extends the search to farther nodes if the closest nodes lack the item. Returns true if this call extended the search.
     pub(super) fn widen(&mut self) -> bool {
         let widens = matches!(self.search, Search::Item { .. }) && self.found.item.is_none() && !self.is_wide;
         if widens && !mutant!("dht_search_stops_at_eight") {
@@ -176,7 +175,7 @@ impl Searching {
         widens
     }
 
-    /// Returns the close nodes that have not answered, and that may have the item or a newer version of it.
+    /// Returns the close nodes that have not responded, and that may have the item or a newer version of it.
     fn silent_holders(&self) -> BTreeSet<Endpoint> {
         let may_change = matches!(self.search, Search::Item { .. }) && !self.has_immutable_item();
         let close = self.lookups.values().filter(|_| may_change).flat_map(Lookup::passed_over);
@@ -189,7 +188,7 @@ impl Searching {
         latest.map(|sent| sent + SLOWEST_HOLDER).filter(|_| !mutant!("dht_slow_holder_ignored"))
     }
 
-    /// Returns a second query for each slow node, because the first query or its answer may be lost.
+    /// Returns a second query for each slow node, because the first query or its response may have been lost.
     pub(super) fn take_repeats(&mut self) -> Vec<Next> {
         let silent = self.silent_holders();
         let due =

@@ -1,4 +1,4 @@
-//! What others ask, and what they are told.
+//! Responds to the queries of other nodes.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ impl Kademlia {
     ) {
         let Some(network) = self.networks.get(&from.family()) else { return };
         if self.config.read_only || query.id == network.id {
-            return; // who comes, asks and goes is no node; and one's own question says nothing
+            return; // a read-only node serves no queries, and no node responds to itself
         }
         self.counts.queries += 1;
         out.emit(Event::Queried { from, method: query.method.name() });
@@ -36,7 +36,7 @@ impl Kademlia {
         self.answer(now, from, message, body, out);
         let contact = Contact { id: query.id, at: from };
         self.meet(now, contact, query.read_only, out);
-        // netbelt searches for its own id only when it joins. It may have missed items while it was down.
+        // netbelt searches for its own id only when it joins. So the sender has restarted, and may have missed items while it was down.
         if matches!(query.method, Method::FindNode { target } if target == query.id)
             && message.is_from_netbelt()
             && let Some(network) = self.networks.get_mut(&from.family())
@@ -46,7 +46,7 @@ impl Kademlia {
         }
     }
 
-    /// A query that is none: who asked learns why, if that is no longer than what he sent.
+    /// Responds to a malformed query with an error, unless the error would be longer than the query.
     pub(super) fn on_bad_query(
         &mut self,
         now: Time,
@@ -69,20 +69,20 @@ impl Kademlia {
             let limit = if asked.size == 0 { asked.encoded_len() } else { asked.size.into() };
             (answer.shrink_error(limit), limit.min(Message::MOST_BYTES))
         } else if asked.client == Some(Message::OLD_CLIENT) {
-            // These releases end a search at an answer without nodes.
+            // Old netbelt releases end a search when a response has no nodes, so keep as many nodes as the datagram allows.
             (answer.fit(to.family()), to.family().room())
         } else {
             let has_item = matches!(answer.body, Body::Reply(Reply { item: Some(_), .. }));
             let limit = if has_item { to.family().room() } else { Message::MOST_BYTES };
             (answer.shrink(to.family(), Message::MOST_BYTES), limit)
         };
-        // The answer repeats the transaction of the query, which can have any length.
+        // The response can still be too large, because it repeats the transaction id of the query, which can have any length.
         if bytes <= limit && self.budget.allows(now, to, bytes, &self.config.limits) {
             out.send(to, answer);
         }
     }
 
-    /// Somebody has asked. One that could be in the table is asked in turn: a question's address may be forged.
+    /// Pings the sender of a query if the routing table could accept it. The ping is needed because a source address can be forged.
     fn meet(&mut self, now: Time, who: Contact, read_only: bool, out: &mut Effects<Self>) {
         let Some(network) = self.networks.get_mut(&who.at.family()) else { return };
         let is_well = network.table.on_question(now, who);
@@ -101,7 +101,7 @@ impl Kademlia {
         query: &Query,
         out: &mut Effects<Self>,
     ) -> Result<Reply, Refusal> {
-        // When half of a network is gone, eight closest nodes are four. Other programs have no room for more than eight.
+        // Send netbelt twice as many nodes, because half of them may be offline. Other programs have no space for more than eight.
         let count = if is_netbelt { 2 * K } else { K };
         let nodes = |target| self.nodes_for(from, query, target, count);
         let mut reply = match &query.method {
@@ -151,7 +151,7 @@ impl Kademlia {
         Ok(reply)
     }
 
-    /// The closest nodes in the networks in which they are wanted, but for who asks.
+    /// Returns the `count` closest nodes of each network that the query requests, excluding the sender.
     fn nodes_for(&self, from: Endpoint, query: &Query, target: Id, count: usize) -> Vec<Contact> {
         let wanted = self.networks.iter().filter(|(family, _)| query.want.wants(**family, from.family()));
         let nodes = wanted.flat_map(|(_, network)| network.table.closest(target, count));
@@ -170,7 +170,7 @@ impl Kademlia {
         }
     }
 
-    /// Stores an item for others.
+    /// Writes an item to the local store, and updates the counters and reports the outcome.
     pub(super) fn keep_item(
         &mut self,
         new: &StoredItem,

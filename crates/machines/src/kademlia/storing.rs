@@ -12,19 +12,19 @@ pub(super) struct Storing {
     what: Store,
     pub(super) places: Vec<Place>,
     pub(super) deadline: Time,
-    /// The step at each of the places.
+    /// The current step for each node in `places`.
     steps: Vec<Step>,
     /// The nodes that have a copy.
     holders: Vec<Contact>,
     stored: Stored,
 }
 
-/// What this node waits for at one place.
+/// The progress of a store request on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Write,
-    /// Reads the item back. `conflict` is the error code if the node rejected the write because of its current version. That version may be
-    /// this item, because the first of two equal queries may have succeeded.
+    /// Reads the item back. `conflict` is the error code if the node rejected the write because of the version that it holds. That version
+    /// may be this very item, if the write was retried and the first attempt had succeeded.
     Read {
         conflict: Option<i64>,
     },
@@ -32,7 +32,7 @@ pub(super) enum Step {
 }
 
 impl Storing {
-    /// `own` has the results of this node's own stores.
+    /// `own` holds the results of storing the item on this node, one for each network.
     pub(super) fn new(what: Store, places: Vec<Place>, deadline: Time, own: Vec<Result<Contact, Refusal>>) -> Self {
         let steps = vec![Step::Write; places.len()];
         let mut storing = Self { what, places, deadline, steps, holders: Vec::new(), stored: Stored::default() };
@@ -49,13 +49,14 @@ impl Storing {
         self.steps.get(place).copied()
     }
 
-    /// Returns the query for the current step at a place. `own_port` is the port from which this node sends, or 0 if it is unknown.
+    /// Returns the next query for the node at index `place`. `own_port` is the UDP port of this node, or 0 if unknown.
     pub(super) fn method(&self, place: usize, own_port: u16) -> Method {
         let Place { token, has, .. } = &self.places[place];
         match (&self.what, self.steps[place]) {
             (Store::Item { item, .. }, Step::Read { .. }) => Method::Get { target: item.target(), seq: None },
             (Store::Item { item, cas }, Step::Write | Step::Done) => {
-                // BEP 44 forbids `cas` for a node that has returned no item. A node with an older version would reject the update for ever.
+                // Omit `cas` if the node returned no item, as BEP 44 requires. Also omit it if the node has an older version, because that
+                // node would reject the update for ever.
                 let cas = cas.filter(|cas| has.as_ref().is_some_and(|(seq, _)| seq >= cas));
                 Method::Put { token: token.clone(), item: item.clone(), cas }
             }
@@ -68,7 +69,7 @@ impl Storing {
         }
     }
 
-    /// Records the answer to the current step at a place, and returns the next step.
+    /// Records the response of the node at index `place`, and returns the next step for that node.
     pub(super) fn on_answer(&mut self, place: usize, answer: Result<&Reply, &Refusal>) -> Step {
         let (contact, mut next) = (self.places[place].contact, Step::Done);
         match (&self.what, self.steps[place], answer) {
@@ -102,7 +103,7 @@ impl Storing {
         next
     }
 
-    /// Stops waiting for the node at this place.
+    /// Stops waiting for the node at index `place`.
     pub(super) fn give_up(&mut self, place: usize) {
         match std::mem::replace(&mut self.steps[place], Step::Done) {
             Step::Read { conflict: Some(code) } => self.count_refusal(code),

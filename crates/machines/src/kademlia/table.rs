@@ -1,12 +1,11 @@
-//! The nodes that are known: many far ones, and all near ones.
+//! The routing table, which holds all nodes near this node's id and a sample of the far nodes.
 //!
-//! Only who has answered a question of this node is in here: an address that somebody else tells, or that a question seems to
-//! come from, may be anybody's.
+//! A node is added only after it has responded to a query, because addresses in responses and source addresses of queries can be forged.
 //!
-//! Kademlia's tree of k-buckets, five bits at a time at its root (§4.2 of the paper; libtorrent's is as wide): there is a bucket for each
-//! beginning of five bits, and further ones for the ids that share more and more bits with the node's own. So a first question
-//! already leads into the right 256th of the network. Who is asked there knows everybody around him (the paper's §2.4 wants at least
-//! that), and so the second question can be to the closest node of all.
+//! The table is Kademlia's tree of k-buckets with a root of five bits (§4.2 of the paper; libtorrent's is as wide). Each 5-bit prefix has a
+//! bucket. Further buckets hold the ids that share longer prefixes with this node's id. The first query of a lookup therefore reaches the
+//! correct 1/256 of the id space. The queried node knows all its neighbours (as §2.4 of the paper requires), so the second query can reach
+//! the closest node.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -20,27 +19,27 @@ use super::message::Contact;
 use crate::mutant;
 use crate::protocol::Time;
 
-/// Nodes in a bucket, and copies of an item: Kademlia's k, as Mainline has it (BEP 5).
+/// Kademlia's k: the size of a bucket and the number of copies of an item. Mainline uses 8 (BEP 5).
 pub(super) const K: usize = 8;
-/// So many bits at the root have a bucket for each of their values.
+/// Length of the id prefix that selects a bucket at the root of the tree.
 const WIDE: u32 = 5;
-/// How many of the closest nodes are known, whatever their buckets.
+/// Number of closest nodes that the table keeps even if their buckets exceed `K`.
 const NEAR: usize = 64;
-/// What a table of a large network comes to: far buckets, some between, and the nearest.
+/// Typical size of the table in a large network: the root buckets, about three intermediate buckets, and the nearest nodes.
 const USUAL: usize = ((1 << WIDE) - 1 + 3) * K + NEAR;
-/// After so long without a word a node is asked whether it is still there, and a bucket whether it is complete (BEP 5).
+/// A node is pinged after this time without contact. A bucket with free space is refreshed at the same interval (BEP 5).
 const STALE: Duration = Duration::from_secs(15 * 60);
-/// Who has not answered so many questions in a row is gone.
+/// A node is removed after this many consecutive timeouts.
 const GONE: u8 = 2;
 
-/// The limit for nodes at one public address while the table has fewer than [`NEAR`] nodes. A small network may run on a few machines. In a
-/// larger table the limit is one, so that a single party cannot fill the table.
+/// Maximum number of nodes at one public address while the table has fewer than `NEAR_NODES` nodes, because a small network may run on a
+/// few computers. In a larger table the limit is one, so that a single attacker cannot fill the table.
 const PER_ADDRESS: usize = 2 * K;
 
-/// With this unit, a round trip of up to two seconds fits into one byte, and a node into 44 bytes.
+/// With this unit, a round-trip time of up to two seconds fits into one byte, and a table entry into 44 bytes.
 const ROUND_TRIP_UNIT: Duration = Duration::from_millis(8);
 
-/// A change of the set of nodes that answer.
+/// A change to the set of live nodes in the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     /// The node is new, or has restarted.
@@ -49,19 +48,19 @@ pub(super) enum Change {
     Left(Contact),
 }
 
-/// Whole seconds of the machine's time: a table is mostly these and addresses.
+/// The machine's time in whole seconds. Timestamps and addresses make up most of a table, so this type is kept small.
 type Seconds = u32;
 
 #[derive(Debug)]
 pub(super) struct Table {
     own: Id,
-    /// Bucket by bucket: first those of the first bits, then one for each further bit that an id shares with the own. In one piece, for
-    /// ten thousand tables are in one memory when a network is simulated.
+    /// All entries, ordered by bucket: first the root buckets, then one bucket for each further bit that an id shares with `own`. A single
+    /// vector saves memory, because a simulation holds 10,000 tables.
     nodes: Vec<Node>,
     buckets: Vec<Bucket>,
-    /// For a full bucket, the latest that would have a place there.
+    /// The replacement cache: for each full bucket, the most recent node that did not fit.
     spare: Vec<Contact>,
-    /// No node was heard before that.
+    /// Lower bound for `last_contact` of all entries.
     oldest: Seconds,
     /// The changes since the last call of [`Self::take_changes`].
     changes: Vec<Change>,
@@ -69,9 +68,8 @@ pub(super) struct Table {
 
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
-    /// Where its nodes end.
+    /// Index in `nodes` just after the last entry of this bucket.
     end: usize,
-    /// When others were asked last who belongs here.
     asked: Option<Seconds>,
 }
 
@@ -81,7 +79,7 @@ struct Node {
     heard: Seconds,
     /// The last round trip, in units of [`ROUND_TRIP_UNIT`].
     round_trip: u8,
-    /// Questions that it has not answered since.
+    /// Number of consecutive queries that timed out.
     silent: u8,
 }
 
@@ -91,7 +89,6 @@ impl Table {
         Self { own, nodes: Vec::new(), buckets, spare: Vec::new(), oldest: 0, changes: Vec::new() }
     }
 
-    /// How many nodes there are.
     pub(super) const fn len(&self) -> usize {
         self.nodes.len()
     }
@@ -104,7 +101,6 @@ impl Table {
         std::mem::take(&mut self.changes)
     }
 
-    /// The bucket of an id.
     fn place(&self, id: Id) -> usize {
         let shared = 8 * Id::LEN as u32 - self.own.distance(id).bits();
         match shared.checked_sub(WIDE) {
@@ -113,7 +109,7 @@ impl Table {
         }
     }
 
-    /// Where the nodes of these buckets are.
+    /// Returns the index range in `nodes` that these buckets cover.
     fn range(&self, buckets: Range<usize>) -> Range<usize> {
         let end = |count: usize| match count.min(self.buckets.len()) {
             0 => 0,
@@ -126,7 +122,7 @@ impl Table {
         &self.nodes[self.range(place..place + 1)]
     }
 
-    /// How many nodes a bucket holds: more where it is one of the nearest.
+    /// Returns the capacity of a bucket. The buckets nearest to this node's id hold more than `K` nodes.
     fn room(&self, place: usize) -> usize {
         let nearer = self.len() - self.range(place..place + 1).end;
         if place < 1 << WIDE { K } else { K.max(NEAR.saturating_sub(nearer)) }
@@ -148,7 +144,7 @@ impl Table {
         }
         self.nodes.insert(self.buckets[place].end, node);
         self.buckets[place..].iter_mut().for_each(|bucket| bucket.end += 1);
-        // Who was one of the nearest in a smaller network is one of many now.
+        // The new node reduces the capacity of the farther buckets, so one of them may be over its limit.
         let is_over = |place: &usize| self.bucket(*place).len() > self.room(*place);
         if let Some(over) = (1 << WIDE..place).find(is_over) {
             self.remove(self.buckets[over].end - 1);
@@ -161,14 +157,14 @@ impl Table {
         self.buckets[place..].iter_mut().for_each(|bucket| bucket.end -= 1);
     }
 
-    /// Whether a node that nobody has asked yet could get in, if it answers.
+    /// Returns true if this unknown node could enter the table or the replacement cache after responding to a ping.
     pub(super) fn has_room_for(&self, contact: Contact) -> bool {
         let place = self.place(contact.id);
         let has_room = || self.bucket(place).len() < self.room(place) || self.spare(place).is_none();
         contact.id != self.own && has_room() && !self.clashes(contact)
     }
 
-    /// Where the one is that waits for a place in this bucket.
+    /// Returns the position in `replacements` of the replacement node for this bucket.
     fn spare(&self, place: usize) -> Option<usize> {
         self.spare.iter().position(|spare| self.place(spare.id) == place)
     }
@@ -186,7 +182,7 @@ impl Table {
         nodes.iter().map(|node| node.contact).filter(move |other| other.at != at && other.at.source() == source)
     }
 
-    /// A node has answered a question.
+    /// Updates or adds a node that has responded to a query. If its bucket is full, the node may go to the replacement cache.
     pub(super) fn on_answer(&mut self, now: Time, contact: Contact, round_trip: Duration) {
         let heard = seconds(now);
         let round_trip = u8::try_from(round_trip.as_millis().div_ceil(ROUND_TRIP_UNIT.as_millis())).unwrap_or(u8::MAX);
@@ -211,7 +207,7 @@ impl Table {
             return self.insert(place, node);
         }
         let is_gone = |node: &Node| node.silent > 0 || mutant!("dht_evicts_without_ping");
-        // An id that its address does not give can be chosen beside anything that is stored (BEP 42): it gives way to one that cannot.
+        // A node whose id does not match its address (BEP 42) could have chosen the id to be near an item. Prefer nodes with a matching id.
         let is_bound = |contact: Contact| contact.id.fits(contact.at.ip());
         let shares_address = |contact: Contact| self.neighbours(contact.at).next().is_some();
         let gives_way = |node: &Node| {
@@ -230,8 +226,7 @@ impl Table {
         self.spare.push(contact);
     }
 
-    /// A node has asked something: one that is known is there. True when there is nothing to ask it in turn: it is known, and has
-    /// answered what it was asked last.
+    /// Records a query from a node. Returns true if the node needs no ping, because it is in the table and responded to its last query.
     pub(super) fn on_question(&mut self, now: Time, contact: Contact) -> bool {
         let node = self.find(contact).map(|at| &mut self.nodes[at]).filter(|node| node.silent == 0);
         node.map(|node| node.heard = seconds(now)).is_some()
@@ -242,12 +237,12 @@ impl Table {
         self.changes.extend(self.knows(contact).then_some(Change::Joined(contact)));
     }
 
-    /// Returns true if the node is in the table, and has not answered its last query.
+    /// Returns true if the node is in the table and its last query timed out.
     pub(super) fn is_silent(&self, contact: Contact) -> bool {
         self.find(contact).is_some_and(|at| self.nodes[at].silent > 0)
     }
 
-    /// Whether this very node is in the table.
+    /// Returns true if the table has an entry with this id and this address.
     pub(super) fn knows(&self, contact: Contact) -> bool {
         self.find(contact).is_some()
     }
@@ -258,8 +253,8 @@ impl Table {
         self.remove(at);
     }
 
-    /// A node has not answered a question. Who has a successor goes at once; of the others one lost datagram says little. Gives
-    /// the successor, which nobody has heard for a while.
+    /// Records a timeout. The node is removed at once if its bucket has a replacement. Otherwise the node stays until `MAX_TIMEOUTS` is
+    /// reached, because a single datagram may be lost. Returns the replacement, which the caller must ping.
     pub(super) fn on_silence(&mut self, contact: Contact) -> Option<Contact> {
         let at = self.find(contact)?;
         let node = &mut self.nodes[at];
@@ -273,13 +268,13 @@ impl Table {
         successor
     }
 
-    /// How long this node took to answer last.
+    /// Returns the last round-trip time of a node.
     pub(super) fn round_trip(&self, at: Endpoint, id: Id) -> Option<Duration> {
         let node = &self.nodes[self.find(Contact { id, at })?];
         Some(ROUND_TRIP_UNIT * node.round_trip.into())
     }
 
-    /// The nodes closest to an id, closest first, without those that did not answer last.
+    /// Returns the `count` nodes closest to `target`, closest first. Omits nodes whose last query timed out.
     pub(super) fn closest(&self, target: Id, count: usize) -> Vec<Contact> {
         let target = if mutant!("dht_distance_from_own_id") { self.own } else { target };
         let mut closest: Vec<(Distance, Contact)> = Vec::with_capacity(count + K);
@@ -295,12 +290,13 @@ impl Table {
         closest.into_iter().map(|(_, contact)| contact).collect()
     }
 
-    /// All buckets, those first whose ids are closer to the target than any in those that follow.
+    /// Returns all buckets in groups, ordered by increasing distance from `target`.
     fn outwards(&self, target: Id) -> impl Iterator<Item = Range<usize>> {
         let (own, place, end) = (beginning(self.own), self.place(target), self.buckets.len());
         (0..1 << WIDE).flat_map(move |step| {
             let beginning = beginning(target) ^ step;
-            // Who shares more bits with this node than the target does is as far from the target as this node.
+            // Nodes that share a longer prefix with this node than the target does are about as far from the target as this node, so their
+            // buckets form one group.
             let (first, nearer, farther) = match beginning == own {
                 false => (beginning, 0..0, 0..0),
                 true if step == 0 => (place, place + 1..end.max(place + 1), 1 << WIDE..place),
@@ -310,14 +306,15 @@ impl Table {
         })
     }
 
-    /// How far the eighth node is usually from an id: as far as around this one, where all are known. None in a small network.
+    /// Estimates the usual distance between an id and its eighth-closest node, or returns `None` in a small network. The estimate uses the
+    /// neighbours of this node, because the table holds all of them.
     pub(super) fn usual_radius(&self) -> Option<u64> {
         let around = self.closest(self.own, 2 * K);
         let farthest = around.last().filter(|_| around.len() == 2 * K && self.len() > NEAR)?;
         Some(farthest.id.distance(self.own).high() / 2)
     }
 
-    /// A node that has not been heard for long, longest first. It counts as asked.
+    /// Returns the least recently seen node if it is due for a ping, and resets its `last_contact`.
     pub(super) fn stale(&mut self, now: Time) -> Option<Contact> {
         let (now, patience) = (seconds(now), STALE.as_secs() as Seconds);
         if now < self.oldest.saturating_add(patience) {
@@ -331,9 +328,9 @@ impl Table {
         })
     }
 
-    /// An id out of a bucket that has room, and of which nobody was asked for long. It counts as asked.
+    /// Returns a random id in a bucket that has free space and is due for a refresh. Marks the bucket as refreshed.
     pub(super) fn thin(&mut self, now: Time, rng: &mut ChaCha8Rng) -> Option<Id> {
-        let (now, wide, own) = (seconds(now), 1 << WIDE, beginning(self.own)); // the nodes of that have further buckets
+        let (now, wide, own) = (seconds(now), 1 << WIDE, beginning(self.own)); // ids with this prefix are in deeper buckets
         let is_due = |place: &usize| {
             let asked = self.buckets[*place].asked;
             asked.is_none_or(|asked| now.saturating_sub(asked) >= STALE.as_secs() as Seconds)
@@ -356,7 +353,7 @@ impl Table {
         Some(id)
     }
 
-    /// An answer to the question who is around that id has told of somebody new: there may be more.
+    /// Makes the bucket of `around` due for another refresh. Called when a refresh found new nodes, because there may be more.
     pub(super) fn ask_again(&mut self, around: Id) {
         let place = self.place(around);
         if let Some(bucket) = self.buckets.get_mut(place) {
@@ -364,7 +361,7 @@ impl Table {
         }
     }
 
-    /// The own id has changed: all nodes find their places again, as far as there are some.
+    /// Rebuilds the table for a new id of this node. Entries that do not fit into their new bucket are dropped.
     pub(super) fn rename(&mut self, own: Id) {
         let before = std::mem::replace(self, Self::new(own));
         for node in before.nodes {
@@ -376,13 +373,13 @@ impl Table {
     }
 }
 
-/// The first bits of an id, which name its bucket far away from the node's own.
+/// Returns the first `PREFIX_BITS` bits of an id, which select its root bucket.
 fn beginning(id: Id) -> usize {
     usize::from(id.0[0] >> (8 - WIDE))
 }
 
 fn seconds(now: Time) -> Seconds {
-    Seconds::try_from(now.since_epoch().as_secs()).unwrap_or(Seconds::MAX) // 136 years
+    Seconds::try_from(now.since_epoch().as_secs()).unwrap_or(Seconds::MAX) // overflows after 136 years
 }
 
 #[cfg(test)]
@@ -397,7 +394,7 @@ mod tests {
         Contact { id, at: Endpoint::new(std::net::Ipv4Addr::from_bits(10 << 24 | host).into(), 1) }
     }
 
-    /// A table that has met so many nodes, and they.
+    /// Returns a table to which `count` random nodes have responded, and the list of these nodes.
     fn met(count: u32) -> (Table, Vec<Contact>, ChaCha8Rng) {
         let mut rng = ChaCha8Rng::seed_from_u64(7);
         let mut table = Table::new(stranger(&mut rng, 0).id);
@@ -407,20 +404,20 @@ mod tests {
     }
 
     #[test]
-    fn of_many_nodes_a_table_keeps_some_far_ones_and_all_near_ones() {
+    fn table_keeps_all_near_nodes_and_some_far_nodes() {
         let (table, mut all, _) = met(5000);
         assert!((USUAL - 2 * K..=USUAL).contains(&table.len()), "{}", table.len());
         all.sort_by_key(|contact| contact.id.distance(table.own));
-        // Those farther out share their bucket with others, of whom some have no room.
+        // Compare only the nearer half, because the farther nodes share buckets that may overflow.
         assert_eq!(table.closest(table.own, NEAR / 2), all[..NEAR / 2]);
     }
 
     #[test]
-    fn the_closest_nodes_are_those_of_all_that_are_known() {
+    fn closest_matches_full_sort_by_distance() {
         for count in [3, 50, 2000] {
             let (table, _, mut rng) = met(count);
             for bits in 0..200 {
-                // Every other target shares its beginning with the node's own id.
+                // Every second target shares a prefix with the table's own id.
                 let mut target = stranger(&mut rng, 0).id;
                 let shared = if bits % 2 == 0 { 0 } else { bits / 20 };
                 target.0[..shared].copy_from_slice(&table.own.0[..shared]);
@@ -433,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn who_answers_stays_however_many_others_come() {
+    fn new_nodes_do_not_evict_responsive_nodes() {
         let (mut table, _, mut rng) = met(2000);
         let far =
             |table: &Table| table.contacts().filter(|known| table.place(known.id) < 1 << WIDE).collect::<Vec<_>>();
@@ -444,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_chosen_its_id_gives_way_to_who_has_not() {
+    fn node_with_valid_bep42_id_evicts_node_with_invalid_id() {
         let mut table = Table::new(Id([0; Id::LEN]));
         let at = |host: u32| Endpoint::new(std::net::Ipv4Addr::from_bits(80 << 24 | host << 8 | 1).into(), 1);
         let bound = |host: u32| {

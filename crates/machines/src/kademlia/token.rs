@@ -1,4 +1,4 @@
-//! Tokens: who wants to store something shows that he can hear answers at his address (BEP 5).
+//! Write tokens (BEP 5). A token proves that the sender of a write can receive responses at its source address.
 
 use std::hash::Hasher;
 use std::net::IpAddr;
@@ -14,10 +14,10 @@ use super::id::Id;
 use crate::mutant;
 use crate::protocol::Time;
 
-/// After so long there is another secret; a token of the one before is still good (BEP 5).
+/// Interval at which the secret is replaced. Tokens made with the previous secret stay valid (BEP 5).
 const TURN: Duration = Duration::from_secs(5 * 60);
 
-/// The latest secret, and the one before it.
+/// Issues and checks write tokens. Holds the current secret and the previous secret.
 #[derive(Debug)]
 pub(super) struct Tokens {
     secrets: [[u8; 16]; 2],
@@ -31,7 +31,7 @@ impl Tokens {
         tokens
     }
 
-    /// Another secret, if it is time.
+    /// Replaces the secret if the rotation interval has passed.
     pub(super) fn turn(&mut self, now: Time, rng: &mut ChaCha8Rng) {
         if now.since(self.turned) >= TURN {
             self.turned = now;
@@ -40,7 +40,7 @@ impl Tokens {
         }
     }
 
-    /// What this address has to show to store something under this name. Port and id of a node may change meanwhile.
+    /// Returns the token that `to` needs to store data under `target`. The token stays valid if the port or id of that node changes.
     pub(super) fn token(&self, to: Endpoint, target: Id) -> Bytes {
         Bytes::copy_from_slice(&token(&self.secrets[0], to, target))
     }

@@ -1,4 +1,4 @@
-//! What keeps a node in the network: to find others, to know who is still there, to forget what nobody renews.
+//! Maintenance of a node: joins the network, refreshes the routing table, hands over items and expires old data.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use super::question::{Purpose, SearchId, free_if_empty};
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
-/// After so long a node that looks for its neighbours takes what it has.
+/// After this timeout, a join ends with the neighbours found so far.
 const JOIN: Duration = Duration::from_secs(20);
-/// Between two looks while there is much to do, and otherwise: old nodes and old items can wait for as long.
+/// Interval between maintenance rounds while the routing table needs work.
 const SOON: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_millis(1000);
+/// Interval between maintenance rounds at other times. Stale nodes and expired items can wait this long.
 const LATER: RangeInclusive<Duration> = Duration::from_secs(30)..=Duration::from_secs(60);
-/// Parts of the table that are looked after at a time.
+/// Maximum number of buckets refreshed in one maintenance round.
 const FILLS: usize = 4;
-/// Addresses that are kept for when few nodes are known.
 const ENTRANCES: usize = 64;
 
 impl Kademlia {
@@ -30,7 +30,6 @@ impl Kademlia {
         out.set_timer(Timer::Upkeep, SOON);
     }
 
-    /// There is more to do than usual.
     pub(super) fn keep_up_soon(out: &mut Effects<Self>) {
         out.set_timer(Timer::Upkeep, SOON);
     }
@@ -39,17 +38,17 @@ impl Kademlia {
         self.networks.keys().copied().collect()
     }
 
-    /// Addresses where others may be.
+    /// Replaces the bootstrap addresses, and joins the network through them.
     pub(super) fn bootstrap(&mut self, now: Time, mut entrances: Vec<Endpoint>, out: &mut Effects<Self>) {
         entrances.retain(|at| at.can_be_asked());
-        entrances.extend(&self.config.contacts); // whom it knew may be back
+        entrances.extend(&self.config.contacts); // nodes from an earlier run may be online again
         entrances.truncate(ENTRANCES);
         self.entrances = entrances;
         for family in self.families() {
             if self.entrances.iter().all(|at| at.family() != family) {
                 continue;
             }
-            // Running searches also ask at these addresses, unless they know other nodes.
+            // Running joins also query the new addresses. Other searches do so only if the routing table is empty.
             let is_alone = self.networks[&family].table.len() == 0;
             let running = self.searches.keys().copied().filter(|id| is_alone || matches!(id, SearchId::Join(..)));
             for id in running.collect::<Vec<_>>() {
@@ -62,7 +61,8 @@ impl Kademlia {
         }
     }
 
-    /// Looks for the nodes around this one: who is asked learns of it, too (Kademlia §2.3).
+    /// Starts a search for this node's own id, unless one is running. The search also introduces this node to its neighbours (Kademlia
+    /// §2.3).
     fn join(&mut self, now: Time, family: Family, out: &mut Effects<Self>) {
         if self.searches.keys().all(|id| !matches!(id, SearchId::Join(of, _) if *of == family)) {
             self.joins += 1;
@@ -71,7 +71,7 @@ impl Kademlia {
         }
     }
 
-    /// That search has ended.
+    /// Reports the outcome of a join to the application.
     pub(super) fn on_joined(&mut self, family: Family, out: &mut Effects<Self>) {
         let Some(network) = self.networks.get_mut(&family) else { return };
         let nodes = network.table.len();
@@ -84,7 +84,8 @@ impl Kademlia {
         }
     }
 
-    /// A node has answered: it is there, under this name.
+    /// Adds a node that has responded to the routing table, and counts its vote on this node's public address. Starts a join if the table
+    /// was empty, or if the vote forces this node to change its id.
     pub(super) fn hear(
         &mut self,
         now: Time,
@@ -106,14 +107,14 @@ impl Kademlia {
                 network.rename(id);
             }
             out.emit(Event::Renamed { endpoint: Endpoint::new(ip, 0), id });
-            self.searches.retain(|id, _| !matches!(id, SearchId::Join(of, _) if *of == family)); // they are others now
+            self.searches.retain(|id, _| !matches!(id, SearchId::Join(of, _) if *of == family)); // the new id has different neighbours
             self.join(now, family, out);
         } else if was_alone && !self.config.read_only {
             self.join(now, family, out);
         }
     }
 
-    /// Asks those that an answer tells of whether they are there, as far as the table has room for them. True when there are some.
+    /// Pings the nodes listed in a reply for which the routing table has space. Returns true if any node was pinged.
     pub(super) fn meet_all(&mut self, now: Time, reply: &Reply, from: Endpoint, out: &mut Effects<Self>) -> bool {
         let mut is_any = false;
         for who in reply.plausible(from) {
@@ -129,7 +130,7 @@ impl Kademlia {
         is_any
     }
 
-    /// Begins the handovers that are due.
+    /// Starts the handovers that are due.
     pub(super) fn hand_over(&mut self, now: Time, out: &mut Effects<Self>) {
         for family in [Family::V4, Family::V6] {
             let Some(network) = self.networks.get_mut(&family) else { continue };
@@ -143,7 +144,7 @@ impl Kademlia {
         }
     }
 
-    /// Continues an offer after an answer: sends the item if the other node lacks it.
+    /// Continues a handover offer after a response. Sends the item if the other node lacks it.
     pub(super) fn on_offer_answer(
         &mut self,
         now: Time,

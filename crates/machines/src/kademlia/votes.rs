@@ -1,27 +1,27 @@
-//! Where the world sees this node (BEP 42): every answer says it, and one liar is not the world.
+//! Determines the public address of this node (BEP 42). Responses report the address, and a majority vote filters out false reports.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
 
 use super::endpoint::Endpoint;
 
-/// The latest voters.
+/// Only this many of the latest voters count.
 const VOTERS: usize = 16;
-/// So many have to say the same, and they have to be a majority.
+/// An address needs at least this many votes, and also a majority.
 const ENOUGH: usize = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct Votes {
-    /// Networks of voters, each once, with what they said.
+    /// Pairs of a voter's subnet and the address that it reported. Each subnet has one entry.
     latest: VecDeque<(IpAddr, IpAddr)>,
     elected: Option<IpAddr>,
 }
 
 impl Votes {
-    /// A node that was asked says where the question came from. Gives the address that most see, when it is another than before.
+    /// Records that `voter` sees this node at the address `seen`. Returns the majority address if that address has changed.
     pub(super) fn vote(&mut self, voter: Endpoint, seen: Endpoint) -> Option<IpAddr> {
         if voter.is_local() || seen.is_local() {
-            return None; // one's own network knows nothing of the world's
+            return None; // local addresses reveal nothing about the public address
         }
         let (voter, seen) = (voter.neighbourhood(), seen.ip());
         self.latest.retain(|(other, _)| *other != voter);
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_elected_by_a_majority_of_networks() {
+    fn public_address_needs_majority_of_subnets() {
         let at = |a: u8, b: u8| Endpoint::new(IpAddr::from([203, a, 113, b]), 1);
         let mut votes = Votes::default();
         for again in 0..20 {

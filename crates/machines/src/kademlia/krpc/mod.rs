@@ -1,4 +1,4 @@
-//! Messages as bencoded dictionaries: strict where something is stored, lenient with all else, or old programs vanish.
+//! Encodes and decodes KRPC messages. Decoding is strict for data that will be stored, and otherwise lenient so that old programs work.
 
 use bytes::{Bytes, BytesMut};
 
@@ -9,20 +9,21 @@ use super::message::{Body, Contact, Message, Method, Query, Refusal, Reply, Want
 use crate::wire::bencode::{Decoder, Length, Room, Sink, check_canonical, put_integer, put_length, put_string};
 use crate::wire::{Wire, WireError};
 
-/// The largest value that is stored, bencoded (BEP 44).
+/// Maximum bencoded size of a value that this node stores (BEP 44).
 const MAX_STORED: usize = 1000;
 
-/// The largest that is read: some programs count the string alone, without its length.
+/// Maximum bencoded size of a value in a reply. Some programs apply the limit of 1,000 bytes without counting the length prefix.
 const MAX_READ: usize = 1005;
 
-/// Bytes of a node in `nodes`, and in `nodes6`.
+/// Encoded size of a node in `nodes` (IPv4) and in `nodes6` (IPv6).
 const NODE: [usize; 2] = [26, 38];
 
-/// Bytes of a peer in `values`, for IPv4 and for IPv6.
+/// Encoded size of a peer in `values`, for IPv4 and for IPv6.
 const PEER: [usize; 2] = [8, 21];
 
 impl Family {
-    /// How many bytes a datagram may have that crosses this network whole: Ethernet's 1,500 and IPv6's least of 1,280, without headers.
+    /// Returns the largest UDP payload that is not fragmented. Assumes an MTU of 1,500 for IPv4 (Ethernet) and 1,280 for IPv6 (the
+    /// minimum).
     pub const fn room(self) -> usize {
         match self {
             Self::V4 => 1472,
@@ -34,7 +35,7 @@ impl Family {
 impl Wire for Message {
     fn encode(&self, out: &mut BytesMut) {
         let start = out.len();
-        out.resize(start + self.encoded_len(), 0); // once, and not for each of many small pieces
+        out.resize(start + self.encoded_len(), 0); // grow the buffer once instead of for each small piece
         self.write(&mut Room(&mut out[start..]));
     }
 
@@ -58,20 +59,21 @@ impl Wire for Message {
 }
 
 impl Message {
-    /// How many bytes it has when it is encoded.
     pub fn encoded_len(&self) -> usize {
         let mut length = Length::default();
         self.write(&mut length);
         length.0
     }
 
-    /// Removes the optional parts of an answer until it fits into a datagram of this network. Returns the new size of the message.
+    /// Removes optional parts of a reply until it fits into one unfragmented datagram. Returns the new size of the message.
     pub fn fit(&mut self, to: Family) -> usize {
         self.shrink(to, to.room())
     }
 
-    /// Removes the farthest nodes of an answer, first those of the other network, and then peers, until the answer has at most `limit` bytes.
-    /// The item always stays. `v` and `ip` stay unless the datagram would be fragmented. Returns the new size of the message.
+    /// Shrinks a reply to at most `limit` bytes if possible, and returns the new size of the message.
+    ///
+    /// Removes the farthest nodes first, starting with the other address family, and then removes peers. Never removes the item. Removes
+    /// `v` and `ip` only if the datagram would otherwise be fragmented.
     pub(super) fn shrink(&mut self, to: Family, limit: usize) -> usize {
         let bytes = self.encoded_len();
         let Body::Reply(reply) = &mut self.body else { return bytes };
@@ -119,7 +121,7 @@ impl Message {
         self.encoded_len()
     }
 
-    /// Writes it, keys in order. A query that was bad is written as its refusal.
+    /// Encodes the message with its keys in sorted order. A `Body::Bad` is encoded as an error.
     fn write(&self, out: &mut impl Sink) {
         match &self.body {
             Body::Query(query) => {
@@ -170,7 +172,7 @@ impl Message {
 }
 
 impl Method {
-    /// Its arguments, and those that all queries have.
+    /// Encodes the arguments of this method, and the arguments that all queries have.
     fn write(&self, query: &Query, out: &mut impl Sink) {
         if let Self::Put { cas: Some(cas), .. } = self {
             out.put(b"3:cas");
@@ -208,7 +210,7 @@ impl Method {
                     }
                     signed.write(out);
                 }
-                write_target(&item.target(), out); // `mainline` drops a put without
+                write_target(&item.target(), out); // the `mainline` crate drops a `put` that has no `target`
                 out.put(b"5:token");
                 put_string(out, token);
                 if let Self::HandOver { seconds, .. } = self {
@@ -304,7 +306,7 @@ fn write_target(target: &Id, out: &mut impl Sink) {
     out.put(&target.0);
 }
 
-/// As a string of 6 or 18 bytes.
+/// Encodes an endpoint as a string of 6 (IPv4) or 18 (IPv6) bytes.
 fn write_endpoint(at: Endpoint, out: &mut impl Sink) {
     match at.compact_v4() {
         Some(v4) => {
@@ -318,7 +320,7 @@ fn write_endpoint(at: Endpoint, out: &mut impl Sink) {
     }
 }
 
-/// What is at the top, as it stands there.
+/// The top-level fields of a message, not yet validated.
 #[derive(Default)]
 struct Envelope<'a> {
     transaction: Option<&'a [u8]>,
@@ -331,14 +333,14 @@ struct Envelope<'a> {
     refusal: Refusal,
 }
 
-/// What a query asks and what an answer says, `a` and `r`: they have most names in common.
+/// The arguments of a query (`a`) or the fields of a reply (`r`). One type serves both, because they share most keys.
 #[derive(Default)]
 struct Arguments<'a> {
     id: Option<&'a [u8]>,
     target: Option<&'a [u8]>,
     info_hash: Option<&'a [u8]>,
     token: Option<&'a [u8]>,
-    /// With its bencode.
+    /// Still bencoded.
     value: Option<&'a [u8]>,
     key: Option<&'a [u8]>,
     salt: Option<&'a [u8]>,
@@ -366,7 +368,7 @@ impl<'a> Envelope<'a> {
                 b"e" => self.refusal = read_refusal(from)?,
                 b"ip" => self.you_are = from.string()?,
                 b"q" => self.method = from.string()?,
-                b"ro" => self.read_only = from.integer()?.is_some_and(|ro| ro != 0), // `mainline` writes 0 everywhere
+                b"ro" => self.read_only = from.integer()?.is_some_and(|ro| ro != 0), // the `mainline` crate always sends `ro` = 0
                 b"t" => self.transaction = from.string()?,
                 b"v" => self.client = from.string()?,
                 b"y" => self.kind = from.string()?,
@@ -447,7 +449,7 @@ impl<'a> Arguments<'a> {
         })
     }
 
-    /// The item of a put: what comes in here is given to others, and so it has to be right.
+    /// Returns the item of a `put`. The checks are strict, because this node will serve the item to other nodes.
     fn stored(&self) -> Result<Item, Refusal> {
         let value = self.value.ok_or_else(|| missing("v"))?;
         if value.len() > MAX_STORED {
@@ -460,12 +462,12 @@ impl<'a> Arguments<'a> {
         self.item(value).ok_or_else(|| missing("k, sig or seq"))
     }
 
-    /// An item with memory of its own: it may be kept for hours, and the datagram is larger. None when it is signed, but not completely:
-    /// that is no immutable one.
+    /// Builds the item, or returns `None` if its signature fields are incomplete. The bytes are copied, because the item may be stored for
+    /// hours and must not keep the larger datagram in memory.
     fn item(&self, value: &[u8]) -> Option<Item> {
         let value = Bytes::copy_from_slice(value);
         if self.key.is_none() && self.signature.is_none() {
-            return Some(Item::immutable(value)); // some send a `seq` with it
+            return Some(Item::immutable(value)); // some programs send a `seq` even with an immutable item
         }
         let signed = Signed {
             key: self.key?.try_into().ok()?,
@@ -477,7 +479,7 @@ impl<'a> Arguments<'a> {
     }
 
     fn reply(&mut self) -> Result<Reply, WireError> {
-        self.salt = None; // it is the asker's
+        self.salt = None; // the querying node uses its own salt
         let item = self.value.filter(|value| value.len() <= MAX_READ).and_then(|value| self.item(value));
         let (v4, _) = self.nodes.as_chunks::<{ NODE[0] }>();
         let (v6, _) = self.nodes6.as_chunks::<{ NODE[1] }>();
@@ -505,7 +507,7 @@ impl<'a> Arguments<'a> {
     }
 }
 
-/// Few words: a refusal is not to be longer than the query.
+/// Returns the error for a missing or invalid argument. The text is short, because an error must not be longer than its query.
 fn missing(what: &str) -> Refusal {
     Refusal::new(Refusal::PROTOCOL, format!("bad {what}"))
 }
@@ -514,7 +516,7 @@ fn id(bytes: Option<&[u8]>, what: &str) -> Result<Id, Refusal> {
     bytes.and_then(|bytes| bytes.try_into().ok()).map(Id).ok_or_else(|| missing(what))
 }
 
-/// A list of strings, each a peer. The oldest programs have them all in one string, of IPv4.
+/// Decodes a list with one string for each peer. Also accepts the oldest format, which has all IPv4 peers in a single string.
 fn read_peers(from: &mut Decoder<'_>, peers: &mut Vec<Endpoint>) -> Result<(), WireError> {
     let mut add = |compact: &[u8]| match Endpoint::from_compact(compact) {
         Some(peer) => peers.push(peer),
@@ -544,7 +546,7 @@ fn read_want(from: &mut Decoder<'_>) -> Result<Want, WireError> {
     Ok(want)
 }
 
-/// A code and a text; what is missing is left out.
+/// Decodes the code and the text of an error. A missing part keeps its default value.
 fn read_refusal(from: &mut Decoder<'_>) -> Result<Refusal, WireError> {
     let mut refusal = Refusal::default();
     if from.list()? {

@@ -19,7 +19,7 @@ fn encode(message: &Message) -> Bytes {
 
 const ID: &str = "2:id20:abcdefghij0123456789";
 
-/// What a query comes to, of which these are method and arguments besides `id`.
+/// Decodes a query with this method and these arguments. The `id` argument is added automatically.
 fn query(method: &str, arguments: &str) -> Result<Method, Refusal> {
     let text = format!("d1:ad{ID}{arguments}e1:q{}:{method}1:t2:aa1:y1:qe", method.len());
     match decode(text.as_bytes()).expect("a transaction is there").body {
@@ -29,7 +29,7 @@ fn query(method: &str, arguments: &str) -> Result<Method, Refusal> {
     }
 }
 
-/// Of an answer with these fields.
+/// Decodes a reply with these fields. The `id` field is added automatically.
 fn reply(fields: &str) -> Reply {
     match decode(format!("d1:rd{ID}{fields}e1:t2:aa1:y1:re").as_bytes()).unwrap().body {
         Body::Reply(reply) => reply,
@@ -38,7 +38,7 @@ fn reply(fields: &str) -> Reply {
 }
 
 #[test]
-fn what_has_no_transaction_or_no_kind_is_no_message() {
+fn message_without_transaction_or_type_fails_to_decode() {
     for text in [
         "",
         "i1e",
@@ -56,7 +56,7 @@ fn what_has_no_transaction_or_no_kind_is_no_message() {
 }
 
 #[test]
-fn a_bad_query_gets_the_refusal_that_it_deserves() {
+fn invalid_query_gets_matching_error_code() {
     let (token, target) = ("5:token2:xy", "6:target20:bbbbbbbbbbbbbbbbbbbb");
     let (key, signature) = (format!("1:k32:{}", "k".repeat(32)), format!("3:sig64:{}", "s".repeat(64)));
     let value = |len: usize| format!("1:v{len}:{}", "v".repeat(len));
@@ -75,7 +75,7 @@ fn a_bad_query_gets_the_refusal_that_it_deserves() {
         (203, "put", format!("{token}1:vd1:bi1e1:ai1ee")),
         (205, "put", format!("{token}{}", value(997))),
         (207, "put", format!("{key}{}3:seqi1e{signature}{token}{small}", salt(65))),
-        // Signed, but not completely: never an immutable item.
+        // An item with incomplete signature fields must be rejected, and not treated as immutable.
         (203, "put", format!("{key}{token}{small}")),
         (203, "put", format!("{signature}{token}{small}")),
         (203, "put", format!("{key}3:seqi1e{token}{small}")),
@@ -97,7 +97,7 @@ fn a_bad_query_gets_the_refusal_that_it_deserves() {
 }
 
 #[test]
-fn a_query_without_id_or_arguments_is_refused() {
+fn query_without_id_or_arguments_is_rejected() {
     for text in [
         "d1:q4:ping1:t2:aa1:y1:qe",
         "d1:ade1:q4:ping1:t2:aa1:y1:qe",
@@ -111,7 +111,7 @@ fn a_query_without_id_or_arguments_is_refused() {
 }
 
 #[test]
-fn an_unknown_query_keeps_what_it_looks_for() {
+fn unknown_method_keeps_its_target() {
     let named = Some(Id(*b"bbbbbbbbbbbbbbbbbbbb"));
     assert_eq!(query("sample", "6:target20:bbbbbbbbbbbbbbbbbbbb"), Ok(Method::Unknown { target: named }));
     assert_eq!(query("vote", "9:info_hash20:bbbbbbbbbbbbbbbbbbbb"), Ok(Method::Unknown { target: named }));
@@ -119,7 +119,7 @@ fn an_unknown_query_keeps_what_it_looks_for() {
 }
 
 #[test]
-fn an_envelope_may_be_untidy() {
+fn non_canonical_message_is_accepted() {
     let text = format!("d1:y1:q1:xd1:ali1eee2:roi0e1:t3:abc1:v3:old1:q4:ping1:ad5:extrai01e{ID}ee\r\n");
     let message = decode(text.as_bytes()).unwrap();
     assert_eq!((&message.transaction[..], message.client), (&b"abc"[..], None));
@@ -128,7 +128,7 @@ fn an_envelope_may_be_untidy() {
 }
 
 #[test]
-fn peers_come_in_every_form_that_was_ever_sent() {
+fn peers_decode_from_current_and_legacy_formats() {
     let peer = |text: &str| Endpoint::from(text.parse::<std::net::SocketAddr>().unwrap());
     let two = [peer("97.98.99.100:25958"), peer("103.104.105.106:27500")];
     assert_eq!(reply("6:valuesl6:abcdef6:ghijkle").peers, two);
@@ -139,7 +139,7 @@ fn peers_come_in_every_form_that_was_ever_sent() {
 }
 
 #[test]
-fn the_rest_of_a_broken_list_of_nodes_is_left_out() {
+fn malformed_entries_in_node_list_are_ignored() {
     let node = "nnnnnnnnnnnnnnnnnnnnabcdef";
     assert_eq!(reply(&format!("5:nodes30:{node}rest")).nodes.len(), 1);
     assert_eq!(reply("5:nodesi1e6:nodes60:").nodes, []);
@@ -150,14 +150,14 @@ fn the_rest_of_a_broken_list_of_nodes_is_left_out() {
 }
 
 #[test]
-fn an_answer_shows_items_that_are_a_little_too_long() {
+fn reply_accepts_slightly_oversized_item() {
     let value = |len: usize| reply(&format!("1:v{len}:{}", "v".repeat(len))).item;
     assert!(value(1000).is_some() && value(1001).is_none());
     assert_eq!(reply(&format!("1:k32:{}1:v1:x", "k".repeat(32))).item, None, "signed, but not completely");
 }
 
 #[test]
-fn a_refusal_is_read_however_it_is_written() {
+fn error_decodes_with_missing_or_reordered_fields() {
     let refusal = |e: &str| match decode(format!("d1:e{e}1:t2:aa1:y1:ee").as_bytes()).unwrap().body {
         Body::Error(refusal) => (refusal.code, refusal.text),
         other @ (Body::Query(_) | Body::Bad(_) | Body::Reply(_)) => panic!("no error: {other:?}"),
@@ -182,7 +182,7 @@ fn at() -> impl Strategy<Value = Endpoint> {
     prop_oneof![3 => v4, 1 => (any::<[u8; 16]>(), any::<u16>()).prop_map(|(ip, port)| Endpoint::new(IpAddr::from(ip), port))]
 }
 
-/// Nodes of IPv4 first, as they are read.
+/// Generates nodes with IPv4 before IPv6, which is the order that the decoder returns.
 fn nodes() -> impl Strategy<Value = Vec<Contact>> {
     let node = (id(), at()).prop_map(|(id, at)| Contact { id, at });
     vec(node, 0..40).prop_map(|mut nodes| {
@@ -253,7 +253,7 @@ fn message() -> impl Strategy<Value = Message> {
 
 proptest! {
     #[test]
-    fn a_message_is_read_as_it_was_written(message in message()) {
+    fn message_round_trips(message in message()) {
         let bytes = encode(&message);
         prop_assert_eq!(check_canonical(&bytes), Ok(()), "keys are in order");
         prop_assert_eq!(bytes.len(), message.encoded_len());
@@ -262,7 +262,7 @@ proptest! {
     }
 
     #[test]
-    fn an_answer_fits_its_datagram_and_keeps_its_value(message in message(), to_v6: bool) {
+    fn shrunk_reply_fits_datagram_and_keeps_item(message in message(), to_v6: bool) {
         let (to, mut cut) = (if to_v6 { Family::V6 } else { Family::V4 }, message.clone());
         let bytes = cut.fit(to);
         prop_assert_eq!(bytes, encode(&cut).len());
@@ -281,7 +281,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_messages_are_read_or_refused(message in message(), damage in vec((any::<prop::sample::Index>(), any::<u8>()), 1..8)) {
+    fn corrupt_message_is_decoded_or_rejected_without_panic(message in message(), damage in vec((any::<prop::sample::Index>(), any::<u8>()), 1..8)) {
         let mut bytes = encode(&message).to_vec();
         for (at, byte) in damage {
             let at = at.index(bytes.len());

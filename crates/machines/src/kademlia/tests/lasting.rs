@@ -1,4 +1,4 @@
-//! Items stay available while the network changes, and the reported copies exist.
+//! Tests that items stay available while the network changes, and that the reported copies exist.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ fn join(net: &mut Net, number: u8, config: Config) {
     net.start(at(number), Config { contacts: vec![at(1), at(2)], ..config });
 }
 
-/// Starts a node that only asks, as dht-put does.
+/// Starts a read-only node, as dht-put does.
 fn client(net: &mut Net, entrance: Endpoint) -> Endpoint {
     net.start(at(250), Config { read_only: true, ..config(250) });
     net.ask(at(250), Command::Bootstrap(vec![entrance]));
@@ -51,7 +51,7 @@ fn assert_on_closest(net: &Net, item: &Item) {
 }
 
 #[test]
-fn newcomers_get_the_items_that_are_close_to_them() {
+fn new_nodes_receive_items_close_to_their_id() {
     let mut net = Net::of(3);
     let items: Vec<_> = (0..20).map(item).chain([version(1, b"a")]).collect();
     items.iter().for_each(|item| drop(net.put(at(1), item)));
@@ -61,7 +61,7 @@ fn newcomers_get_the_items_that_are_close_to_them() {
 }
 
 #[test]
-fn next_nodes_get_an_item_when_its_holders_stop() {
+fn item_moves_to_next_closest_nodes_when_holders_stop() {
     let mut net = Net::of(20);
     net.put(at(1), &item(0));
     net.silent.extend(by_distance(&net, &item(0)).into_iter().take(5));
@@ -70,7 +70,7 @@ fn next_nodes_get_an_item_when_its_holders_stop() {
 }
 
 #[test]
-fn items_survive_restarts_without_state_one_by_one() {
+fn items_survive_rolling_restart_without_state() {
     let mut net = Net::of(3);
     net.put(at(1), &item(0));
     for number in 1..=3 {
@@ -93,7 +93,7 @@ fn handover_does_not_extend_the_lifetime() {
 }
 
 #[test]
-fn search_finds_a_holder_behind_the_closest_nodes() {
+fn search_finds_item_stored_beyond_closest_nodes() {
     let mut net = Net::of(40);
     let holder = by_distance(&net, &item(0))[20];
     let asker = client(&mut net, at(1));
@@ -141,7 +141,7 @@ fn nodes_at_one_public_address_each_keep_a_copy() {
 }
 
 #[test]
-fn update_reaches_all_holders_if_answers_have_no_room() {
+fn update_reaches_all_holders_if_value_fills_datagram() {
     let mut net = Net::of(8);
     for seq in 1..=2 {
         let asker = client(&mut net, at(1));
@@ -221,7 +221,7 @@ fn restarted_node_gets_the_items_that_it_has_missed() {
 }
 
 #[test]
-fn restore_keeps_the_newest_version_and_all_of_one_address() {
+fn restore_keeps_newest_version_and_ignores_address_limit() {
     let limits = Limits { items_per_source: 1, ..Limits::default() };
     let (mut node, from) = (Kademlia::new(Config { limits, ..config(1) }), Endpoint::new([203, 0, 113, 1].into(), 1));
     for item in [item(0), version(2, b"b"), version(1, b"a")] {

@@ -1,18 +1,19 @@
-//! A lookup by hand, among liars.
+//! Tests of a single lookup against malicious nodes.
 
 use crate::kademlia::lookup::{Answer, List, Lookup, Next};
 use crate::kademlia::{Contact, Endpoint, Id};
 
 const TARGET: Id = Id([0; 20]);
 
-/// A node of the world, so far from the target.
+/// Returns a node with a public address. `distance` is the first byte of its distance from the target.
 fn node(distance: u8, host: u8, port: u16) -> Contact {
     let mut id = TARGET;
     id.0[0] = distance;
     Contact { id, at: Endpoint::new([203, 0, 113, host].into(), port) }
 }
 
-/// Lets everybody answer who `lives`, and tell of `nodes`; gives the result.
+/// Runs a lookup to completion and returns the closest nodes. `responder` returns the node that responds to a query, or `None` for a
+/// timeout. Every response lists `nodes`.
 fn run(lookup: &mut Lookup, lives: impl Fn(Next) -> Option<Contact>, nodes: &[Contact]) -> Vec<Contact> {
     while !lookup.is_done() {
         let asked: Vec<_> = std::iter::from_fn(|| lookup.next()).collect();
@@ -32,7 +33,7 @@ fn as_named(next: Next) -> Option<Contact> {
 }
 
 #[test]
-fn one_address_has_one_place_however_many_nodes_it_says_there_are() {
+fn many_nodes_at_one_address_displace_only_one_honest_node() {
     let honest: Vec<_> = (1..=8).map(|host| node(100 + host, host, 1)).collect();
     let liars: Vec<_> = (1..=16).map(|port| node(port as u8, 99, port)).collect();
     let mut lookup = Lookup::new(TARGET, honest.clone(), &[], false);
@@ -41,7 +42,7 @@ fn one_address_has_one_place_however_many_nodes_it_says_there_are() {
 }
 
 #[test]
-fn who_names_a_node_at_a_wrong_address_does_not_hide_it() {
+fn node_listed_at_wrong_address_is_still_found() {
     let (honest, named) = (node(5, 1, 1), node(5, 2, 2));
     let mut lookup = Lookup::new(TARGET, vec![named, node(50, 3, 3)], &[], false);
     let lives = |next: Next| as_named(next).filter(|contact| contact.at != named.at);
@@ -49,7 +50,7 @@ fn who_names_a_node_at_a_wrong_address_does_not_hide_it() {
 }
 
 #[test]
-fn who_answers_under_the_name_of_another_does_not_take_its_place() {
+fn response_with_stolen_id_does_not_displace_real_node() {
     let (honest, liar) = (node(5, 1, 1), node(60, 2, 2));
     let mut lookup = Lookup::new(TARGET, vec![honest, liar], &[], false);
     let lives = |next: Next| Some(Contact { id: honest.id, at: next.at });

@@ -1,4 +1,4 @@
-//! The machine by hand and in small networks.
+//! Tests of a single Kademlia machine and of small networks.
 
 mod lasting;
 mod lookups;

@@ -1,4 +1,4 @@
-//! A few machines in one place: what they say arrives after a while, unless somebody is silent.
+//! An in-memory network of Kademlia machines for tests. Messages arrive after a fixed latency.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -10,27 +10,26 @@ use crate::kademlia::{
 };
 use crate::protocol::{Input, Time};
 
-/// How long a message is on its way.
 const WAY: Duration = Duration::from_millis(10);
 
 pub(super) struct Net {
     pub(super) now: Time,
     pub(super) hosts: BTreeMap<Endpoint, Host<Kademlia>>,
     on_the_way: VecDeque<(Time, Endpoint, Endpoint, Message)>,
-    /// They hear nothing and say nothing.
+    /// Nodes that neither send nor receive messages.
     pub(super) silent: BTreeSet<Endpoint>,
-    /// Their messages take a quarter of a second.
+    /// Nodes whose messages take 250 ms to arrive.
     pub(super) slow: BTreeSet<Endpoint>,
-    /// Changes the answers of a node.
+    /// Modifies each reply before it is sent. The first argument is the sender.
     pub(super) tamper: fn(Endpoint, &mut Reply),
-    /// The next message of this node is lost.
+    /// The node whose next outgoing message is dropped.
     pub(super) loses_next: Option<Endpoint>,
     pub(super) told: Vec<(Endpoint, Event)>,
     pub(super) sent: Vec<(Endpoint, Endpoint, Message)>,
     requests: u64,
 }
 
-/// Where node `number` is: all are in one local network.
+/// Returns the address of node `number`. All nodes are in one local network.
 pub(super) fn at(number: u8) -> Endpoint {
     Endpoint::new([10, 0, 0, number].into(), 6881)
 }
@@ -40,7 +39,7 @@ pub(super) fn config(number: u8) -> Config {
 }
 
 impl Net {
-    /// So many nodes, of whom each knows the first; they have had a minute to meet.
+    /// Starts `nodes` nodes that bootstrap from node 1, and runs the network for one minute.
     pub(super) fn of(nodes: u8) -> Self {
         let mut net = Self {
             now: Time::ZERO,
@@ -101,7 +100,7 @@ impl Net {
         }
     }
 
-    /// Lets the next thing happen, if that is before `end`.
+    /// Fires the next timer or delivers the next message. Returns false if nothing is due by `end`.
     fn advance(&mut self, end: Time) -> bool {
         let timer = self.hosts.iter().filter(|(at, _)| !self.silent.contains(at));
         let timer = timer.filter_map(|(at, host)| Some((host.next_deadline()?, *at))).min();
@@ -169,13 +168,13 @@ impl Net {
         )
     }
 
-    /// Finds its places and puts an item there.
+    /// Searches for the closest nodes and stores the item on them.
     pub(super) fn put(&mut self, at: Endpoint, item: &Item) -> Stored {
         let found = self.get(at, item);
         self.store(at, Store::Item { item: item.clone(), cas: None }, found.places)
     }
 
-    /// Looks for an item of this name.
+    /// Searches for the target of `item`.
     pub(super) fn get(&mut self, at: Endpoint, item: &Item) -> Found {
         let salt = item.signed.as_ref().map(|signed| signed.salt.clone()).unwrap_or_default();
         self.search(at, Search::Item { target: item.target(), salt, first: false })

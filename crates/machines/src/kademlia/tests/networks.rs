@@ -1,4 +1,4 @@
-//! Small networks: who is found, and what is kept.
+//! Tests of searching and storing in small networks.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ fn key() -> SigningKey {
 }
 
 #[test]
-fn everybody_comes_to_know_everybody_in_a_small_network() {
+fn all_nodes_know_each_other_in_small_network() {
     let net = Net::of(8);
     for number in 1..=8 {
         assert_eq!(net.node(at(number)).contacts().count(), 7, "node {number}");
@@ -20,7 +20,7 @@ fn everybody_comes_to_know_everybody_in_a_small_network() {
 }
 
 #[test]
-fn a_search_ends_at_the_closest_nodes_that_there_are() {
+fn search_finds_eight_closest_nodes() {
     let mut net = Net::of(60);
     for target in 0..20_u8 {
         let target = Id([target.wrapping_mul(77); 20]);
@@ -33,7 +33,7 @@ fn a_search_ends_at_the_closest_nodes_that_there_are() {
 }
 
 #[test]
-fn what_was_put_is_got_by_anybody_as_long_as_one_holder_lives() {
+fn item_is_found_while_one_holder_is_online() {
     let mut net = Net::of(40);
     let item = Item::mutable(&key(), "name".into(), 1, "5:value".into());
     let stored = net.put(at(3), &item);
@@ -50,7 +50,7 @@ fn what_was_put_is_got_by_anybody_as_long_as_one_holder_lives() {
 }
 
 #[test]
-fn of_two_versions_the_newer_one_is_found_and_the_older_one_is_refused() {
+fn newer_version_is_found_and_older_version_is_rejected() {
     let mut net = Net::of(20);
     let version = |seq: i64, value: &'static str| Item::mutable(&key(), "".into(), seq, value.into());
     net.put(at(1), &version(5, "1:a"));
@@ -82,7 +82,7 @@ fn peers_of_a_torrent_are_found() {
 }
 
 #[test]
-fn who_only_asks_is_in_nobodys_table() {
+fn read_only_node_is_not_added_to_routing_tables() {
     let mut net = Net::of(5);
     net.start(at(9), Config { read_only: true, ..config(9) });
     net.ask(at(9), Command::Bootstrap(vec![at(1)]));
@@ -94,7 +94,7 @@ fn who_only_asks_is_in_nobodys_table() {
 }
 
 #[test]
-fn an_item_that_nobody_renews_goes() {
+fn item_expires_unless_renewed() {
     let mut net = Net::of(3);
     let item = Item::immutable("5:hello".into());
     assert_eq!(net.put(at(1), &item).copies, 3, "the node itself is one of the closest");
@@ -105,7 +105,7 @@ fn an_item_that_nobody_renews_goes() {
 }
 
 #[test]
-fn who_is_gone_is_forgotten_and_who_comes_back_is_found_again() {
+fn offline_node_is_evicted_and_added_again_on_return() {
     let mut net = Net::of(10);
     net.silent.extend([at(2), at(3)]);
     net.run(Duration::from_secs(40 * 60));
@@ -117,10 +117,10 @@ fn who_is_gone_is_forgotten_and_who_comes_back_is_found_again() {
 }
 
 #[test]
-fn an_entrance_that_is_dead_does_not_bar_the_others() {
+fn dead_bootstrap_address_does_not_block_join() {
     let mut net = Net::of(3);
     net.start(at(9), config(9));
-    net.ask(at(9), Command::Bootstrap(vec![at(200)])); // nobody is there
+    net.ask(at(9), Command::Bootstrap(vec![at(200)])); // no node has this address
     net.run(Duration::from_millis(50));
     net.ask(at(9), Command::Bootstrap(vec![at(200), at(1)]));
     net.run(Duration::from_secs(5));
@@ -128,7 +128,7 @@ fn an_entrance_that_is_dead_does_not_bar_the_others() {
 }
 
 #[test]
-fn what_was_asked_for_an_earlier_join_does_not_count_in_the_next_one() {
+fn queries_of_earlier_join_do_not_affect_next_join() {
     let mut net = Net::of(12);
     net.silent.insert(at(4));
     net.start(at(99), config(99));
@@ -140,10 +140,10 @@ fn what_was_asked_for_an_earlier_join_does_not_count_in_the_next_one() {
 }
 
 #[test]
-fn a_node_that_missed_one_question_is_told_of_again_when_it_speaks() {
+fn timed_out_node_is_listed_again_after_it_sends_query() {
     let mut net = Net::of(3);
     net.silent.insert(at(2));
-    net.run(Duration::from_secs(16 * 60)); // it is asked whether it is there
+    net.run(Duration::from_secs(16 * 60)); // long enough for a ping to node 2 to time out
     net.silent.clear();
     net.search(at(2), Search::Nodes(Id([1; 20])));
     net.run(Duration::from_secs(5));
@@ -152,7 +152,7 @@ fn a_node_that_missed_one_question_is_told_of_again_when_it_speaks() {
 }
 
 #[test]
-fn a_node_that_starts_anew_is_known_by_its_new_id_alone() {
+fn restart_with_new_id_replaces_old_routing_entry() {
     let mut net = Net::of(4);
     for seed in 50..60 {
         net.start(at(2), Config { contacts: vec![at(1)], ..config(seed) });

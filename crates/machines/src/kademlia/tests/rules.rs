@@ -1,4 +1,4 @@
-//! Rules as sentences: one machine, and what it is told.
+//! Tests of the protocol rules, mostly with scripted inputs to a single machine.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ fn token(node: &mut Bench<Kademlia>, from: Endpoint, target: Id) -> Bytes {
 }
 
 #[test]
-fn a_token_is_good_for_one_address_and_one_name_and_for_ten_minutes() {
+fn token_is_valid_for_one_address_and_target_for_10_minutes() {
     let mut node = node();
     let item = Item::immutable("1:a".into());
     let token = token(&mut node, at(2), item.target());
@@ -66,7 +66,7 @@ fn a_token_is_good_for_one_address_and_one_name_and_for_ten_minutes() {
 }
 
 #[test]
-fn what_is_not_signed_by_its_owner_is_refused() {
+fn put_with_invalid_signature_is_rejected() {
     let mut node = node();
     let key = ed25519_dalek::SigningKey::from_bytes(&[7; 32]);
     let mut item = Item::mutable(&key, "".into(), 1, "1:a".into());
@@ -76,7 +76,7 @@ fn what_is_not_signed_by_its_owner_is_refused() {
 }
 
 #[test]
-fn an_answer_counts_only_from_whom_was_asked_and_under_its_name() {
+fn response_with_wrong_address_or_transaction_is_ignored() {
     let mut node = node();
     let did = node.step(Input::Requested(crate::kademlia::Command::Bootstrap(vec![at(2)])));
     let (_, asked) = did.sent.into_iter().find(|(to, _)| *to == at(2)).expect("it is asked");
@@ -93,7 +93,7 @@ fn an_answer_counts_only_from_whom_was_asked_and_under_its_name() {
 }
 
 #[test]
-fn who_asks_is_asked_in_turn_before_anybody_hears_of_him() {
+fn query_sender_is_pinged_before_entering_routing_table() {
     let mut node = node();
     let mut message = query(Method::Ping);
     let Body::Query(query) = &mut message.body else { panic!("it is one") };
@@ -106,7 +106,7 @@ fn who_asks_is_asked_in_turn_before_anybody_hears_of_him() {
 }
 
 #[test]
-fn a_stranger_gets_no_more_than_his_share() {
+fn responses_are_rate_limited_per_public_address() {
     let mut node = node();
     let stranger = |host| Endpoint::new([203, 0, 113, host].into(), 1000);
     let mut answers = |host| (0..3000).filter(|_| ask(&mut node, stranger(host), Method::Ping).is_some()).count();
