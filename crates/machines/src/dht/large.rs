@@ -1,10 +1,11 @@
-//! Values that one item does not hold: cut into chunks, each an immutable item, which an index names.
+//! Splits a value that exceeds one item into chunks. Each chunk is an immutable item, and an index lists the chunks.
 //!
-//! The index stands where a small value would stand, as a string too, because some clients store nothing else. It has a mark, the
-//! value's length, its SHA-256, and the ids of the chunks; or, when these are too many, of lists of them, which are immutable items
-//! as well. How many there are follows from the length. Each part is proved by its id, and the whole by its digest.
+//! The index is stored in place of the value. It is a string, because some programs store no other type. It contains a magic prefix, the
+//! length of the value, the SHA-256 of the value, and the ids of the chunks. If there are too many chunks, the index contains the ids of
+//! chunk lists instead, which are immutable items too. The number of ids follows from the length. Each chunk and list is verified by its
+//! id, and the whole value by its digest.
 //!
-//! No plain value can be taken for an index: one that begins with the mark is stored as a large one.
+//! A small value that starts with the magic prefix is stored as a large value, so that it cannot be mistaken for an index.
 
 use std::collections::BTreeSet;
 
@@ -14,31 +15,29 @@ use sha2::{Digest, Sha256};
 use super::{MAX_STRING, string};
 use crate::kademlia::{Id, Item};
 
-/// The longest value: its index still fits in one item.
+/// Maximum length of a value. The index of a value of this length still fits into one item.
 pub const MAX_VALUE: usize = 2 << 20;
 
-/// What an index begins with: no text, since 0xff stands in no UTF-8.
+/// The prefix of every index. No text starts this way, because the byte 0xff never occurs in UTF-8.
 const MARK: &[u8; 8] = b"\xffNBINDEX";
-/// Mark, length and digest.
+/// Size of the index header: magic prefix, value length and SHA-256 digest.
 const HEAD: usize = 8 + 8 + 32;
-/// Ids in an index.
 const IN_INDEX: usize = (MAX_STRING - HEAD) / Id::LEN;
-/// Ids in a list.
 const IN_LIST: usize = MAX_STRING / Id::LEN;
 
 const _: () = assert!(MAX_VALUE <= IN_INDEX * IN_LIST * MAX_STRING, "every value has an index");
 
-/// A value as it is stored.
+/// A value, split into the items that represent it in the DHT.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// What the index names, each once: to be stored first, in this order, so that nobody finds half a value. Nothing for a value
-    /// that one item holds.
+    /// The chunks and chunk lists, without duplicates. Empty if the value fits into one item. Store them in this order and before the
+    /// index, so that a reader never finds an incomplete value.
     pub parts: Vec<Item>,
-    /// What stands under the value's name, bencoded.
+    /// The bencoded string to store under the value's name: the index, or the value itself if it is small.
     pub value: Bytes,
 }
 
-/// Cuts a value of at most [`MAX_VALUE`] bytes into what is stored.
+/// Splits a value of at most [`MAX_VALUE`] bytes into items.
 pub fn split(value: &[u8]) -> Stored {
     if value.len() <= MAX_STRING && !value.starts_with(MARK) {
         return Stored { parts: Vec::new(), value: string(value) };
@@ -61,7 +60,7 @@ pub fn split(value: &[u8]) -> Stored {
     Stored { parts, value: string(&index) }
 }
 
-/// Makes an item of each, and names them.
+/// Appends an immutable item for each piece to `parts`, and returns the ids of the new items.
 fn store<'a>(pieces: impl Iterator<Item = &'a [u8]>, parts: &mut Vec<Item>) -> Vec<Id> {
     let first = parts.len();
     parts.extend(pieces.map(|piece| Item::immutable(string(piece))));
@@ -76,7 +75,7 @@ pub struct Index {
     ids: Vec<Id>,
 }
 
-/// An index that names no value, or parts that are not those of its value.
+/// Error for a malformed index, or for chunks that do not match their index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the chunks of this value do not match its index: the value is damaged, or a newer version of netbelt stored it"
@@ -84,10 +83,10 @@ pub struct Index {
 pub struct Damaged;
 
 impl Index {
-    /// Reads what a string holds; None when that is no index but the value itself.
+    /// Parses an index. Returns `None` if `string` is a plain value.
     ///
     /// # Errors
-    /// When it has the mark of one, and is none.
+    /// If `string` starts with the magic prefix but is not a valid index.
     pub fn read(string: &Bytes) -> Result<Option<Self>, Damaged> {
         if !string.starts_with(MARK) {
             return Ok(None);
@@ -103,20 +102,20 @@ impl Index {
         if index.ids.len() == count { Ok(Some(index)) } else { Err(Damaged) }
     }
 
-    /// How long the value is.
+    /// Returns the length of the value in bytes.
     pub const fn length(&self) -> usize {
         self.length
     }
 
-    /// The lists of chunks; none when the index names them itself.
+    /// Returns the ids of the chunk lists. The result is empty if the index holds the chunk ids directly.
     pub fn lists(&self) -> &[Id] {
         if self.chunk_count() > IN_INDEX { &self.ids } else { &[] }
     }
 
-    /// The chunks, in order, some maybe more than once; `lists` are the strings of [`Index::lists`].
+    /// Returns the ids of the chunks in order, possibly with duplicates. `lists` holds the contents of the items in [`Index::lists`].
     ///
     /// # Errors
-    /// When they are not as many as there must be.
+    /// If the number of ids does not match the length of the value.
     pub fn chunks(&self, lists: &[Bytes]) -> Result<Vec<Id>, Damaged> {
         let chunks = match self.lists() {
             [] => self.ids.clone(),
@@ -125,10 +124,10 @@ impl Index {
         if chunks.len() == self.chunk_count() { Ok(chunks) } else { Err(Damaged) }
     }
 
-    /// The value, from the strings of all its chunks in order.
+    /// Concatenates the chunks and verifies the resulting value.
     ///
     /// # Errors
-    /// When they are not this value.
+    /// If the length or the digest does not match the index.
     pub fn join(&self, chunks: &[Bytes]) -> Result<Vec<u8>, Damaged> {
         let value = chunks.concat();
         let is_it = value.len() == self.length && *Sha256::digest(&value) == self.digest;
@@ -154,7 +153,7 @@ mod tests {
     use super::*;
     use crate::dht::unquoted;
 
-    /// Finds a value again among its items.
+    /// Rebuilds a value from its items.
     fn found(stored: &Stored) -> Result<Vec<u8>, Damaged> {
         let parts: BTreeMap<_, _> = stored.parts.iter().map(|part| (part.target(), &part.value)).collect();
         assert_eq!(parts.len(), stored.parts.len(), "each once");
@@ -171,13 +170,13 @@ mod tests {
         all.all(|value| value.len() <= 999)
     }
 
-    /// Bytes that do not repeat.
+    /// Returns `length` pseudo-random bytes.
     fn noise(length: usize) -> Vec<u8> {
         (0..length.div_ceil(32) as u64).flat_map(|at| Sha256::digest(at.to_be_bytes())).take(length).collect()
     }
 
     #[test]
-    fn a_value_of_any_length_comes_back() {
+    fn value_of_any_length_round_trips() {
         let step = IN_INDEX * MAX_STRING;
         let lengths = [0, 1, MAX_STRING, MAX_STRING + 1, step, step + 1, 1 << 20, MAX_VALUE - 1, MAX_VALUE];
         for value in lengths.map(noise) {
@@ -188,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_repeats_is_stored_once() {
+    fn identical_chunks_are_stored_once() {
         let zeros = vec![0; 1 << 20];
         let stored = split(&zeros);
         assert!(stored.parts.len() <= 4, "a chunk, the last one, a list, and the last one: {}", stored.parts.len());
@@ -196,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_value_that_looks_like_an_index_is_none() {
+    fn value_with_magic_prefix_is_not_mistaken_for_index() {
         let index = unquoted(&split(&noise(5000)).value).unwrap();
         for value in [&MARK[..], &index] {
             let stored = split(value);
@@ -205,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_another_value_are_not_taken() {
+    fn chunks_that_do_not_match_index_are_rejected() {
         let index = Index::read(&unquoted(&split(&noise(2000)).value).unwrap()).unwrap().unwrap();
         let mut chunks: Vec<_> = noise(2000).chunks(MAX_STRING).map(Bytes::copy_from_slice).collect();
         assert!(index.join(&chunks).is_ok());
@@ -218,14 +217,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn small_values_are_stored_as_they_are(value in proptest::collection::vec(any::<u8>(), 0..MAX_STRING)) {
+        fn small_value_is_stored_without_index(value in proptest::collection::vec(any::<u8>(), 0..MAX_STRING)) {
             let stored = split(&value);
             prop_assert_eq!(found(&stored), Ok(value.clone()));
             prop_assert_eq!(unquoted(&stored.value).unwrap(), value);
         }
 
         #[test]
-        fn an_index_from_anywhere_is_read_or_refused(tail in proptest::collection::vec(any::<u8>(), 0..200), length in 0u64..5000) {
+        fn arbitrary_index_is_parsed_or_rejected(tail in proptest::collection::vec(any::<u8>(), 0..200), length in 0u64..5000) {
             let bytes = [&MARK[..], &length.to_be_bytes(), &tail].concat();
             if let Ok(index) = Index::read(&bytes.into()) {
                 let index = index.expect("it has the mark");

@@ -1,4 +1,4 @@
-//! The forms in which other programs write torrents and keys: magnet links (BEPs 9 and 46), and the z-base-32 keys of pkarr.
+//! Parses the formats that other programs use for torrents and keys: magnet links (BEPs 9 and 46) and pkarr's z-base-32 keys.
 
 use bytes::Bytes;
 use data_encoding::{BASE32_NOPAD, Specification};
@@ -6,25 +6,25 @@ use data_encoding::{BASE32_NOPAD, Specification};
 use super::name;
 use crate::kademlia::Id;
 
-/// The digits of z-base-32.
+/// The alphabet of z-base-32.
 const Z_BASE_32: &str = "ybndrfg8ejkmcpqxot1uwisza345h769";
 
-/// What a link or a key refers to.
+/// The torrent or mutable item that a magnet link or a pkarr key refers to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Link {
     /// A torrent, by its info hash.
     Torrent(Id),
     /// A mutable item.
     Key {
-        /// The public key of its owner.
+        /// The public key of the item's owner.
         key: [u8; 32],
-        /// Its salt, if the link contains one.
+        /// The salt of the item, if the link contains one.
         salt: Option<Bytes>,
     },
 }
 
 impl Link {
-    /// Reads a magnet link, or a key in z-base-32 with an optional `pk:` and `/NAME`. Returns `None` for any other text.
+    /// Parses a magnet link, or a key in z-base-32 with an optional `pk:` and `/NAME`. Returns `None` for any other text.
     pub fn parse(text: &str) -> Option<Self> {
         let Some(query) = strip_prefix(text, "magnet:?") else {
             let text = strip_prefix(text, "pk:").unwrap_or(text);
@@ -46,12 +46,12 @@ impl Link {
     }
 }
 
-/// Returns true if the text begins like a magnet link.
+/// Returns true if the text starts with `magnet:?`, ignoring case.
 pub fn is_magnet(text: &str) -> bool {
     strip_prefix(text, "magnet:?").is_some()
 }
 
-/// Reads an info hash: 40 hexadecimal digits, 32 digits in base 32, or a magnet link.
+/// Parses an info hash: 40 hexadecimal digits, 32 digits in base 32, or a magnet link.
 ///
 /// # Errors
 /// If the text has none of these forms.
@@ -70,7 +70,7 @@ fn hash(digits: &str) -> Option<Id> {
     digits.parse().ok().or_else(base_32)
 }
 
-/// Removes a prefix, in upper or lower case.
+/// Removes a prefix, ignoring ASCII case.
 fn strip_prefix<'a>(text: &'a str, prefix: &str) -> Option<&'a str> {
     text.split_at_checked(prefix.len()).filter(|(start, _)| start.eq_ignore_ascii_case(prefix)).map(|(_, rest)| rest)
 }
@@ -84,7 +84,7 @@ mod tests {
     const HASH: &str = "5fbfbff10c5d6a4ec8a88e4c6ab4c28b95eee401";
 
     #[test]
-    fn info_hash_is_read_in_every_form() {
+    fn info_hash_parses_from_hex_base32_and_magnet_link() {
         let forms = [
             HASH.to_owned(),
             "L67374IMLVVE5SFIRZGGVNGCROK65ZAB".to_owned(),
@@ -114,7 +114,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn torrent_is_found_between_any_other_fields(hash: [u8; 20], before in "[^xX]{0,20}", after in "[^xX]{0,20}") {
+        fn info_hash_is_found_among_other_magnet_fields(hash: [u8; 20], before in "[^xX]{0,20}", after in "[^xX]{0,20}") {
             let link = format!("magnet:?{before}&xt=urn:btih:{}&{after}", BASE32_NOPAD.encode(&hash));
             prop_assert_eq!(info_hash(&link), Ok(Id(hash)));
         }

@@ -1,5 +1,5 @@
-//! What people keep in the network, on top of [`kademlia`](crate::kademlia)'s items: values under names, values that one item does
-//! not hold, and items in files, from which they can be renewed.
+//! Values built on the items of [`kademlia`](crate::kademlia): named values, values larger than one item, and items saved in files for
+//! renewal.
 
 pub mod large;
 pub mod link;
@@ -12,32 +12,32 @@ use serde_json::{Map, Value, json};
 use crate::wire::bencode::{self, Decoder};
 use crate::wire::{WireError, hex};
 
-/// Longest string that one item holds: all clients take 1,000 bytes with its length in front of it (BEP 44).
+/// Maximum length of a string in one item. All programs accept 1,000 bytes, including the bencode length prefix (BEP 44).
 pub const MAX_STRING: usize = 995;
 
-/// Bytes as the bencoded string that items hold.
+/// Encodes bytes as a bencoded string, for use as the value of an item.
 pub fn string(bytes: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(bytes.len() + 8);
     bencode::put_string(&mut out, bytes);
     out.freeze()
 }
 
-/// What a bencoded string holds; None for a value of another kind.
+/// Returns the content of a bencoded string, or `None` if `value` is not a string.
 pub fn unquoted(value: &Bytes) -> Option<Bytes> {
     let mut decoder = Decoder::new(value);
     let string = decoder.string().ok()??;
     decoder.rest().is_empty().then(|| value.slice_ref(string))
 }
 
-/// A bencoded value of any kind as JSON. Bytes that are no text are `{"hex":".."}`, integers beyond 64 bits their digits.
+/// Converts a bencoded value to JSON. Strings that are not UTF-8 become `{"hex":".."}`. Integers beyond 64 bits become strings.
 ///
 /// # Errors
-/// When it is no value.
+/// If `value` is not valid bencode.
 pub fn json(value: &[u8]) -> Result<Value, WireError> {
     next_json(&mut Decoder::new(value))
 }
 
-/// As deep as the decoder goes.
+/// Converts the next value. The decoder's depth limit bounds the recursion.
 fn next_json(from: &mut Decoder<'_>) -> Result<Value, WireError> {
     let text =
         |bytes: &[u8]| std::str::from_utf8(bytes).map_or_else(|_| json!({ "hex": hex::of(bytes) }), |text| json!(text));
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_string_is_what_it_holds() {
+    fn only_bencoded_strings_are_unquoted() {
         for bytes in [&b""[..], b"hello", &[0xff; MAX_STRING]] {
             assert_eq!(unquoted(&string(bytes)).as_deref(), Some(bytes));
         }
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_of_another_kind_is_shown_as_json() {
+    fn bencode_converts_to_json() {
         let value = b"d4:listli-7ei18446744073709551616ee4:text5:helloe";
         assert_eq!(json(value).unwrap().to_string(), r#"{"list":[-7,"18446744073709551616"],"text":"hello"}"#);
         assert_eq!(json(b"2:\xff\x00").unwrap().to_string(), r#"{"hex":"ff00"}"#);

@@ -1,7 +1,7 @@
-//! Names for people: a name is a mutable item of an owner, whose salt is made of the name.
+//! Human-readable names for values. A named value is a mutable item whose salt is derived from the name.
 //!
-//! A salt has 64 bytes at most, and names may be longer, so it is the name's SHA-256. Others find the item by
-//! [`Address`]: whose, and which name.
+//! The salt is the SHA-256 of the name, because names may exceed the salt limit of 64 bytes. Readers find the item by its [`Address`],
+//! which consists of the owner's key and the name.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,67 +13,61 @@ use sha2::{Digest, Sha256};
 use crate::kademlia::{Id, MAX_SALT};
 use crate::wire::hex;
 
-/// Longest name, in bytes: it is to fit in a line.
+/// Maximum length of a name in bytes. A name should fit on one line.
 pub const MAX_NAME: usize = 255;
 
-/// What the seed of a public name's key is made of, so that it is nobody's other key.
+/// Hashed together with a public name to derive its key. This prefix keeps the key distinct from keys made for other purposes.
 const PUBLIC: &[u8] = b"netbelt public name\0";
 
-/// What a salt in digits begins with.
+/// The prefix of a salt that is written in hexadecimal.
 const HEX: &str = "hex:";
 
 /// A name that an owner gives to a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Name(String);
 
-/// Somebody's name: `KEY/NAME`, with the owner's public key in 64 digits.
+/// A name together with its owner. Written as `KEY/NAME`, where `KEY` is the owner's public key in 64 hexadecimal digits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
-    /// Whose.
     pub key: [u8; 32],
-    /// Which.
     pub name: Name,
 }
 
-/// What somebody looks for, as he writes it.
+/// The item that a user asks for. The form of the text selects the variant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wanted {
     /// `KEY/NAME`.
     Address(Address),
-    /// 64 digits: an owner, whose items have salts of his own making.
+    /// 64 hexadecimal digits: the public key of an owner, whose items may have arbitrary salts.
     Key([u8; 32]),
-    /// 40 digits: an item by its id.
+    /// 40 hexadecimal digits: the id of an item.
     Target(Id),
-    /// Anything else: a name, whoever's.
+    /// Any other text: a name without an owner's key.
     Name(Name),
 }
 
-/// A text that is no name.
+/// The reason why a string is not a valid name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidName {
-    /// Nothing.
     #[error("a name needs at least one character")]
     Empty,
-    /// Too much.
     #[error("this name has {0} bytes, but a name has at most {MAX_NAME}")]
     Long(usize),
-    /// It would not stay in its line.
     #[error("a name cannot contain control characters, such as line breaks")]
     Control,
 }
 
 impl Name {
-    /// The salt of its item.
+    /// Returns the salt of the item with this name.
     pub fn salt(&self) -> Bytes {
         Bytes::copy_from_slice(&Sha256::digest(&self.0))
     }
 
-    /// The key under which everybody may write it: it is made of the name alone.
+    /// Returns the signing key for a public name. The key is derived from the name alone, so any user can write to that name.
     pub fn public_key(&self) -> SigningKey {
         SigningKey::from_bytes(&Sha256::new().chain_update(PUBLIC).chain_update(&self.0).finalize().into())
     }
 
-    /// The name.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -109,10 +103,10 @@ impl FromStr for Wanted {
     }
 }
 
-/// A salt as people write it: a text, or `hex:` and digits.
+/// Parses a salt from user input: plain text, or `hex:` followed by hexadecimal digits.
 ///
 /// # Errors
-/// Says what is wrong with it.
+/// If the digits are invalid or the salt is too long.
 pub fn salt(text: &str) -> Result<Bytes, String> {
     let salt = match text.strip_prefix(HEX) {
         Some(digits) => hex::parse(digits.as_bytes())?,
@@ -124,7 +118,7 @@ pub fn salt(text: &str) -> Result<Bytes, String> {
     }
 }
 
-/// A salt as one word, which [`salt`] reads and no shell changes.
+/// Formats a salt as a single word that needs no shell quoting and that [`salt`] can parse.
 pub fn salt_word(salt: &[u8]) -> String {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"._-".contains(byte);
     match std::str::from_utf8(salt) {
@@ -133,9 +127,9 @@ pub fn salt_word(salt: &[u8]) -> String {
     }
 }
 
-/// A key of 64 hexadecimal digits.
+/// Parses a key of 64 hexadecimal digits.
 pub fn key(text: &str) -> Option<[u8; 32]> {
-    // The parser leaves out blanks, which a name may have.
+    // `hex::parse` skips spaces, so without this check a name with spaces could pass as a key.
     let is_key = text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     hex::parse(text.as_bytes()).ok().filter(|_| is_key)?.try_into().ok()
 }
@@ -163,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_looked_for_is_told_by_its_form() {
+    fn text_parses_as_key_target_address_or_name_by_form() {
         let digits = "0123456789abcdefABCDEF00000000000000000000000000000000000000beef";
         assert_eq!(wanted(digits), Wanted::Key(key(digits).unwrap()));
         assert_eq!(wanted(&digits[..40]), Wanted::Target(digits[..40].parse().unwrap()));
@@ -176,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_stays_in_its_line() {
+    fn empty_long_or_multiline_name_is_rejected() {
         assert_eq!("".parse::<Name>(), Err(InvalidName::Empty));
         assert_eq!("a\nb".parse::<Name>(), Err(InvalidName::Control));
         assert_eq!("é".repeat(128).parse::<Name>(), Err(InvalidName::Long(256)));
@@ -184,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_salt_is_a_text_or_digits() {
+    fn salt_parses_from_text_or_hex() {
         assert_eq!(salt("foobar").as_deref(), Ok(&b"foobar"[..]));
         assert_eq!(salt("hex:00ff").as_deref(), Ok(&[0, 255][..]));
         assert!(salt("hex:0").unwrap_err().contains("half a byte"));
@@ -192,24 +186,24 @@ mod tests {
     }
 
     #[test]
-    fn everybody_has_the_same_key_for_a_public_name_and_another_for_the_next() {
+    fn public_name_key_is_deterministic_and_differs_per_name() {
         let key = |name: &str| name.parse::<Name>().unwrap().public_key();
         assert_eq!(key("board"), key("board"));
         assert_ne!(key("board"), key("board2"));
-        // Another version finds what this one writes.
+        // The salt must never change, because other releases must find the items that this release writes.
         let board: Name = "board".parse().unwrap();
         assert_eq!(hex::of(&board.salt()), "859169b38185780daa5497983ff20d2994390058d8a71f2847ac7846f970971e");
     }
 
     proptest! {
         #[test]
-        fn an_address_is_read_as_it_is_written(key in any::<[u8; 32]>(), name in "[^\\pC]{1,40}") {
+        fn address_round_trips(key in any::<[u8; 32]>(), name in "[^\\pC]{1,40}") {
             let address = Address { key, name: name.parse().unwrap() };
             prop_assert_eq!(address.to_string().parse(), Ok(Wanted::Address(address)));
         }
 
         #[test]
-        fn a_salt_is_read_as_it_is_written(bytes in proptest::collection::vec(any::<u8>(), 0..=MAX_SALT), text in "[a-z.-]{1,9}") {
+        fn salt_round_trips(bytes in proptest::collection::vec(any::<u8>(), 0..=MAX_SALT), text in "[a-z.-]{1,9}") {
             for bytes in [&bytes[..], text.as_bytes()] {
                 let word = salt_word(bytes);
                 prop_assert!(word.starts_with(HEX) || word.as_bytes() == bytes, "{}", word);

@@ -1,4 +1,4 @@
-//! Items in files: a line of JSON each, from which anybody can put them again without the owner's private key.
+//! Saves items in files, one JSON line per item. A saved item can be stored in the DHT again without the owner's private key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +10,10 @@ use super::{MAX_STRING, unquoted};
 use crate::kademlia::{Id, Item, MAX_SALT, Signed};
 use crate::wire::hex;
 
-/// Most bytes of an item's value: what nodes store (BEP 44).
+/// Maximum size of an item's bencoded value, which is the largest size that nodes store (BEP 44).
 const MAX_ITEM: usize = MAX_STRING + 5;
 
-/// As it stands in the file, with BEP 44's names; bytes are hexadecimal. A mutable item has `k`, `seq` and `sig`.
+/// One line of the file. Field names follow BEP 44, and bytes are hexadecimal. A mutable item has `k`, `seq` and `sig`.
 #[derive(Serialize, Deserialize)]
 struct Line {
     target: String,
@@ -28,18 +28,18 @@ struct Line {
     sig: Option<String>,
 }
 
-/// A line that is no record.
+/// The reason why a line is not a valid saved item.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum InvalidRecord {
-    /// Something else.
+    /// The line is malformed.
     #[error("it is not a saved value: {0}")]
     Form(String),
-    /// Its bytes are not what its owner has signed, or what its target names.
+    /// The signature or the target does not match the value.
     #[error("it was changed: its signature or its target does not match its value")]
     Forged,
 }
 
-/// An item as a line, without its end.
+/// Formats an item as a JSON line, without a trailing newline.
 pub fn line(item: &Item) -> String {
     let signed = item.signed.as_ref();
     let salt = signed.map(|signed| &signed.salt).filter(|salt| !salt.is_empty());
@@ -54,10 +54,10 @@ pub fn line(item: &Item) -> String {
     serde_json::to_string(&line).expect("a record has string keys")
 }
 
-/// The item of a line, verified.
+/// Parses a line and verifies the item.
 ///
 /// # Errors
-/// When it is none, or not genuine.
+/// If the line is malformed, or if the signature or the target does not match the value.
 pub fn item(line: &str) -> Result<Item, InvalidRecord> {
     let form = |why: String| InvalidRecord::Form(why);
     let line: Line = serde_json::from_str(line).map_err(|error| form(error.to_string()))?;
@@ -85,7 +85,7 @@ pub fn item(line: &str) -> Result<Item, InvalidRecord> {
     if is_it { Ok(item) } else { Err(InvalidRecord::Forged) }
 }
 
-/// Each item once, in its newest version, in the order of their targets.
+/// Returns the newest version of each item, sorted by target.
 pub fn newest(items: impl IntoIterator<Item = Item>) -> Vec<Item> {
     let mut newest: BTreeMap<Id, Item> = BTreeMap::new();
     for item in items {
@@ -102,14 +102,14 @@ pub fn newest(items: impl IntoIterator<Item = Item>) -> Vec<Item> {
 pub struct Value {
     /// The item under the name of the value: the value itself, or the index of a large value.
     pub head: Item,
-    /// The chunks of a large value and the lists of these chunks, each once.
+    /// The chunks and chunk lists of a large value, without duplicates.
     pub parts: Vec<Item>,
     /// False if parts are missing.
     pub is_complete: bool,
 }
 
 impl Value {
-    /// Collects the parts of the value with this head from `items`.
+    /// Collects from `items` the chunks and chunk lists that `head` refers to.
     pub fn new(head: Item, items: &BTreeMap<Id, Item>) -> Self {
         let Some(index) = index(&head) else { return Self { head, parts: Vec::new(), is_complete: true } };
         let lists: Option<Vec<_>> = index.lists().iter().map(|id| unquoted(&items.get(id)?.value)).collect();
@@ -125,7 +125,7 @@ pub fn index(item: &Item) -> Option<Index> {
     Index::read(&unquoted(&item.value)?).ok()?
 }
 
-/// Returns the newest version of each value in these items. Older versions are left out, and so are the chunks that only they have.
+/// Returns the newest version of each value in these items. Omits older versions, and chunks that belong only to older versions.
 pub fn values(items: impl IntoIterator<Item = Item>) -> Vec<Value> {
     let items: Vec<_> = items.into_iter().collect();
     let current: BTreeMap<_, _> = newest(items.iter().cloned()).into_iter().map(|item| (item.target(), item)).collect();
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_was_changed_is_refused() {
+    fn modified_record_is_rejected() {
         let line = line(&mutable(b"", 7, b"hello"));
         for (from, to) in
             [("\"seq\":7", "\"seq\":8"), ("68656c6c6f", "68656c6c70"), ("\"target\":\"", "\"target\":\"0")]
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn of_an_item_that_is_there_twice_the_newest_counts() {
+    fn newest_version_of_duplicate_item_is_kept() {
         let (old, new, other) = (mutable(b"", 1, b"a"), mutable(b"", 2, b"b"), mutable(b"x", 1, b"c"));
         for all in [[&new, &old, &other], [&old, &other, &new]] {
             let newest = newest(all.map(Item::clone));
@@ -198,7 +198,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_item_comes_back_from_its_line(
+        fn item_round_trips_through_json_line(
             value in proptest::collection::vec(any::<u8>(), 0..MAX_STRING),
             salt in proptest::collection::vec(any::<u8>(), 0..=MAX_SALT),
             seq in 0..i64::MAX,
