@@ -1,21 +1,21 @@
-//! Bencode (BEP 3): strings, integers, lists and dictionaries, read in one pass and never copied.
+//! Bencode (BEP 3): strings, integers, lists and dictionaries. Decoding takes one pass and copies nothing.
 //!
-//! [`Decoder`] is for envelopes, which old programs write badly: keys in any order, numbers with zeros in front, bytes after the end.
-//! [`check_canonical`] is for values that are signed or named by their hash, of which there must be one form only.
+//! [`Decoder`] is lenient, because old programs send unsorted keys, leading zeros and trailing bytes. [`check_canonical`] is strict,
+//! because a value that is signed or addressed by its hash must have exactly one encoding.
 
 use bytes::{BufMut, BytesMut};
 
 use super::WireError;
 
-/// How deep lists and dictionaries may stand in each other.
+/// Maximum nesting depth of lists and dictionaries.
 const MAX_DEPTH: usize = 10;
 
-/// How many strings, integers, lists and dictionaries a text may have.
+/// Maximum total number of strings, integers, lists and dictionaries in one input.
 const MAX_TOKENS: u16 = 500;
 
 const ZEROS: WireError = WireError::Bad("bencode: zeros in front");
 
-/// Reads values one after the other. What it returns are parts of the input.
+/// Reads bencoded values in sequence. The returned slices borrow from the input.
 #[derive(Clone, Debug)]
 pub struct Decoder<'a> {
     rest: &'a [u8],
@@ -23,37 +23,36 @@ pub struct Decoder<'a> {
     tokens: u16,
 }
 
-/// A list or dictionary that is being passed over.
+/// A list or dictionary that is being skipped.
 #[derive(Clone, Copy)]
 enum Open<'a> {
     List,
-    /// With the key that came last.
+    /// Holds the previous key, to check the order of keys.
     Dictionary(Option<&'a [u8]>),
 }
 
 impl<'a> Decoder<'a> {
-    /// Reads from the front of these bytes.
     pub const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes, depth: 0, tokens: 0 }
     }
 
-    /// What has not been read.
+    /// Returns the unread input.
     pub const fn rest(&self) -> &'a [u8] {
         self.rest
     }
 
-    /// The next value if it is a string; anything else is passed over.
+    /// Reads the next value if it is a string. Otherwise skips the value and returns `None`.
     ///
     /// # Errors
-    /// When there is no value.
+    /// If the next value is missing or malformed.
     pub fn string(&mut self) -> Result<Option<&'a [u8]>, WireError> {
         if self.peek()?.is_ascii_digit() { self.take_string(false).map(Some) } else { self.raw().map(|_| None) }
     }
 
-    /// The next value if it is an integer of 64 bits; anything else is passed over.
+    /// Reads the next value if it is an integer that fits into `i64`. Otherwise skips the value and returns `None`.
     ///
     /// # Errors
-    /// When there is no value.
+    /// If the next value is missing or malformed.
     pub fn integer(&mut self) -> Result<Option<i64>, WireError> {
         if self.peek()? != b'i' {
             return self.raw().map(|_| None);
@@ -62,44 +61,45 @@ impl<'a> Decoder<'a> {
         Ok(std::str::from_utf8(digits).ok().and_then(|digits| digits.parse().ok()))
     }
 
-    /// The next value, whatever it is, as its bytes.
+    /// Reads the next value of any type, and returns its encoded bytes.
     ///
     /// # Errors
-    /// When there is none.
+    /// If the next value is missing or malformed.
     pub fn raw(&mut self) -> Result<&'a [u8], WireError> {
         let from = self.rest;
         self.pass(false)?;
         Ok(&from[..from.len() - self.rest.len()])
     }
 
-    /// Enters the next value if it is a dictionary: [`Self::key`] follows. Anything else is passed over.
+    /// Enters the next value if it is a dictionary, whose keys [`Self::key`] then reads. Otherwise skips the value and returns false.
     ///
     /// # Errors
-    /// When there is no value, or it is too deep.
+    /// If the next value is missing, malformed or nested too deeply.
     pub fn dictionary(&mut self) -> Result<bool, WireError> {
         self.enter(b'd')
     }
 
-    /// Enters the next value if it is a list: [`Self::another`] follows. Anything else is passed over.
+    /// Enters the next value if it is a list, over which [`Self::another`] then iterates. Otherwise skips the value and returns false.
     ///
     /// # Errors
-    /// When there is no value, or it is too deep.
+    /// If the next value is missing, malformed or nested too deeply.
     pub fn list(&mut self) -> Result<bool, WireError> {
         self.enter(b'l')
     }
 
-    /// The next key of the dictionary that was entered last; its value must be read then. None leaves the dictionary.
+    /// Reads the next key of the current dictionary. The caller must then read the value. At the end, leaves the dictionary and returns
+    /// `None`.
     ///
     /// # Errors
-    /// When there is neither key nor end.
+    /// If the input has neither a key nor the end of the dictionary at this position.
     pub fn key(&mut self) -> Result<Option<&'a [u8]>, WireError> {
         if self.another()? { self.take_string(false).map(Some) } else { Ok(None) }
     }
 
-    /// Whether the list that was entered last has another value, which must be read then. False leaves the list.
+    /// Returns true if the current list has another value, which the caller must then read. At the end, leaves the list and returns false.
     ///
     /// # Errors
-    /// When the bytes end.
+    /// If the input is truncated.
     pub fn another(&mut self) -> Result<bool, WireError> {
         if self.peek()? != b'e' {
             return Ok(true);
@@ -136,7 +136,7 @@ impl<'a> Decoder<'a> {
         self.rest.first().copied().ok_or(WireError::Truncated)
     }
 
-    /// Passes over one value, with a list of what is open in place of recursion.
+    /// Skips one value. Uses an explicit stack of open containers instead of recursion.
     fn pass(&mut self, strict: bool) -> Result<(), WireError> {
         let outside = self.depth;
         let mut open = [Open::List; MAX_DEPTH];
@@ -176,7 +176,7 @@ impl<'a> Decoder<'a> {
     fn take_string(&mut self, strict: bool) -> Result<&'a [u8], WireError> {
         self.count()?;
         let (len, rest) = match self.rest {
-            [len @ b'0'..=b'9', b':', rest @ ..] => (usize::from(len - b'0'), rest), // most are this short
+            [len @ b'0'..=b'9', b':', rest @ ..] => (usize::from(len - b'0'), rest), // fast path: most lengths have one digit
             all => take_len(all, strict)?,
         };
         let (string, rest) = rest.split_at_checked(len).ok_or(WireError::Truncated)?;
@@ -184,7 +184,7 @@ impl<'a> Decoder<'a> {
         Ok(string)
     }
 
-    /// An integer's sign and digits, however many.
+    /// Reads an integer of any size, and returns its sign and digits as text.
     fn take_integer(&mut self, strict: bool) -> Result<&'a [u8], WireError> {
         self.count()?;
         let text = &self.rest[1..];
@@ -203,7 +203,7 @@ impl<'a> Decoder<'a> {
     }
 }
 
-/// The length of the string that begins here, and what follows its colon.
+/// Parses the length prefix of a string. Returns the length and the input after the colon.
 fn take_len(from: &[u8], strict: bool) -> Result<(usize, &[u8]), WireError> {
     let mut len = 0;
     for (at, byte) in from.iter().enumerate() {
@@ -222,19 +222,18 @@ fn take_len(from: &[u8], strict: bool) -> Result<(usize, &[u8]), WireError> {
     Err(WireError::Truncated)
 }
 
-/// These bytes are one value in the one form that it has: keys are in order and unique, no number has zeros in front, nothing follows.
+/// Checks that `value` is exactly one value in canonical form: keys are sorted and unique, and no number has leading zeros.
 ///
 /// # Errors
-/// When they are not.
+/// If `value` is malformed, is not canonical or has trailing bytes.
 pub fn check_canonical(value: &[u8]) -> Result<(), WireError> {
     let mut decoder = Decoder::new(value);
     decoder.pass(true)?;
     if decoder.rest.is_empty() { Ok(()) } else { Err(WireError::TooLong(decoder.rest.len())) }
 }
 
-/// What an encoder writes to.
+/// The output of an encoder.
 pub trait Sink {
-    /// Appends these bytes.
     fn put(&mut self, bytes: &[u8]);
 }
 
@@ -244,7 +243,7 @@ impl Sink for BytesMut {
     }
 }
 
-/// A place that is as large as what is written to it.
+/// A sink that fills a preallocated slice. The slice must be large enough for the whole output.
 #[derive(Debug)]
 pub struct Room<'a>(pub &'a mut [u8]);
 
@@ -257,7 +256,7 @@ impl Sink for Room<'_> {
     }
 }
 
-/// Counts what would be written.
+/// A sink that only counts the bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Length(pub usize);
 
@@ -268,19 +267,19 @@ impl Sink for Length {
     }
 }
 
-/// Appends a string.
+/// Appends a bencoded string.
 pub fn put_string(out: &mut impl Sink, string: &[u8]) {
     put_length(out, string.len());
     out.put(string);
 }
 
-/// Appends what stands in front of a string of this length.
+/// Appends the length prefix of a string, such as `12:`.
 pub fn put_length(out: &mut impl Sink, len: usize) {
     put_digits(out, len as u64);
     out.put(b":");
 }
 
-/// Appends an integer.
+/// Appends a bencoded integer.
 pub fn put_integer(out: &mut impl Sink, integer: i64) {
     out.put(if integer < 0 { b"i-" } else { b"i" });
     put_digits(out, integer.unsigned_abs());
@@ -305,7 +304,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dictionary_is_read_in_one_pass() {
+    fn dictionary_is_decoded_in_one_pass() {
         let text = b"d1:bi-7e1:ali1e3:xyze1:cd1:xleee rest";
         let mut from = Decoder::new(text);
         assert!(from.dictionary().unwrap());
@@ -325,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_has_one_canonical_form() {
+    fn non_canonical_value_decodes_but_fails_canonical_check() {
         for good in ["0:", "12:Hello World!", "i0e", "i-1e", "i99999999999999999999e", "le", "d1:ai1e2:aale1:b0:e"] {
             assert_eq!(check_canonical(good.as_bytes()), Ok(()), "{good}");
         }
@@ -337,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_bencode_is_an_error() {
+    fn malformed_input_is_rejected() {
         for bad in [
             "",
             "x",
@@ -379,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn integers_are_written_as_they_are_read() {
+    fn integers_round_trip() {
         for integer in [0, 7, -7, 10, i64::MAX, i64::MIN] {
             let mut out = BytesMut::new();
             put_integer(&mut out, integer);

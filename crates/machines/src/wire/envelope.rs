@@ -1,28 +1,28 @@
-//! What peers exchange: a [length frame](super::frame) whose first byte names the version of all that follows it.
+//! The envelope around each message between peers: a [length frame](super::frame) whose first byte is the format version.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thiserror::Error;
 
 use super::frame::{FrameError, Framing, PREFIX, Scanner};
 
-/// The version that every envelope names.
+/// The format version in the first byte of every envelope.
 pub const VERSION: u8 = 1;
 
-/// A stream that cannot be read on.
+/// A fatal error in a stream of envelopes.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum EnvelopeError {
-    /// Not a frame of this receiver.
+    /// The frame exceeds the receiver's size limit.
     #[error("{0}")]
     Frame(#[from] FrameError),
-    /// A frame without the byte for its version.
+    /// The frame is empty, so it has no version byte.
     #[error("a frame without content")]
     Empty,
-    /// Another version.
+    /// The envelope has an unsupported version.
     #[error("a message of version {0}, and this netbelt uses version {VERSION}. Run the same version on all nodes")]
     Version(u8),
 }
 
-/// Appends an envelope whose content `write` appends.
+/// Appends an envelope to `out`. The closure `write` appends the content.
 pub fn put(out: &mut BytesMut, write: impl FnOnce(&mut BytesMut)) {
     let start = out.len();
     out.put_u32(0);
@@ -32,11 +32,12 @@ pub fn put(out: &mut BytesMut, write: impl FnOnce(&mut BytesMut)) {
     out[start..start + PREFIX].copy_from_slice(&len.to_be_bytes());
 }
 
-/// Takes the first envelope's content off the front of `buffer`, once all of it is there. It may have at most `max` bytes,
-/// its version included; a longer one is refused on sight of its length, before memory is set aside for it.
+/// Removes the first envelope from `buffer` and returns its content, or returns `None` if the envelope is incomplete.
+///
+/// `max` limits the size of the content plus the version byte. A larger envelope is rejected before memory is reserved for it.
 ///
 /// # Errors
-/// After an error the stream has no more envelopes: its reader hangs up.
+/// If the envelope is too large, is empty or has another version. The reader must then disconnect.
 pub fn take(buffer: &mut BytesMut, max: usize) -> Result<Option<Bytes>, EnvelopeError> {
     let whole = Scanner::new(Framing::Length, max).first(buffer)?;
     let Some(len) = buffer.first_chunk::<PREFIX>().map(|prefix| u32::from_be_bytes(*prefix) as usize) else {
@@ -65,7 +66,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn frames_arrive_whole_however_the_stream_is_split(
+        fn envelopes_are_reassembled_from_any_split(
             frames in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..100), 0..10),
             split in 1usize..50,
         ) {
@@ -94,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_of_four_gibibytes_is_refused_at_once() {
+    fn oversized_length_is_rejected_without_allocation() {
         let mut buffer = BytesMut::from(&[0xff, 0xff, 0xff, 0xff][..]);
         assert_eq!(
             take(&mut buffer, 1 << 20),
@@ -104,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn another_version_and_an_empty_frame_are_refused() {
+    fn unknown_version_and_empty_frame_are_rejected() {
         assert_eq!(take(&mut BytesMut::from(&[0, 0, 0, 9, 7][..]), 100), Err(EnvelopeError::Version(7)));
         assert_eq!(take(&mut BytesMut::from(&[0, 0, 0, 0][..]), 100), Err(EnvelopeError::Empty));
     }

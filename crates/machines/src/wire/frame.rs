@@ -1,33 +1,33 @@
-//! Frames: where in a stream of bytes one message ends and the next begins.
+//! Splits a byte stream into frames.
 //!
 //! | framing | on the wire |
 //! |---|---|
-//! | [`Framing::Raw`] | bytes as they come: whatever has arrived is a frame |
+//! | [`Framing::Raw`] | no delimiter: all bytes received so far form one frame |
 //! | [`Framing::Lines`] | the payload, then `\n` (a `\r` before it belongs to the payload) |
 //! | [`Framing::Length`] | the payload's length in bytes (`u32`, big-endian), then the payload |
 //!
-//! A [`Scanner`] looks at what has arrived and tells where frames end. It copies nothing and sets no memory aside: a length
-//! of 4 GiB is refused when its four bytes are there.
+//! A [`Scanner`] finds the ends of frames in the received bytes. It neither copies nor allocates, and it rejects an oversized frame as soon
+//! as the length prefix has arrived.
 
 use bytes::{BufMut, BytesMut};
 use thiserror::Error;
 
-/// Bytes of the length before a [`Framing::Length`] frame.
+/// Size in bytes of the length prefix of a [`Framing::Length`] frame.
 pub const PREFIX: usize = 4;
 
-/// How a stream is cut into frames.
+/// The way in which a stream is split into frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Framing {
-    /// Bytes as they come.
+    /// No delimiter: all bytes received so far form one frame.
     Raw,
-    /// One line a frame.
+    /// Each line is a frame.
     Lines,
-    /// A length before each frame.
+    /// Each frame starts with its length.
     Length,
 }
 
 impl Framing {
-    /// Appends a frame with this payload, which must not hold `\n` if frames are lines.
+    /// Appends a frame with this payload. For line framing, the payload must not contain `\n`.
     pub fn put(self, out: &mut BytesMut, payload: &[u8]) {
         if self == Self::Length {
             out.put_u32(u32::try_from(payload.len()).expect("senders keep frames far below 4 GiB"));
@@ -38,7 +38,7 @@ impl Framing {
         }
     }
 
-    /// The payload of a whole frame.
+    /// Returns the payload of a complete frame.
     pub fn payload(self, frame: &[u8]) -> &[u8] {
         match self {
             Self::Raw => frame,
@@ -48,46 +48,45 @@ impl Framing {
     }
 }
 
-/// A stream that cannot be read on.
+/// A fatal error in a framed stream.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum FrameError {
-    /// A frame whose payload is larger than its receiver allows.
+    /// The payload of a frame exceeds the receiver's limit.
     #[error("a frame of {len} bytes exceeds the limit of {max}")]
     TooLarge {
-        /// Its length, or as much of it as has arrived.
+        /// The payload length. For an unterminated line, the number of bytes received so far.
         len: usize,
-        /// The limit.
         max: usize,
     },
 }
 
-/// Finds the frames at the front of what has arrived.
+/// Finds frame boundaries at the start of a receive buffer.
 #[derive(Clone, Debug)]
 pub struct Scanner {
     framing: Framing,
     max: usize,
-    /// So many bytes at the front hold no end of a line: they are not searched again.
+    /// Number of leading bytes that are known to contain no newline. They are not searched again.
     searched: usize,
 }
 
 impl Scanner {
-    /// A scanner for frames whose payloads have at most `max` bytes. Raw streams know no limit.
+    /// Creates a scanner that accepts payloads of at most `max` bytes. The limit does not apply to raw streams.
     pub const fn new(framing: Framing, max: usize) -> Self {
         Self { framing, max, searched: 0 }
     }
 
-    /// A scanner for another stream of such frames.
+    /// Returns a fresh scanner with the same framing and limit.
     #[must_use]
     pub const fn anew(&self) -> Self {
         Self::new(self.framing, self.max)
     }
 
-    /// How many bytes of `arrived` the first frame takes, its prefix or line end included; nothing while it is not whole.
-    /// Until it is, each call must see the bytes of the call before, and those that came since; after that, the caller
-    /// removes them.
+    /// Returns the size of the first frame in `arrived`, including its prefix or newline, or `None` if the frame is incomplete.
+    ///
+    /// After `None`, the next call must pass the same bytes plus any new bytes. After `Some`, the caller must remove the frame.
     ///
     /// # Errors
-    /// When the frame is, or will be, too large: the stream has no more frames.
+    /// If the frame is or will be too large. The rest of the stream is then unusable.
     pub fn first(&mut self, arrived: &[u8]) -> Result<Option<usize>, FrameError> {
         let too_large = |len| Err(FrameError::TooLarge { len, max: self.max });
         match self.framing {
@@ -114,11 +113,11 @@ impl Scanner {
         }
     }
 
-    /// How many bytes of `arrived` are whole frames, and how many frames. What is left over must be seen again, as for
+    /// Returns the total size and the number of the complete frames in `arrived`. The caller must pass the remaining bytes again, as for
     /// [`Scanner::first`].
     ///
     /// # Errors
-    /// When the very first frame is too large; a later one is found when it has become the first.
+    /// If the first frame is too large. A later oversized frame is reported once it has become the first.
     pub fn whole(&mut self, arrived: &[u8]) -> Result<(usize, u64), FrameError> {
         let (mut end, mut frames) = (0, 0);
         loop {
@@ -141,7 +140,7 @@ mod tests {
         prop_oneof![Just(Framing::Raw), Just(Framing::Lines), Just(Framing::Length)]
     }
 
-    /// Reads a stream as a receiver does, part by part.
+    /// Feeds the parts of a stream to a scanner. Returns the payloads and the leftover bytes.
     fn receive<'a>(framing: Framing, max: usize, parts: impl Iterator<Item = &'a [u8]>) -> (Vec<Vec<u8>>, BytesMut) {
         let mut scanner = Scanner::new(framing, max);
         let (mut buffer, mut arrived) = (BytesMut::new(), Vec::new());
@@ -154,7 +153,7 @@ mod tests {
         (arrived, buffer)
     }
 
-    /// Cuts a stream at these places.
+    /// Splits a stream at the offsets in `cuts`.
     fn cut<'a>(stream: &'a [u8], cuts: &[usize]) -> impl Iterator<Item = &'a [u8]> {
         let mut places: Vec<_> = cuts.iter().map(|cut| cut % (stream.len() + 1)).chain([0, stream.len()]).collect();
         places.sort_unstable();
@@ -163,7 +162,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn frames_arrive_whole_however_the_stream_is_split(
+        fn frames_are_reassembled_from_any_split(
             framing in framing(),
             payloads in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..100), 0..20),
             cuts in proptest::collection::vec(any::<usize>(), 0..40),
@@ -184,12 +183,12 @@ mod tests {
         }
 
         #[test]
-        fn whole_frames_are_told_from_the_start_of_the_next(
+        fn bulk_and_incremental_scans_find_same_frames(
             framing in framing(),
             bytes in proptest::collection::vec(prop_oneof![Just(0u8), Just(b'\n'), Just(1), any::<u8>()], 0..200),
             cuts in proptest::collection::vec(any::<usize>(), 0..10),
         ) {
-            // Frame by frame, all at once, and part by part: the same frames, and the same refusal.
+            // Scan frame by frame, all at once, and in parts. All three must agree on the frames and on any error.
             let mut one = Scanner::new(framing, 20);
             let (mut end, mut count) = (0, 0);
             let first_error = loop {
@@ -223,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_of_four_gibibytes_is_refused_on_sight() {
+    fn oversized_length_prefix_is_rejected_immediately() {
         let mut scanner = Scanner::new(Framing::Length, 1 << 20);
         assert_eq!(scanner.first(&[0xff; 3]), Ok(None));
         let refused = scanner.first(&[0xff; 4]);
@@ -231,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_does_not_end_is_refused_at_the_limit() {
+    fn unterminated_line_is_rejected_above_limit() {
         let mut scanner = Scanner::new(Framing::Lines, 10);
         assert_eq!(scanner.first(&[b'x'; 10]), Ok(None));
         assert_eq!(scanner.first(&[b'x'; 11]), Err(FrameError::TooLarge { len: 11, max: 10 }));
@@ -239,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_searched_for_a_line_end_is_not_searched_again() {
+    fn newline_search_resumes_at_previous_position() {
         let mut scanner = Scanner::new(Framing::Lines, 1 << 20);
         assert_eq!(scanner.first(b"abc"), Ok(None));
         assert_eq!(scanner.searched, 3);
@@ -248,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_frames_are_frames() {
+    fn frames_with_empty_payload_are_counted() {
         assert_eq!(Scanner::new(Framing::Length, 0).whole(&[0; 8]), Ok((8, 2)));
         assert_eq!(Scanner::new(Framing::Lines, 0).whole(b"\n\n"), Ok((2, 2)));
         assert_eq!(Scanner::new(Framing::Raw, 0).whole(b""), Ok((0, 0)));

@@ -1,22 +1,22 @@
-//! Bytes in hexadecimal.
+//! Hexadecimal encoding and decoding.
 
-/// Appends two digits a byte.
+/// Appends two lowercase hexadecimal digits for each byte.
 pub fn push(bytes: &[u8], out: &mut String) {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     out.extend(bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).map(|digit| char::from(DIGITS[digit as usize])));
 }
 
-/// The bytes as digits.
+/// Returns `bytes` as a lowercase hexadecimal string.
 pub fn of(bytes: &[u8]) -> String {
     let mut digits = String::with_capacity(2 * bytes.len());
     push(bytes, &mut digits);
     digits
 }
 
-/// The bytes that `digits` stand for: two digits a byte, in upper or lower case, with spaces or not.
+/// Decodes hexadecimal digits in upper or lower case. Ignores whitespace.
 ///
 /// # Errors
-/// Says what is wrong with them.
+/// If a character is not a hexadecimal digit, or if the number of digits is odd.
 pub fn parse(digits: &[u8]) -> Result<Vec<u8>, String> {
     let values = digits.iter().filter(|byte| !byte.is_ascii_whitespace()).map(|byte| {
         let value = char::from(*byte).to_digit(16).map(|value| value as u8);
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digits_may_be_of_either_case_and_apart() {
+    fn parse_accepts_mixed_case_and_spaces() {
         assert_eq!(parse(b"de AD be ef"), Ok(vec![0xde, 0xad, 0xbe, 0xef]));
         assert_eq!(parse(b""), Ok(vec![]));
         assert!(parse(b"abc").unwrap_err().contains("half a byte"));
@@ -46,7 +46,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_shown_is_read_back(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn hex_round_trips(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let mut digits = String::new();
             push(&bytes, &mut digits);
             prop_assert_eq!(parse(digits.as_bytes()), Ok(bytes));

@@ -1,13 +1,13 @@
-//! Bytes and messages: pure, and prepared for anything.
+//! Encoders and decoders for wire formats. They do no I/O and are safe on untrusted input.
 //!
-//! - [`frame`]: where in a stream a message ends: raw, lines, length-delimited;
-//! - [`envelope`]: a frame that names its version, between peers;
+//! - [`frame`]: splits a stream into raw, line-delimited or length-prefixed frames;
+//! - [`envelope`]: the versioned frames that peers exchange;
 //! - [`sse`]: server-sent events;
-//! - [`bencode`]: what BitTorrent speaks;
+//! - [`bencode`]: the encoding that BitTorrent uses;
 //! - [`hex`]: bytes in hexadecimal.
 //!
-//! Decoders borrow nothing from the outside world and trust nothing: every length is checked against what is there
-//! before it is used, with [`take`] and its like and the `try_get` of [`Buf`]. Numbers are big-endian. Encoders and decoders of a type stand side by side.
+//! Decoders depend only on their input. They check every length against the remaining bytes, using [`take`], the related helpers and the
+//! `try_get` methods of [`Buf`]. Numbers are big-endian. The encoder and the decoder of a type are defined next to each other.
 
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 
@@ -24,36 +24,35 @@ pub mod frame;
 pub mod hex;
 pub mod sse;
 
-/// A type with a form in bytes.
+/// A type with a binary encoding.
 pub trait Wire: Sized {
-    /// Appends its bytes.
+    /// Appends the encoded value to `out`.
     fn encode(&self, out: &mut BytesMut);
 
-    /// Reads it from exactly these bytes, sharing their memory.
+    /// Decodes a value that fills `bytes` exactly. The value may share memory with `bytes`.
     ///
     /// # Errors
-    /// When the bytes are anything else.
+    /// If `bytes` is not a valid encoding.
     fn decode(bytes: Bytes) -> Result<Self, WireError>;
 }
 
-/// Bytes that are not what they should be.
+/// A decoding error.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum WireError {
-    /// They end in the middle.
+    /// The input ends in the middle of a value.
     #[error("ends too early")]
     Truncated,
-    /// Something follows the end.
+    /// This number of extra bytes follows the value.
     #[error("{0} bytes too many")]
     TooLong(usize),
-    /// A tag with no meaning.
+    /// A tag has an unknown value.
     #[error("unknown {what} {value}")]
     Unknown {
-        /// What the tag is of.
+        /// The name of the tag, for the error message.
         what: &'static str,
-        /// Its value.
         value: u8,
     },
-    /// A field outside its limits.
+    /// The named field has an invalid value.
     #[error("bad {0}")]
     Bad(&'static str),
 }
@@ -64,45 +63,45 @@ impl From<TryGetError> for WireError {
     }
 }
 
-/// The next `len` bytes.
+/// Removes and returns the next `len` bytes.
 ///
 /// # Errors
-/// When there are fewer.
+/// If fewer than `len` bytes remain.
 pub fn take(from: &mut Bytes, len: usize) -> Result<Bytes, TryGetError> {
     let available = from.len();
     if available < len { Err(TryGetError { requested: len, available }) } else { Ok(from.split_to(len)) }
 }
 
-/// Bytes that are preceded by their length, as [`put_sized`] writes them.
+/// Removes and returns a length-prefixed byte string, as written by [`put_sized`].
 ///
 /// # Errors
-/// When there are fewer.
+/// If the input is truncated.
 pub fn take_sized(from: &mut Bytes) -> Result<Bytes, TryGetError> {
     let len = from.try_get_u32()?;
     take(from, len as usize)
 }
 
-/// Nothing is left.
+/// Checks that the input has been consumed completely.
 ///
 /// # Errors
-/// When something is.
+/// If bytes remain.
 pub fn at_end(rest: &Bytes) -> Result<(), WireError> {
     if rest.is_empty() { Ok(()) } else { Err(WireError::TooLong(rest.len())) }
 }
 
-/// Appends bytes, preceded by their length in 4 bytes.
+/// Appends a 4-byte length, followed by `bytes`.
 ///
 /// # Panics
-/// When there are 4 GiB of them.
+/// If `bytes` has 4 GiB or more.
 pub fn put_sized(out: &mut BytesMut, bytes: &[u8]) {
     out.put_u32(u32::try_from(bytes.len()).expect("values are far below 4 GiB"));
     out.put_slice(bytes);
 }
 
-/// 0 or 1.
+/// Decodes a boolean from one byte.
 ///
 /// # Errors
-/// When it is neither, or not there.
+/// If the byte is missing, or is neither 0 nor 1.
 pub fn take_bool(from: &mut Bytes) -> Result<bool, WireError> {
     match from.try_get_u8()? {
         0 => Ok(false),
@@ -111,15 +110,15 @@ pub fn take_bool(from: &mut Bytes) -> Result<bool, WireError> {
     }
 }
 
-/// Appends a time: whole nanoseconds of the clock of whoever will read it again, which are enough for 584 years.
+/// Appends a time as 64-bit nanoseconds, which is enough for 584 years. The time must refer to the clock of the node that will decode it.
 pub fn put_time(out: &mut BytesMut, time: Time) {
     out.put_u64(u64::try_from(time.since_epoch().as_nanos()).unwrap_or(u64::MAX));
 }
 
-/// A time, as [`put_time`] writes it.
+/// Decodes a time written by [`put_time`].
 ///
 /// # Errors
-/// When it is not there.
+/// If the input is truncated.
 pub fn take_time(from: &mut Bytes) -> Result<Time, TryGetError> {
     Ok(Time::after_epoch(Duration::from_nanos(from.try_get_u64()?)))
 }

@@ -1,5 +1,5 @@
-//! Server-sent events (WHATWG HTML, "Server-sent events"), as far as they are used here: `id`, `event` and one line of
-//! `data`, in UTF-8, each line ended by `\n`.
+//! The subset of server-sent events (WHATWG HTML, "Server-sent events") that netbelt uses: `id`, `event` and one line of `data`. Lines are
+//! UTF-8 and end with `\n`.
 
 use std::fmt::Display;
 
@@ -7,13 +7,14 @@ use bytes::{Buf, BufMut, BytesMut};
 use serde::Serialize;
 use thiserror::Error;
 
-/// The header with which a client that lost its stream tells the last id it has seen.
+/// The header in which a reconnecting client sends the last event id that it received.
 pub const LAST_EVENT_ID: &str = "last-event-id";
 
-/// The id behind `event: gone`. A browser sends it when it connects anew by itself, and is told to leave it at that.
+/// The id sent after `event: gone`, which reports that missed events are unavailable. A browser sends this id when it reconnects
+/// automatically, and the server then stops it from reconnecting.
 pub const GONE: &str = "gone";
 
-/// Appends an event whose data is `data` as JSON, which has no line breaks.
+/// Appends an event with `data` encoded as single-line JSON.
 pub fn put(out: &mut BytesMut, id: Option<u64>, event: &str, data: &impl Serialize) {
     if let Some(id) = id {
         out.put_slice(format!("id: {id}\n").as_bytes());
@@ -23,61 +24,58 @@ pub fn put(out: &mut BytesMut, id: Option<u64>, event: &str, data: &impl Seriali
     out.put_slice(b"\n\n");
 }
 
-/// Appends an id without an event: whoever loses its stream goes on after it.
+/// Appends an id without an event. A client that reconnects resumes after this id.
 pub fn put_id(out: &mut BytesMut, id: impl Display) {
     out.put_slice(format!("id: {id}\n\n").as_bytes());
 }
 
-/// What a stream tells.
+/// One message of an event stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Message {
-    /// The id to go on after, from now on.
+    /// The id after which a reconnecting client resumes.
     pub id: Option<u64>,
-    /// The event's name.
     pub event: String,
-    /// Its data; empty when there is only an id.
+    /// Empty if the message has only an id.
     pub data: String,
 }
 
-/// A stream that cannot be read on.
+/// A fatal error in an event stream.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum SseError {
-    /// A line longer than the reader allows.
+    /// A line exceeds the parser's limit.
     #[error("a line of more than {0} bytes")]
     TooLong(usize),
-    /// Not UTF-8.
     #[error("a line that is not UTF-8")]
     Text,
-    /// An id that is no number.
     #[error("the id is not a number")]
     Id,
 }
 
-/// Takes a stream apart. It keeps a line and a message that are not whole yet.
+/// An incremental parser for an event stream. It buffers incomplete lines and messages.
 #[derive(Debug)]
 pub struct Parser {
     buffer: BytesMut,
-    /// So much of the buffer has no line's end.
+    /// Number of bytes at the start of `buffer` that are known to contain no newline.
     searched: usize,
     message: Message,
     max_line: usize,
 }
 
 impl Parser {
-    /// A parser of lines of at most `max_line` bytes.
+    /// Creates a parser that accepts lines of at most `max_line` bytes.
     pub fn new(max_line: usize) -> Self {
         Self { buffer: BytesMut::new(), searched: 0, message: Message::default(), max_line }
     }
 
-    /// Adds what has arrived.
+    /// Appends received bytes to the buffer.
     pub fn push(&mut self, bytes: &[u8]) {
         self.buffer.put_slice(bytes);
     }
 
-    /// The next whole message.
+    /// Returns the next complete message, or `None` if more input is needed.
     ///
     /// # Errors
-    /// When the stream is not of this form. It cannot be read on after that.
+    /// If the stream is malformed. The parser must not be used after an error.
     pub fn next_message(&mut self) -> Result<Option<Message>, SseError> {
         while let Some(end) = memchr::memchr(b'\n', &self.buffer[self.searched..]) {
             let end = self.searched + end;
@@ -101,7 +99,7 @@ impl Parser {
                 "id" => self.message.id = Some(value.parse().map_err(|_| SseError::Id)?),
                 "event" => value.clone_into(&mut self.message.event),
                 "data" => value.clone_into(&mut self.message.data),
-                _ => {} // comments, and what a newer node may add
+                _ => {} // ignore comments, and fields that a newer node may add
             }
         }
         self.searched = self.buffer.len();
@@ -121,7 +119,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn messages_arrive_whole_however_the_stream_is_split(
+        fn messages_are_reassembled_from_any_split(
             sent in proptest::collection::vec((any::<u64>(), proptest::option::of(".*")), 0..10),
             split in 1usize..50,
         ) {
@@ -151,7 +149,7 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_bytes_do_no_harm(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn arbitrary_input_does_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             let mut parser = Parser::new(100);
             parser.push(&bytes);
             while let Ok(Some(_)) = parser.next_message() {}
@@ -159,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_an_end_is_refused_at_its_limit() {
+    fn unterminated_line_is_rejected_above_limit() {
         let mut parser = Parser::new(100);
         parser.push(&[b'x'; 100]);
         assert_eq!(parser.next_message(), Ok(None));
