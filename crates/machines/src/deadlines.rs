@@ -1,9 +1,11 @@
-//! Many deadlines on one timer of a machine.
+//! Serves many deadlines of a machine with a single timer.
 
 use crate::protocol::{Effects, Protocol, Time};
 
-/// The timer of deadlines that stand beside what they are of. It rings at the earliest, or before, when that one is gone or was
-/// moved: most deadlines never pass, and cost a comparison.
+/// Keeps one timer set for the earliest of many deadlines. The caller stores the deadlines themselves.
+///
+/// The timer fires early if the earliest deadline was removed or postponed. In return, a deadline that never expires costs only a
+/// comparison, and most deadlines never expire.
 #[derive(Clone, Debug)]
 pub struct Deadlines<T> {
     timer: T,
@@ -11,24 +13,25 @@ pub struct Deadlines<T> {
 }
 
 impl<T: Copy> Deadlines<T> {
-    /// No deadline yet, on this timer.
+    /// Creates an empty set of deadlines that uses `timer`.
     pub const fn on(timer: T) -> Self {
         Self { timer, rings_at: None }
     }
 
-    /// There is a deadline at `at`.
+    /// Registers a deadline: makes the timer fire no later than `at`.
     pub fn set<P: Protocol<Timer = T>>(&mut self, now: Time, at: Time, out: &mut Effects<P>) {
         if self.rings_at.is_none_or(|rings_at| at < rings_at) {
             self.ring(now, at, out);
         }
     }
 
-    /// Lets the timer ring as soon as everything queued has been stepped, whatever is due.
+    /// Makes the timer fire as soon as all queued inputs have been processed, even if no deadline is due.
     pub fn ring_soon<P: Protocol<Timer = T>>(&mut self, out: &mut Effects<P>) {
         self.ring(Time::ZERO, Time::ZERO, out);
     }
 
-    /// The timer has rung: which of all `deadlines` are due, in their order. It is set for the earliest of the others.
+    /// Returns the keys of the expired `deadlines` in input order, and sets the timer for the earliest remaining deadline. Call this when
+    /// the timer fires.
     pub fn take_due<P: Protocol<Timer = T>, K>(
         &mut self,
         now: Time,
@@ -40,7 +43,7 @@ impl<T: Copy> Deadlines<T> {
         due.into_iter().map(|(key, _)| key).collect()
     }
 
-    /// These are all that are left: the timer is set for the earliest of them, whatever it was set for.
+    /// Sets the timer for the earliest of `deadlines`, replacing its previous setting. `deadlines` must contain all remaining deadlines.
     pub fn rearm<P: Protocol<Timer = T>>(
         &mut self,
         now: Time,
@@ -69,7 +72,7 @@ mod tests {
     use crate::protocol::testing::Bench;
     use crate::protocol::{Input, NoRecord};
 
-    /// Tells which of its deadlines has passed.
+    /// A test machine that emits the key of each deadline that expires.
     struct Alarms {
         by_key: BTreeMap<char, Time>,
         deadlines: Deadlines<()>,
@@ -109,14 +112,14 @@ mod tests {
         }
     }
 
-    /// In how many seconds the timer rings, if it is set anew.
+    /// Sets a deadline. Returns the new timer duration in seconds, or `None` if the timer was not changed.
     fn set(bench: &mut Bench<Alarms>, key: char, seconds: u64) -> Option<u64> {
         let did = bench.step(Input::Requested((key, seconds)));
         did.timers.get(&()).map(|length| length.end().as_secs())
     }
 
     #[test]
-    fn the_timer_is_set_for_the_earliest_and_no_oftener_than_it_must_be() {
+    fn timer_is_reset_only_for_earlier_deadline() {
         let mut bench = Alarms::start();
         assert_eq!(set(&mut bench, 'b', 5), Some(5));
         assert_eq!(set(&mut bench, 'a', 7), None);
@@ -136,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_due_is_taken_and_the_timer_rings_again_for_what_is_left_and_for_what_is_set_later() {
+    fn take_due_returns_expired_keys_and_rearms_timer() {
         let mut bench = Alarms::start();
         set(&mut bench, 'a', 1);
         set(&mut bench, 'b', 5);

@@ -1,46 +1,46 @@
-//! When a new node may begin: how a majority that lost its disks is kept from beginning a second cluster beside what is left.
+//! Decides when a new node may take part in a cluster. This keeps a majority of wiped nodes from founding a second cluster.
 //!
-//! A wiped member is known by its peers' memory: they met another data directory under its name. That keeps it from voting
-//! with them, but not from voting with others that were wiped, too, and two wiped nodes of three are a majority. So a node with
-//! an empty directory is *new*: it neither sends nor takes a message of its protocol. It has *begun* for ever once each of its
-//! peers has vouched for it, and before that it promised nothing to anybody. A peer vouches by saying that it knows the node
-//! by exactly this directory; for it
+//! Peers detect a wiped member because they remember a different incarnation (data directory) under its name. That keeps the member from
+//! voting with those peers, but not from voting with other wiped members, and two wiped nodes out of three are a majority. So a node with
+//! an empty directory is *new*: it neither sends nor accepts protocol messages, and therefore casts no votes. Once every peer has vouched
+//! for the node, the node has *begun*, and this state is permanent. A peer vouches by reporting that it knows the node under its current
+//! incarnation. This is safe because each peer
 //!
-//! - remembers, durably and for ever, whom it knew when it began;
-//! - and while it is new it takes, and writes down, whoever comes: it has no data that could be forgotten beside it.
+//! - permanently stores the incarnations that it knew when it began;
+//! - accepts and stores any incarnation while it is new itself, because it then has no data that could be lost.
 //!
-//! So whoever has begun knows each peer by the directory with which that peer began, or may yet begin. One that is emptied
-//! afterwards is vouched for by nobody who has data, waits for ever, and says so. A node that has begun and is still alone is
-//! no different from one whose peers are down, so a crash between any two steps costs nothing: what was written down is there,
-//! and a vouching that was heard and forgotten is asked for again.
+//! So a node that has begun knows each peer under the incarnation with which that peer began, or may still begin. If a node is wiped later,
+//! no peer with data vouches for it. The node then waits for ever and logs the reason. A node that has begun before its peers is in the
+//! same situation as a node whose peers are down. A crash between any two steps is therefore harmless: stored incarnations survive, and the
+//! node asks its peers to vouch again.
 //!
-//! Whether a directory is the same one, and what is durable, is the affair of whoever uses this: `net` and `sim` do.
+//! The callers (`net` and `sim`) are responsible for identifying directories and for durable storage.
 
 use crate::mutant;
 
-/// What a node says to a peer before anything else.
+/// The first message that a node sends to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Introduction {
-    /// The random number of its data directory.
+    /// The random id of the sender's data directory.
     pub incarnation: u64,
-    /// Whether it has begun, and so may have data.
+    /// True if the sender has passed the founding check, and so may have data.
     pub has_begun: bool,
-    /// The directory by which it knows the one it speaks to.
+    /// The incarnation that the sender remembers for the receiver.
     pub knows: Option<u64>,
 }
 
-/// What an introduction means to a new node.
+/// The meaning of a peer's introduction for a new node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Word {
-    /// The peer vouches for it.
+    /// The peer knows this node under its current incarnation.
     Vouched,
-    /// The peer is new, and has not met it yet.
+    /// The peer is new too, and has not yet stored this node's incarnation.
     NotYet,
-    /// The peer has begun with another directory under this name, or without any.
+    /// The peer may have data, and remembers a different incarnation for this node, or none.
     HasData,
 }
 
-/// What that says to a new node whose directory is `own`.
+/// Returns whether a peer's introduction vouches for a new node with the incarnation `own`.
 pub fn word(own: u64, said: &Introduction) -> Word {
     match (said.knows, said.has_begun) {
         (Some(known), _) if known == own => Word::Vouched,
@@ -49,19 +49,21 @@ pub fn word(own: u64, said: &Introduction) -> Word {
     }
 }
 
-/// Whether a node takes who introduces itself for the peer of that name, which it remembers by the directory `known`. When
-/// it does, it remembers that one. `is_awaited`: an operator has said that the peer has never had data.
+/// Returns true if this node accepts the sender of `introduction` as a peer. If so, the caller must store the sender's incarnation.
+///
+/// `has_begun` is the state of this node. `known` is the incarnation that this node remembers for the peer. `is_awaited` is true if an
+/// operator has declared that the peer never had data.
 pub fn takes(has_begun: bool, known: Option<u64>, is_awaited: bool, said: &Introduction) -> bool {
     match known {
         _ if !has_begun || mutant!("wiped_node_taken") => true,
         Some(known) => known == said.incarnation,
-        // One that has begun is vouched for by others; it can have been a member where this node never was.
+        // Other nodes have vouched for a peer that has begun. That peer may have become a member without ever meeting this node.
         None => said.has_begun || is_awaited,
     }
 }
 
-/// Whether a new node may begin: each of its peers is remembered by the directory, the first, with which it vouched, the
-/// second.
+/// Returns true if every peer has vouched for this new node. Each pair holds the incarnation that this node remembers for a peer, and the
+/// incarnation with which that peer vouched. The two must be equal.
 pub fn may_begin(peers: impl IntoIterator<Item = (Option<u64>, Option<u64>)>) -> bool {
     mutant!("wiped_node_votes") || peers.into_iter().all(|(known, vouched)| known.is_some() && known == vouched)
 }
@@ -74,7 +76,7 @@ mod tests {
     const BEGUN: Introduction = Introduction { incarnation: 2, has_begun: true, knows: None };
 
     #[test]
-    fn a_new_node_is_vouched_for_by_who_knows_its_directory_alone() {
+    fn peer_vouches_only_if_it_knows_current_incarnation() {
         for said in [NEW, BEGUN] {
             assert_eq!(word(1, &Introduction { knows: Some(1), ..said }), Word::Vouched);
         }
@@ -85,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_node_takes_everybody_and_one_that_has_begun_nobody_who_is_emptied() {
+    fn wiped_peer_is_accepted_only_by_new_node() {
         assert!(takes(false, Some(7), false, &NEW) && takes(false, None, false, &BEGUN));
         assert!(takes(true, Some(2), false, &NEW) && takes(true, Some(2), false, &BEGUN));
         assert!(!takes(true, Some(7), true, &NEW) && !takes(true, Some(7), false, &BEGUN));
@@ -93,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn it_begins_when_all_have_vouched_as_those_that_it_remembers() {
+    fn node_begins_only_after_all_known_peers_vouch() {
         assert!(may_begin([]) && may_begin([(Some(2), Some(2)), (Some(3), Some(3))]));
         for missing in [(Some(2), None), (Some(2), Some(7)), (None, None), (None, Some(2))] {
             assert!(!may_begin([(Some(3), Some(3)), missing]), "{missing:?}");

@@ -1,9 +1,12 @@
-//! The pure half of every driver: a machine with its timers and its durability barrier.
+//! The part of every driver that does no I/O: a machine with its timers and its durability barrier.
 //!
-//! A driver owns a [`Host`], feeds it inputs and the time, and does three things for it: sleeps until
-//! [`Host::next_deadline`], makes [`Host::take_batch`] durable and says so with [`Host::batch_durable`], and
-//! carries out what [`Host::next_output`] lets go. There is at most one batch on its way to the disk; whatever
-//! is persisted meanwhile forms the next one.
+//! A driver owns a [`Host`] and passes it the inputs and the current time. The driver also
+//!
+//! - sleeps until [`Host::next_deadline`];
+//! - makes the records from [`Host::take_batch`] durable, and then calls [`Host::batch_durable`];
+//! - carries out the effects from [`Host::next_output`].
+//!
+//! At most one batch is being written at a time. Records persisted in the meantime form the next batch.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
@@ -16,7 +19,7 @@ use crate::defaults::MAX_BATCH_BYTES;
 use crate::mutant;
 use crate::protocol::{Effect, Effects, Input, Protocol, Time};
 
-/// A machine, its running timers and its effects that wait for the disk.
+/// A machine with its running timers and the effects that wait for a disk write.
 pub struct Host<P: Protocol> {
     machine: P,
     timers: BTreeMap<P::Timer, Time>,
@@ -24,34 +27,31 @@ pub struct Host<P: Protocol> {
     effects: Effects<P>,
     /// Records persisted by the machine and not yet taken by the driver.
     records: Vec<P::Record>,
-    /// How many records the machine has ever persisted, the driver has taken, and the disk has.
+    /// Running totals of the records that the machine has persisted, that the driver has taken, and that are durable.
     persisted: u64,
     taken: u64,
     durable: u64,
-    /// When the batch on its way to the disk was taken.
+    /// When the driver took the batch that is being written.
     taken_at: Time,
-    /// Each output with the number of records that must be durable before it may leave; never decreasing.
+    /// The queued outputs, each with the value that `durable` must reach before the output is released. These values never decrease.
     outputs: VecDeque<(u64, Output<P>)>,
-    /// What waits for no record.
+    /// Outputs that do not wait for any record to become durable.
     at_once: VecDeque<Output<P>>,
 }
 
-/// An effect that leaves the host: what a driver carries out.
+/// An effect that the driver must carry out.
 #[derive(Debug)]
 pub enum Output<P: Protocol> {
-    /// Send this to that peer.
     Send {
-        /// To whom.
         to: P::Peer,
-        /// What to say.
         message: P::Message,
     },
-    /// Tell the application this.
+    /// Reports an event to the application.
     Emit(P::Event),
 }
 
 impl<P: Protocol> Host<P> {
-    /// Hosts `machine`; `seed` decides every timer's jitter. The driver still has to step [`Input::Started`].
+    /// Creates a host whose timer jitter is derived from `seed`. The driver must then step the host with [`Input::Started`].
     pub fn new(machine: P, seed: u64) -> Self {
         Self {
             machine,
@@ -68,12 +68,11 @@ impl<P: Protocol> Host<P> {
         }
     }
 
-    /// The machine, to look at.
     pub const fn machine(&self) -> &P {
         &self.machine
     }
 
-    /// Steps the machine with one input.
+    /// Passes one input to the machine, and queues the resulting effects.
     pub fn step(&mut self, now: Time, input: Input<P>) {
         self.machine.step(now, input, &mut self.effects);
         for effect in self.effects.drain() {
@@ -102,12 +101,12 @@ impl<P: Protocol> Host<P> {
         }
     }
 
-    /// When the next timer runs out.
+    /// Returns when the next timer expires.
     pub fn next_deadline(&self) -> Option<Time> {
         self.timers.values().min().copied()
     }
 
-    /// Steps every timer that has run out by `now`, earliest first, those set meanwhile included.
+    /// Fires all timers that have expired by `now`, earliest first. This includes timers that are set during the call.
     pub fn fire_due(&mut self, now: Time) {
         while let Some((&timer, _)) =
             self.timers.iter().filter(|(_, deadline)| **deadline <= now).min_by_key(|(_, deadline)| **deadline)
@@ -117,13 +116,13 @@ impl<P: Protocol> Host<P> {
         }
     }
 
-    /// Stops a timer, for a driver that lets it run out now. False when it does not run.
+    /// Cancels a timer so that the driver can fire it early. Returns false if the timer was not running.
     pub fn stop_timer(&mut self, timer: P::Timer) -> bool {
         self.timers.remove(&timer).is_some()
     }
 
-    /// The records to write next, in order, when there are any and no earlier batch is on its way: as many as
-    /// [`MAX_BATCH_BYTES`] hold, and one at least.
+    /// Returns the next records to write, in order. The batch ends with the record that reaches [`MAX_BATCH_BYTES`]. Returns `None` if
+    /// there are no records, or if the previous batch is not yet durable.
     pub fn take_batch(&mut self, now: Time) -> Option<Vec<P::Record>> {
         if self.taken > self.durable || self.records.is_empty() {
             return None;
@@ -141,14 +140,14 @@ impl<P: Protocol> Host<P> {
         Some(std::mem::replace(&mut self.records, rest))
     }
 
-    /// The batch taken last is durable; the machine hears how long that took.
+    /// Marks the last batch as durable, and reports the duration of the write to the machine.
     pub fn batch_durable(&mut self, now: Time) {
         self.durable = if mutant!("later_batch_durable_too_soon") { self.persisted } else { self.taken };
         let more = self.durable < self.persisted;
         self.step(now, Input::Synced { took: now.since(self.taken_at), more });
     }
 
-    /// The next output that may leave, in the order the machine wanted.
+    /// Returns the next output that does not have to wait for the disk, in the order in which the machine produced the outputs.
     pub fn next_output(&mut self) -> Option<Output<P>> {
         if let Some(output) = self.at_once.pop_front() {
             return Some(output);
@@ -160,13 +159,13 @@ impl<P: Protocol> Host<P> {
         self.outputs.pop_front().map(|(_, output)| output)
     }
 
-    /// Whether everything persisted is durable: then what the machine believes rests on nothing that a crash can take.
+    /// Returns true if all persisted records are durable, so that a crash cannot lose anything that the machine's state depends on.
     pub const fn is_settled(&self) -> bool {
         self.durable == self.persisted
     }
 }
 
-/// A length drawn from the range, to the microsecond.
+/// Returns a random duration from `range`, with microsecond resolution.
 fn draw(rng: &mut ChaCha8Rng, range: &RangeInclusive<Duration>) -> Duration {
     let spread = range.end().saturating_sub(*range.start()).as_micros() as u64;
     *range.start() + Duration::from_micros(if spread == 0 { 0 } else { rng.next_u64() % (spread + 1) })
@@ -176,7 +175,7 @@ fn draw(rng: &mut ChaCha8Rng, range: &RangeInclusive<Duration>) -> Duration {
 mod tests {
     use super::*;
 
-    /// Persists and emits what it is told: `Command(n, true)` persists `n` before it emits it.
+    /// A test machine that sends and then emits the number in each command. For the command `(n, true)`, it persists `n` in between.
     struct Probe;
 
     impl Protocol for Probe {
@@ -217,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn an_effect_before_a_persist_leaves_at_once_and_one_after_it_waits() {
+    fn only_effects_after_persist_wait_for_disk() {
         let mut host = Host::new(Probe, 0);
         host.step(Time::ZERO, Input::Requested((1, true)));
         assert_eq!(outputs(&mut host), ["send 1"]);
@@ -227,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_a_second_batch_waits_for_the_second_batch() {
+    fn effects_after_second_persist_wait_for_second_batch() {
         let mut host = Host::new(Probe, 0);
         host.step(Time::ZERO, Input::Requested((1, true)));
         assert_eq!(host.take_batch(Time::ZERO), Some(vec![1]));
@@ -243,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn timers_fire_in_order_within_their_range_and_not_when_cancelled() {
+    fn timers_fire_in_order_and_in_range_unless_cancelled() {
         for seed in 0..100 {
             let mut host = Host::new(Probe, seed);
             host.step(Time::ZERO, Input::Started);

@@ -2,15 +2,15 @@
 //!
 //! The modules, in reading order:
 //!
-//! 1. [`protocol`]: the contract between a protocol machine and its drivers, with an example that runs;
-//! 2. [`node_id`], [`quorum`], [`deadlines`], [`wire`]: names, majorities, many deadlines on one timer, the parts of codecs;
-//! 3. [`host`]: the pure half of every driver: timers, and the barrier behind which effects wait for the disk;
-//! 4. [`raft`], [`bully`]: Raft, and the election of a leader by number, as pure state machines;
-//! 5. [`kv`]: a key-value store; [`raft_kv`]: Raft with that store as one machine; [`replica`]: one leader's writes on many nodes;
-//! 6. [`kademlia`]: a node of a DHT; [`dht`]: the names and values that people keep there;
-//! 7. [`founding`]: when a node with an empty disk may begin, so that a wiped node does not;
-//! 8. [`sim`]: the deterministic driver: virtual time, a faulty network, crashes that lose unsynced writes;
-//! 9. [`defaults`]: the default time-outs and limits, with their reasons.
+//! 1. [`protocol`]: the contract between a protocol machine and its drivers, with a runnable example;
+//! 2. [`node_id`], [`quorum`], [`deadlines`], [`wire`]: node names, majorities, many deadlines on one timer, and codec helpers;
+//! 3. [`host`]: the part of every driver that does no I/O: timers, and the barrier that delays effects until records are durable;
+//! 4. [`raft`], [`bully`]: Raft, and leader election by node number;
+//! 5. [`kv`]: a key-value store; [`raft_kv`]: Raft and that store as one machine; [`replica`]: leader-follower replication;
+//! 6. [`kademlia`]: a node of a DHT; [`dht`]: named and large values in that DHT;
+//! 7. [`founding`]: the check that keeps a wiped node from taking part in a cluster as if it were new;
+//! 8. [`sim`]: the deterministic driver, with virtual time, a faulty network, and crashes that lose unsynced writes;
+//! 9. [`defaults`]: the default timeouts and limits, with their reasons.
 
 pub mod bully;
 pub mod deadlines;

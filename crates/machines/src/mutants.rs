@@ -1,7 +1,7 @@
-//! Known bugs that can be put back, to prove that the tests find them: `scripts/mutants.sh` shows which test finds which bug.
+//! Known bugs that can be activated to prove that the tests find them. `scripts/mutants.sh` shows which test finds which bug.
 //!
-//! In the code, a bug is `mutant!("its_name")`. That is the constant `false` unless the crate is built with the feature `mutants`,
-//! which no release has. With the feature, the environment variable `NETBELT_MUTANT` names the bug that is put back.
+//! Each bug is guarded by `mutant!("its_name")`. The macro is the constant `false` unless the crate is built with the feature `mutants`,
+//! which no release uses. With the feature, the environment variable `NETBELT_MUTANT` selects the active bug.
 
 /// The names of all bugs.
 pub const NAMES: &[&str] = &[
@@ -43,9 +43,9 @@ pub const NAMES: &[&str] = &[
     "failed_condition_forgotten",
     "forgotten_name_runs_again",
     "snapshot_forgets_sessions",
-    // Between HTTP and the machine.
+    // The layer between HTTP and the machine.
     "refused_after_proposal",
-    // Who a node is.
+    // Node identity.
     "wiped_node_votes",
     "wiped_node_taken",
     // Bully.
@@ -93,14 +93,14 @@ pub const NAMES: &[&str] = &[
     "dht_counts_nodes_without_store",
     "dht_no_pace",
     "dht_full_store_evicts",
-    // Synchronised directories: what follows from the events.
+    // sync-peer: merging events into files.
     "merge_copy_of_copy",
     "merge_delete_beats_edit",
     "merge_forgets_copies_when_edited",
     "merge_loser_not_kept",
     "merge_winner_by_arrival",
     "plan_parent_after_child",
-    // The engine over its disk.
+    // sync-peer: the engine and its disk access.
     "sync_deletes_everything_unasked",
     "sync_error_taken_for_absence",
     "sync_hollow_file_published",
@@ -112,7 +112,7 @@ pub const NAMES: &[&str] = &[
     "sync_winner_by_local_clock",
 ];
 
-/// Returns true if the known bug of that name is put back. An unknown name is a compile-time error.
+/// Returns true if the named bug is active. An unknown name is a compile-time error.
 #[macro_export]
 macro_rules! mutant {
     ($name:literal) => {{
@@ -134,7 +134,7 @@ pub const fn is_known(name: &str) -> bool {
     false
 }
 
-/// `==`, which is not yet a `const fn`.
+/// Replaces `==` on slices, which is not yet allowed in a `const fn`.
 const fn are_equal(left: &[u8], right: &[u8]) -> bool {
     let mut at = 0;
     while at < left.len() && at < right.len() && left[at] == right[at] {
@@ -155,7 +155,7 @@ pub fn is_chosen(name: &str) -> bool {
     *CHOSEN == name
 }
 
-/// Returns false: this build has no bugs to put back.
+/// Always returns false, because this build lacks the feature `mutants`.
 #[cfg(not(feature = "mutants"))]
 #[must_use]
 pub const fn is_chosen(_name: &str) -> bool {

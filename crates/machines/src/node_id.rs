@@ -7,9 +7,9 @@ use std::str::FromStr;
 
 use thiserror::Error;
 
-/// Names a node: 1 to [`NodeId::MAX_LEN`] printable ASCII characters, none of them `=`, `,` or `/`.
+/// The name of a node: 1 to [`NodeId::MAX_LEN`] printable ASCII characters other than `=`, `,` and `/`.
 ///
-/// It is the name the operator gave (`n1`, a host name), kept inline so that it can be copied like a number.
+/// The operator chooses the name, such as `n1` or a host name. It is stored inline, so that the type is `Copy`.
 #[derive(Clone, Copy, Eq)]
 pub struct NodeId {
     len: u8,
@@ -17,21 +17,20 @@ pub struct NodeId {
 }
 
 impl NodeId {
-    /// The longest name, in bytes: that of a DNS label.
+    /// Maximum length in bytes, the same as for a DNS label.
     pub const MAX_LEN: usize = 63;
 
-    /// The name as text.
     pub fn as_str(&self) -> &str {
         std::str::from_utf8(&self.name[..usize::from(self.len)]).expect("a node id is ASCII")
     }
 
-    /// `n1`, `n2`, ...: the names that simulated nodes have.
+    /// Returns the id `n1`, `n2`, ... of a simulated node.
     pub fn numbered(number: usize) -> Self {
         format!("n{number}").parse().expect("n and a number is a node id")
     }
 }
 
-/// A name that cannot be a node id.
+/// Error for a string that is not a valid node id.
 #[derive(Debug, Error)]
 #[error(
     "'{0}' cannot name a node: use 1 to {max} printable ASCII characters without spaces, '=', ',' or '/'",
@@ -67,8 +66,8 @@ impl PartialOrd for NodeId {
 
 impl Ord for NodeId {
     fn cmp(&self, other: &Self) -> Ordering {
-        // The padding is zeros, which no name contains. The first eight bytes decide between most names, and to compare them
-        // costs one instruction, where to compare all bytes costs a function call.
+        // Names are padded with zero bytes, which no name contains. Most names differ in the first eight bytes. Comparing those takes one
+        // instruction, whereas comparing all bytes takes a function call.
         const HEAD: usize = size_of::<u64>();
         let head = |id: &Self| u64::from_be_bytes(*id.name.first_chunk().expect("a name has room for eight bytes"));
         let is_whole = self.name[HEAD - 1] == 0;
@@ -79,7 +78,7 @@ impl Ord for NodeId {
     }
 }
 
-/// Leaves out the padding, most of the bytes: a model checker hashes little else than names.
+/// Skips the padding, which is most of the bytes. This matters because the model checker mostly hashes node ids.
 impl Hash for NodeId {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.name[..usize::from(self.len)].hash(hasher);
@@ -103,7 +102,7 @@ mod tests {
     use super::NodeId;
 
     #[test]
-    fn node_ids_are_ordered_as_their_names() {
+    fn node_ids_sort_like_their_names() {
         let names = ["a", "n1", "n10", "n2", "node-001", "node-0010", "node-0011", "node-002", "o"];
         for (i, one) in names.iter().enumerate() {
             for (j, other) in names.iter().enumerate() {

@@ -1,11 +1,11 @@
-//! Majorities.
+//! Majority arithmetic.
 
-/// How many of `members` are a majority.
+/// Returns the size of the smallest majority of `members` nodes.
 pub const fn majority(members: usize) -> usize {
     members / 2 + 1
 }
 
-/// The largest value that a majority has reached, given the value each member has reached.
+/// Takes one value per member, and returns the largest value that a majority of the members has reached.
 pub fn reached_by_majority<T: Copy + Ord>(reached: impl IntoIterator<Item = T>) -> Option<T> {
     let mut reached: Vec<T> = reached.into_iter().collect();
     reached.sort_unstable();
@@ -18,12 +18,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_majority_is_more_than_half() {
+    fn majority_is_more_than_half() {
         assert_eq!([1, 2, 3, 4, 5, 6, 7].map(majority), [1, 2, 2, 3, 3, 4, 4]);
     }
 
     #[test]
-    fn reached_by_majority_is_the_largest_value_that_enough_members_have() {
+    fn reached_by_majority_returns_lower_median() {
         assert_eq!(reached_by_majority(Vec::<u64>::new()), None);
         assert_eq!(reached_by_majority([7]), Some(7));
         assert_eq!(reached_by_majority([9, 1]), Some(1));
