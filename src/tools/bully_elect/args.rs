@@ -1,4 +1,4 @@
-//! The command line of a node.
+//! Command-line options of a `bully-elect` node.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -11,7 +11,6 @@ use crate::bully::{Bully, Config, Id, InvalidId, Rule, UnknownRule};
 use crate::cli::{Common, Failure, args, origin};
 use crate::http::roster::Settings;
 
-/// The tool's name.
 pub(super) const NAME: &str = "bully-elect";
 
 /// Elect one leader among several nodes, and run a command on the leader only
@@ -119,7 +118,7 @@ fn rule(text: &str) -> Result<Rule, String> {
     text.parse().map_err(|error: UnknownRule| error.to_string())
 }
 
-/// `ID=HOST:PORT`; nothing between two commas.
+/// Parses `ID=HOST:PORT`. Returns `None` for an empty item of the comma-separated list.
 fn peer(text: &str) -> Result<Option<(Id, String)>, String> {
     let text = text.trim();
     if text.is_empty() {
@@ -140,7 +139,7 @@ impl Args {
         self.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("{}.bully", self.id)))
     }
 
-    /// The other nodes.
+    /// Returns the ID and address of each peer, without this node.
     pub(super) fn others(&self) -> impl Iterator<Item = (Id, &str)> {
         let others = self.peers.iter().flatten().filter(|(id, _)| *id != self.id);
         others.map(|(id, addr)| (*id, addr.as_str()))
@@ -158,7 +157,7 @@ impl Args {
         }
     }
 
-    /// What must be the same on every node.
+    /// Returns the settings that must be the same on every node.
     pub(super) fn settings(&self) -> Settings {
         let mut nodes: Vec<_> = self.others().map(|(id, _)| id).chain([self.id]).collect();
         nodes.sort_unstable();
@@ -176,13 +175,13 @@ impl Args {
         ])
     }
 
-    /// Every node by name, and where it is; of this one what it says itself.
+    /// Returns the address of every node by name. `own` is the address of this node.
     pub(super) fn members(&self, own: &str) -> BTreeMap<String, String> {
         let others = self.others().map(|(id, addr)| (id.to_string(), addr.to_owned()));
         others.chain([(self.id.to_string(), own.to_owned())]).collect()
     }
 
-    /// Refuses what cannot work before anything is touched.
+    /// Validates the options before the node opens any file or socket.
     pub(super) fn check(&self) -> Result<(), Failure> {
         let mut peers = BTreeMap::new();
         let from = origin::name("--peer", "PEER_IDS");

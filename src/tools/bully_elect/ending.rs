@@ -1,7 +1,8 @@
-//! How all of a command is ended: SIGTERM, a grace, SIGKILL, until nothing of it is left.
+//! Terminates all processes of a command: SIGTERM first, then SIGKILL after a grace period.
 //!
-//! A command is its process group and whoever has left that ([`family`]): those who have its mark, and all who descend from the
-//! guard, or the elector, which adopt orphans. The elector and the guard both can do it, and do it side by side.
+//! A command consists of its process group and the processes that have left the group ([`family`]). These processes are found by a mark in
+//! their environment, or as descendants of the guard or the elector, which both adopt orphans. The elector and the guard may terminate the
+//! same command concurrently.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -12,26 +13,26 @@ use tokio::time::Instant;
 use crate::defaults::{GROUP_PAUSE, GUARD_PATIENCE, MAX_LEADER_PAUSE};
 use crate::pool::family::{self, Process};
 
-/// What is to be ended.
+/// Identifies the processes of a command.
 #[derive(Clone, Debug)]
 pub(super) struct Family {
-    /// The mark in its environment.
+    /// Mark that the processes inherit in their environment.
     pub(super) mark: String,
-    /// Its group, once it is known. Its number is nobody else's as long as the command was not waited for.
+    /// Process group of the command, once known. The kernel does not reuse this ID until the command is reaped.
     pub(super) group: Option<Pid>,
-    /// Whoever descends from these is of it.
+    /// All descendants of these processes belong to the family.
     pub(super) roots: Vec<Pid>,
-    /// None of it: the guard.
+    /// The guard's process, which does not belong to the family.
     pub(super) but: Option<Pid>,
 }
 
-/// Whether this process has children already, as one that a shell has become may have.
+/// Returns true if this process already has children, for example because a shell started it with `exec`.
 pub(super) fn has_children() -> bool {
     family::processes(Instant::now()).is_none_or(|all| !family::descendants(&all, getpid()).is_empty())
 }
 
 impl Family {
-    /// Sends SIGTERM now and SIGKILL at `kill_at`, and returns once nothing of it is left.
+    /// Sends SIGTERM immediately and SIGKILL at `kill_at`. Returns when all processes have exited.
     pub(super) async fn end(&self, kill_at: Instant) {
         let mut told = HashSet::new();
         let mut seen = Vec::new();
@@ -39,13 +40,13 @@ impl Family {
         let mut pause = GROUP_PAUSE;
         let mut empty_looks = 0;
         self.signal_group(Signal::TERM);
-        self.signal_group(Signal::CONT); // who has been stopped could not hear it
+        self.signal_group(Signal::CONT); // a stopped process cannot handle SIGTERM
         loop {
             if !is_killed && Instant::now() >= kill_at {
                 is_killed = true;
                 pause = GROUP_PAUSE;
                 self.signal_group(Signal::KILL);
-                // A look takes a while on a busy machine: those who were seen before are not let wait for it.
+                // A scan is slow on a busy machine, so kill the processes from the previous scan first.
                 self.tell(&seen, true, &mut told);
             }
             if !is_said && Instant::now() >= kill_at + GUARD_PATIENCE {
@@ -54,7 +55,7 @@ impl Family {
                     "a process of the command still runs after SIGKILL, perhaps because it belongs to another user: waiting"
                 );
             }
-            // Who was started while the first look went on is seen by the second.
+            // Require two empty scans in a row, because a scan can miss a process that starts while the scan runs.
             let looked = self.look();
             let is_empty = looked.as_ref().map_or_else(|| !self.has_group(), Vec::is_empty);
             seen = looked.unwrap_or_default();
@@ -71,7 +72,7 @@ impl Family {
         }
     }
 
-    /// All that are alive; `None` without `/proc`: then the group is all that is known.
+    /// Returns the live processes of the family, or `None` if `/proc` is not available.
     fn look(&self) -> Option<Vec<Process>> {
         let processes = family::processes(Instant::now())?;
         let descendants: HashSet<_> =
@@ -83,7 +84,8 @@ impl Family {
         Some(processes.iter().filter(is_ours).cloned().collect())
     }
 
-    /// Tells these to end: those in the group hear what the group hears, and the others once what is not the last word.
+    /// Sends SIGKILL to all processes in `seen` if `is_killed` is true. Otherwise sends SIGTERM once to each process outside the process
+    /// group, because the group has received SIGTERM already.
     fn tell(&self, seen: &[Process], is_killed: bool, told: &mut HashSet<Pid>) {
         for process in seen {
             if is_killed {

@@ -1,15 +1,14 @@
-//! The guard: a process between the elector and its command, which ends the command when the elector cannot.
+//! The guard: a process between the elector and its command. The guard terminates the command if the elector cannot.
 //!
 //! ```text
 //! bully-elect ── socket ──▶ bully-elect guard ── starts ──▶ bully-elect launch, which becomes CMD: a process group of its own
 //! ```
 //!
-//! The elector says again and again until when its node leads. When that time is over, or the elector's end of the socket is
-//! closed, the guard ends the command and all that it has started. It adopts what the command leaves to the system's first
-//! process, so that nothing gets away. When the guard itself is killed, the command gets SIGTERM from the system, and the
-//! elector, which adopts what is left, ends that.
+//! The elector repeatedly sends the end time of its lease. If the lease expires or the elector closes the socket, the guard terminates the
+//! command and all its descendants. The guard adopts orphans, so that no descendant escapes. If the guard itself is killed, the kernel
+//! sends SIGTERM to the command, and the elector adopts and terminates the remaining processes.
 //!
-//! The guard has a process group of its own: Ctrl-C and Ctrl-Z in a terminal are the elector's to hear.
+//! The guard has its own process group, so that Ctrl-C and Ctrl-Z in a terminal reach only the elector.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -42,9 +41,9 @@ use crate::cli::{Failure, Kind, args};
 use crate::defaults::{GROUP_PAUSE, GUARD_PATIENCE, MAX_GUARD_LINE};
 use crate::pool::family;
 
-/// The name of the guard's subcommand, which is no user's.
+/// Name of the hidden subcommand that runs the guard.
 pub(super) const GUARD: &str = "guard";
-/// The name of the launcher's.
+/// Name of the hidden subcommand that runs the launcher.
 pub(super) const LAUNCH: &str = "launch";
 
 /// Run a command, and end it when its node stops being the leader.
@@ -72,20 +71,20 @@ pub(super) struct LaunchOptions {
     command: Vec<OsString>,
 }
 
-/// A command line for this very program, whatever has become of its file since it was started.
+/// Returns a command that runs subcommand `name` of this executable, even if its file has been replaced or deleted.
 pub(super) fn this_program(name: &str) -> Command {
     let mut command = Command::new("/proc/self/exe");
     command.arg0(NAME).arg(name);
     command
 }
 
-/// Guards a command until it is over, and the elector has hung up.
+/// Runs the guard until the command has exited and the elector has disconnected.
 pub(super) async fn run(options: GuardOptions) -> Result<(), Failure> {
     let local = |what: &str, error: &dyn std::fmt::Display| Failure::local(format!("the guard cannot {what}: {error}"));
     set_child_subreaper(Some(getpid())).map_err(|error| local("adopt orphaned processes", &error))?;
-    // Whoever wants to end it ends the elector; if all of a service are told to end, the elector is, too.
+    // Ignore stop signals, because the elector controls the shutdown. A signal to the whole service also reaches the elector.
     for kind in [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()] {
-        drop(signal(kind).map_err(|error| local("handle signals", &error))?); // and the handler stays
+        drop(signal(kind).map_err(|error| local("handle signals", &error))?); // the handler stays installed
     }
     let children = signal(SignalKind::child()).map_err(|error| local("handle signals", &error))?;
     let (read, write) = elector().map_err(|error| local("connect to its node", &error))?.into_split();
@@ -97,11 +96,11 @@ pub(super) async fn run(options: GuardOptions) -> Result<(), Failure> {
         until: Moment::now(),
         family: Family { mark: options.mark.clone(), group: None, roots: vec![getpid()], but: None },
     };
-    // It may have taken a while to get here: what counts is what the elector said last.
+    // The first lease may have expired while the guard was starting, so read messages until a lease is still valid.
     while guard.until <= Moment::now() {
         match tokio::time::timeout(GUARD_PATIENCE, guard.next()).await {
             Ok(Some(Until(until))) => guard.until = until,
-            Ok(None) => return Ok(()), // nothing has begun
+            Ok(None) => return Ok(()), // the command has not been started
             Err(_) => {
                 guard.say(Said::Ending).await;
                 return Ok(());
@@ -120,14 +119,15 @@ pub(super) async fn run(options: GuardOptions) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The socket on stdin.
+/// Returns the socket to the elector, which is the guard's stdin.
 fn elector() -> io::Result<UnixStream> {
     let stream = net::UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     stream.set_nonblocking(true)?;
     UnixStream::from_std(stream)
 }
 
-/// Starts the launcher, which says over the pipe why it has not become the command; when it has, the pipe is closed.
+/// Starts the launcher and returns it with a pipe. The launcher writes an error number to the pipe if `exec` fails. A successful `exec`
+/// closes the pipe.
 fn start(options: &GuardOptions) -> io::Result<(Child, Receiver)> {
     let (launcher, its_end) = io::pipe()?;
     let launcher = Receiver::from_owned_fd(launcher.into())?;
@@ -139,9 +139,9 @@ fn start(options: &GuardOptions) -> io::Result<(Child, Receiver)> {
 
 struct Guard {
     lines: BufReader<OwnedReadHalf>,
-    /// What has come of the next line.
+    /// Bytes of the next line that have arrived so far.
     line: Vec<u8>,
-    /// `None` once it has hung up.
+    /// Socket to the elector, or `None` after the elector has disconnected.
     elector: Option<OwnedWriteHalf>,
     kill_after: Duration,
     until: Moment,
@@ -149,8 +149,7 @@ struct Guard {
 }
 
 impl Guard {
-    /// What the elector says next; `None` when it has hung up, or says what is no word of an elector's. Cancelling it loses
-    /// nothing.
+    /// Reads the elector's next message. Returns `None` after a disconnect or an invalid line. Cancel safe.
     async fn next(&mut self) -> Option<Until> {
         let limit = MAX_GUARD_LINE as usize;
         while !self.line.ends_with(b"\n") {
@@ -163,7 +162,7 @@ impl Guard {
         std::str::from_utf8(&line).ok()?.trim_end().parse().ok()
     }
 
-    /// Says something, if the elector takes it: who is dead, or was stopped long ago, is not waited for.
+    /// Sends a message to the elector. The write has a short timeout, because the elector may be dead or suspended.
     async fn say(&mut self, said: Said) {
         let Some(elector) = &mut self.elector else { return };
         let line = said.line();
@@ -173,7 +172,8 @@ impl Guard {
         }
     }
 
-    /// Waits until the command is over, and the elector has hung up; ends the command when it must not go on.
+    /// Supervises the command until it has exited and the elector has disconnected. Terminates the command when the lease expires or the
+    /// elector disconnects.
     async fn watch(&mut self, child: &Child, launcher: Receiver, mut children: tokio::signal::unix::Signal) {
         let command = Pid::from_child(child);
         self.family.group = Some(command);
@@ -192,7 +192,7 @@ impl Guard {
                 biased;
                 failure = &mut launched, if !is_launched => {
                     is_launched = true;
-                    has_exited = failure.is_some(); // nothing that anybody wants to hear of
+                    has_exited = failure.is_some(); // after a failed exec, do not report the launcher's exit
                     self.say(failure.map_or(Said::Started(command.as_raw_pid()), Said::Failed)).await;
                     continue;
                 }
@@ -203,7 +203,7 @@ impl Guard {
                 until = self.next() => match until {
                     Some(Until(until)) => {
                         if self.until > Moment::now() {
-                            self.until = until; // what is over does not begin again
+                            self.until = until; // an expired lease is never renewed
                         }
                         self.say(Said::Heard(until)).await;
                         continue;
@@ -225,14 +225,14 @@ impl Guard {
     }
 }
 
-/// Why the launcher did not become the command, by the number of the system's error.
+/// Returns the OS error number if the launcher's `exec` failed.
 async fn failure_in(mut launcher: Receiver) -> Option<i32> {
     let mut error = [0; size_of::<i32>()];
     launcher.read_exact(&mut error).await.ok().map(|_| i32::from_ne_bytes(error))
 }
 
-/// How the command has ended, if it has. It stays a zombie, so that the number of its group is nobody else's; all others that
-/// have ended are forgotten.
+/// Reaps exited children except the command, and returns the command's exit status if it has exited. The command stays a zombie, so that
+/// the kernel does not reuse the ID of its process group.
 fn reap_all_but(command: Pid) -> Option<Ended> {
     let command = unistd::Pid::from_raw(command.as_raw_pid());
     let look = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
@@ -257,30 +257,30 @@ async fn at(time: Option<Instant>) {
     }
 }
 
-/// Becomes the command, which the system ends with the guard.
+/// Replaces this process with the command, which receives SIGTERM when the guard dies. Returns only on failure.
 pub(super) fn launch(options: &LaunchOptions) -> Failure {
     let (program, arguments) = options.command.split_first().expect("there is a command");
     if let Err(error) = set_parent_process_death_signal(Some(Signal::TERM)) {
         return Failure::local(format!("cannot set the signal that ends the command with its guard: {error}"));
     }
     if getppid().map(Pid::as_raw_pid) != Some(options.parent) {
-        return Failure::new(Kind::Interrupted { signal: 15 }, ""); // the guard is gone already
+        return Failure::new(Kind::Interrupted { signal: 15 }, ""); // the guard has already exited
     }
-    // The copy is closed when this becomes the command.
+    // Stdin is the pipe to the guard. A successful `exec` closes this copy of the pipe.
     let copied = io::stdin().as_fd().try_clone_to_owned();
     let error = Command::new(program).args(arguments).stdin(Stdio::null()).exec();
     let number = error.raw_os_error().unwrap_or(Errno::IO.raw_os_error());
     let told = copied.and_then(|guard| File::from(guard).write_all(&number.to_ne_bytes()));
     match told {
-        Ok(()) => Failure::new(Kind::Command { code: 126 }, ""), // the elector says why
+        Ok(()) => Failure::new(Kind::Command { code: 126 }, ""), // the elector logs the error
         Err(_) => cannot_run(program, &error),
     }
 }
 
-/// Finds out whether there is such a program, as the system will when it is to run: in `PATH`, unless it is a path.
+/// Checks that `program` exists and is executable. Like `exec`, searches `PATH` unless the name contains a slash.
 ///
 /// # Errors
-/// Why there is none, with the exit code of a shell.
+/// Fails with the exit code that a shell would use if the program cannot be run.
 pub(super) fn check_program(program: &OsStr) -> Result<(), Failure> {
     let found = |path: &Path| {
         let is_file = std::fs::metadata(path)?.is_file();
@@ -303,10 +303,10 @@ fn cannot_run(program: &OsStr, error: &io::Error) -> Failure {
     Failure::new(Kind::Command { code }, why)
 }
 
-/// Why a command does not run, with the exit code that a shell gives.
+/// Returns the shell's exit code and an error message for a program that cannot be run.
 pub(super) fn why_it_does_not_run(program: &OsStr, error: &io::Error) -> (u8, String) {
     let (code, why) = match error.kind() {
-        // The system says the same of a script whose interpreter it does not find.
+        // The kernel also returns `NotFound` for a script whose interpreter is missing.
         io::ErrorKind::NotFound if Path::new(program).exists() => (
             126,
             "the file exists, but the interpreter in its #! line does not (or, for a binary, its loader)".to_owned(),

@@ -1,4 +1,4 @@
-//! The ways to call `bully-elect`: as a node, with plain options, and by the name of a command.
+//! Parses the command line of `bully-elect`, and runs a node or a subcommand.
 
 use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches, Parser};
 
@@ -8,7 +8,7 @@ use super::status::{StatusOptions, WaitOptions};
 use super::{serve, status};
 use crate::cli::{Common, Failure, Output, Tool};
 
-/// What `bully-elect` is to do.
+/// The parsed command line of `bully-elect`.
 #[derive(Debug)]
 pub struct Invocation {
     what: What,
@@ -17,15 +17,15 @@ pub struct Invocation {
 
 #[derive(Debug)]
 enum What {
-    /// Be a node.
+    /// Run a node.
     Serve(Box<Args>),
-    /// Ask some how they are.
+    /// Print the status of the given nodes.
     Status(StatusOptions),
     /// Wait for a leader.
     Wait(WaitOptions),
-    /// Guard a command, for a node.
+    /// Run the guard of a node's command.
     Guard(GuardOptions),
-    /// Become that command, for its guard.
+    /// Execute the command as a child of the guard.
     Launch(LaunchOptions),
 }
 
@@ -74,7 +74,7 @@ impl FromArgMatches for Invocation {
 impl Tool for Invocation {
     const NAME: &'static str = NAME;
 
-    /// CMD would inherit them.
+    /// Do not raise the limit on open files, because CMD would inherit the raised limit.
     const TAKES_ALL_FILES: bool = false;
 
     fn common(&self) -> &Common {

@@ -1,4 +1,4 @@
-//! The elector's end of a command that runs: its guard, and what is known of both.
+//! The elector's handle to a running command and its guard process.
 
 use std::ffi::OsString;
 use std::future;
@@ -23,58 +23,57 @@ use super::report::Ended;
 use super::words::{Moment, Said, Until};
 use crate::defaults::{GUARD_PATIENCE, GUARD_START, MAX_GUARD_LINE};
 
-/// What to run, and what it is told.
+/// The command to run, and how to supervise it.
 #[derive(Clone, Debug)]
 pub(super) struct Order {
     pub(super) command: Vec<OsString>,
     pub(super) id: u64,
-    /// From SIGTERM to SIGKILL.
+    /// Time between SIGTERM and SIGKILL.
     pub(super) kill_after: Duration,
-    /// How long the guard may take to hear what it is told.
+    /// Time within which the guard must acknowledge a lease.
     pub(super) patience: Duration,
-    /// Whether what it prints goes to stderr, since stdout has events.
+    /// True if the command's stdout is redirected to stderr, because stdout is reserved for events.
     pub(super) prints_on_stderr: bool,
-    /// Whether all children of this process, beside the guard, are what a guard has left behind.
+    /// True if the elector adopts orphans and had no children before. All its children except the guard then belong to the command.
     pub(super) adopts: bool,
 }
 
-/// A command that runs under its guard.
 pub(super) struct Running {
     order: Order,
     guard: Child,
-    /// Tells when the guard has ended.
+    /// Becomes readable when the guard exits.
     gone: AsyncFd<OwnedFd>,
     lines: BufReader<OwnedReadHalf>,
     line: Vec<u8>,
     write: OwnedWriteHalf,
     family: Family,
-    /// The latest that the guard was told.
+    /// The latest lease end that was sent to the guard.
     until: Moment,
-    /// The earliest that it has not heard, and when it was told that.
+    /// The oldest lease end that the guard has not acknowledged, and the time when it was sent.
     unheard: Option<(Moment, Instant)>,
     ended: Option<Ended>,
 }
 
-/// What becomes of a command.
+/// A change in the state of the command or its guard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum News {
-    /// It runs, as that process.
+    /// The command has started with this process ID.
     Started(i32),
-    /// It has ended by itself.
+    /// The command has exited by itself.
     Exited(Ended),
-    /// The guard ends it, since it did not hear in time that this node leads.
+    /// The guard is terminating the command, because the lease was not renewed in time.
     GuardEnds,
-    /// It does not run, for this reason of the system.
+    /// The command could not be executed. Contains the OS error number.
     Failed(i32),
-    /// The guard is dead, or stopped, or can start no process.
+    /// The guard has died, does not respond, or cannot start a process.
     GuardFails,
 }
 
 impl Running {
-    /// Starts the guard, which starts the command if this node leads until then.
+    /// Starts the guard. The guard starts the command if the lease, which ends at `until`, is still valid.
     ///
     /// # Errors
-    /// When the system starts no process.
+    /// Fails if the guard process cannot be started.
     pub(super) fn start(order: &Order, term: u64, mark: String, until: Moment) -> io::Result<Self> {
         let (mut ours, theirs) = net::UnixStream::pair()?;
         ours.write_all(Until(until).line().as_bytes())?;
@@ -90,14 +89,14 @@ impl Running {
             command.stdout(Stdio::from(io::stderr().as_fd().try_clone_to_owned()?));
         }
         let mut guard = command.spawn()?;
-        drop(command); // and with it the guard's end of the socket
+        drop(command); // closes this process's copy of the guard's socket
         let pid = Pid::from_child(&guard);
         let watched = pidfd_open(pid, PidfdFlags::empty()).map_err(io::Error::from).and_then(|pidfd| {
             #[expect(deprecated, reason = "sound for a descriptor that is owned; its successor is unsafe for all")]
             AsyncFd::with_interest(pidfd, Interest::READABLE)
         });
         let gone = watched.inspect_err(|_| {
-            let _ = guard.kill().and_then(|()| guard.wait()); // it has not started anything
+            let _ = guard.kill().and_then(|()| guard.wait()); // the guard has not started the command yet
         })?;
         let roots = if order.adopts { vec![pid, getpid()] } else { vec![pid] };
         let family = Family { mark, group: None, roots, but: Some(pid) };
@@ -107,7 +106,7 @@ impl Running {
         Ok(Self { order, guard, gone, lines, line, write, family, until, unheard, ended: None })
     }
 
-    /// This node leads until then.
+    /// Sends the new lease end to the guard, if it has changed.
     pub(super) fn leads_until(&mut self, until: Moment) {
         if until != self.until {
             self.tell_now(until);
@@ -117,7 +116,8 @@ impl Running {
     fn tell_now(&mut self, until: Moment) {
         self.until = until;
         self.unheard.get_or_insert((until, Instant::now()));
-        // What does not go now is told with the next, and a guard that never hears is noticed.
+        // A failed write is not retried, because the next renewal replaces it. The acknowledgement timeout detects a guard that never
+        // reads.
         let line = Until(until).line();
         match self.write.try_write(line.as_bytes()) {
             Ok(all) if all == line.len() => {}
@@ -125,10 +125,10 @@ impl Running {
         }
     }
 
-    /// What happens next to it. Cancelling it loses nothing.
+    /// Waits for the next event of the command. Cancel safe.
     pub(super) async fn next(&mut self) -> News {
         loop {
-            // To start takes a moment longer, in which nothing runs yet that could go on too long.
+            // Allow more time while the guard starts. This is safe, because no command is running yet that could outlive the lease.
             let patience =
                 self.order.patience.max(if self.family.group.is_none() { GUARD_START } else { Duration::ZERO });
             let silent_at = self.unheard.map(|(_, told)| told + patience);
@@ -167,7 +167,7 @@ impl Running {
     }
 
     fn has_heard(&mut self, moment: Moment) {
-        // It hears in order: what was told later is heard later.
+        // The guard acknowledges leases in the order in which they were sent.
         self.unheard = match self.unheard {
             Some((first, _)) if first == moment && self.until != moment => Some((self.until, Instant::now())),
             Some((first, told)) if first != moment && self.until != moment => Some((first, told)),
@@ -175,13 +175,13 @@ impl Running {
         };
     }
 
-    /// Ends the command and all that it has started, and then the guard. How the command ended, if somebody saw it.
+    /// Terminates the command, its descendants and then the guard. Returns the command's exit status, if the guard reported it.
     pub(super) async fn end(mut self) -> Option<Ended> {
         let kill_at = Moment::min(self.until, Moment::now()) + self.order.kill_after;
         let kill_at = kill_at.instant().unwrap_or_else(Instant::now);
         self.family.end(kill_at).await;
         let patience = Instant::now() + GUARD_PATIENCE;
-        // It tells how the command ended, and ends when it is hung up on.
+        // Wait for the guard to report the exit status. The guard exits when the socket is closed afterwards.
         while self.ended.is_none() {
             let said = tokio::time::timeout_at(patience, next_line(&mut self.lines, &mut self.line)).await;
             match said {
@@ -192,16 +192,16 @@ impl Running {
         }
         drop((self.write, self.lines));
         if tokio::time::timeout_at(patience, self.gone.readable()).await.is_err() {
-            let _ = pidfd_send_signal(self.gone.get_ref(), Signal::KILL); // it may have ended just now
+            let _ = pidfd_send_signal(self.gone.get_ref(), Signal::KILL); // fails if the guard has just exited
             drop(self.gone.readable().await);
         }
-        let _ = self.guard.wait(); // it has ended
+        let _ = self.guard.wait(); // does not block, because the guard has exited
         reap_orphans();
         self.ended
     }
 }
 
-/// The next word; `None` when there will be none, or it is none.
+/// Reads the guard's next message. Returns `None` after a disconnect or an invalid line.
 async fn next_line(lines: &mut BufReader<OwnedReadHalf>, line: &mut Vec<u8>) -> Option<Said> {
     while !line.ends_with(b"\n") {
         match lines.read_until(b'\n', line).await {
@@ -213,8 +213,7 @@ async fn next_line(lines: &mut BufReader<OwnedReadHalf>, line: &mut Vec<u8>) -> 
     std::str::from_utf8(&line).ok()?.trim_end().parse().ok()
 }
 
-/// Forgets those that have ended among the ones that this process has adopted: with a guard that is gone it has no children of
-/// its own.
+/// Reaps adopted orphans that have exited. Reaping any child is safe here, because the guard has already been reaped.
 fn reap_orphans() {
     while let Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {}
 }

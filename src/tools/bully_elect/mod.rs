@@ -1,4 +1,4 @@
-//! `bully-elect`: one node of an election by number, and a command that runs on the leader alone.
+//! `bully-elect`: a node that elects a leader by ID (bully algorithm), and runs a command only on the leader.
 
 mod args;
 mod ending;

@@ -1,4 +1,4 @@
-//! What a node tells of its election and its command: lines for people, or JSON.
+//! Prints the events of the election and of the command, as text or as JSON.
 
 use std::io;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::cli::Output;
 use crate::cli::events::Events;
 use crate::defaults::DRAIN;
 
-/// Prints events. Never waits for whoever reads them. Cheap to clone.
+/// Prints events without blocking on a slow reader. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct Reporter {
     events: Events,
@@ -20,38 +20,38 @@ pub(super) struct Reporter {
     rule: Rule,
 }
 
-/// How a command ended.
+/// Exit status of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ended {
-    /// With that exit code.
+    /// The command exited with this code.
     Code(i32),
-    /// By that signal.
+    /// The command was killed by this signal.
     Signal(i32),
 }
 
-/// Who ended a command.
+/// The process that caused a command to exit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum By {
-    /// It did.
+    /// The command exited by itself.
     Itself,
-    /// This node, which leads no longer, or stops.
+    /// The elector terminated the command, for example because the node lost its leadership or is shutting down.
     Elector,
-    /// Its guard, which had not heard in time that this node leads.
+    /// The guard terminated the command, because the lease was not renewed in time.
     Guard,
 }
 
 impl Reporter {
-    /// For node `id`.
+    /// Starts the thread that prints the events of node `id`.
     ///
     /// # Errors
-    /// When there is no thread.
+    /// Fails if the thread cannot be started.
     pub(super) fn start(output: &Output, id: Id, rule: Rule) -> io::Result<Self> {
-        // A server does not stop because nobody listens.
+        // Use a separate token, so that a closed stdout does not stop the server.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
         Ok(Self { events, json: output.is_json(), id, rule })
     }
 
-    /// Of the election.
+    /// Prints an election event.
     pub(super) fn event(&self, event: &Event) {
         let (id, rule) = (self.id, self.rule);
         match *event {
@@ -80,13 +80,12 @@ impl Reporter {
         }
     }
 
-    /// The command runs.
     pub(super) fn command_started(&self, term: u64, pid: i32) {
         let json = json!({ "event": "command_started", "term": term, "pid": pid });
         self.put(&json, || format!("command started, term {term}, process {pid}"));
     }
 
-    /// The command is over, and everything that it had started.
+    /// Reports that the command and all its descendants have exited.
     pub(super) fn command_ended(&self, term: u64, ended: Option<Ended>, by: By) {
         let who = match by {
             By::Itself => "itself",
@@ -113,7 +112,7 @@ impl Reporter {
         });
     }
 
-    /// Waits until all is printed, a while at most.
+    /// Waits up to one second until all events are printed.
     pub(super) async fn finish(&self) {
         let is_written = self.events.written_within(Duration::min(DRAIN, Duration::from_secs(1))).await;
         if !is_written {

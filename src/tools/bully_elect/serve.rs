@@ -1,4 +1,4 @@
-//! A node: from its arguments to its end.
+//! Starts, runs and shuts down a `bully-elect` node.
 
 use std::collections::BTreeMap;
 use std::future;
@@ -33,12 +33,12 @@ use crate::net::writer::{self, DiskMetrics, RecordKind, Writer};
 use crate::tools::entropy;
 use crate::tools::node::{Listen, begin, data_dir_failure, disk_failure, look_out, names, open_data_dir, replay};
 
-/// Runs a node until a signal, or until its command ends.
+/// Runs a node until it receives a stop signal or its command exits.
 pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let stop = signals::stop_token()?;
     args.check()?;
     if let Some(program) = args.command.first() {
-        check_program(program)?; // who cannot run it must not be elected to do so
+        check_program(program)?; // a node that cannot run the command must not be elected
     }
     ready::forget(args.ready_file.as_deref());
     let listener = bind(&args).await?;
@@ -46,7 +46,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         .local_addr()
         .map_err(|error| Failure::local(format!("cannot read the address of the listening socket: {error}")))?;
     let has_command = !args.command.is_empty();
-    // What CMD prints is what stdout is for; whoever wants events asks for them.
+    // Stdout is reserved for the command, so events go to stderr. With --json, events go to stdout instead.
     let output = if has_command { &output.beside(args.common.quiet) } else { output };
     let reporter = Reporter::start(output, args.id, args.rule)
         .map_err(|error| Failure::local(format!("cannot start the thread that prints events: {error}")))?;
@@ -72,7 +72,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
                 known.has_seen_term(term.0);
             }
             reporter.event(&event);
-            let _ = events.send(event); // whoever listened has stopped
+            let _ = events.send(event); // fails only if the supervisor has stopped
         }
     };
     let transport = Trouble::new(links, args.delay, args.loss, entropy()?);
@@ -105,10 +105,10 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
                     begin(&known).await;
                 }
                 roster.start();
-                let _ = handle.start().await; // it has stopped already
+                let _ = handle.start().await; // fails only if the driver has stopped
                 Ok(())
             };
-            // Two that start at once may find out only later that there are two: one leader is one too many.
+            // Two nodes with the same ID that start together may be detected only later. Keep checking, so that they do not both lead.
             let why = tokio::select! {
                 biased;
                 why = roster.until_duplicate() => why,
@@ -120,7 +120,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
                 } => why,
             };
             ready::forget(ready_file.as_deref());
-            let _ = refused.send(why); // whoever waits for it is below
+            let _ = refused.send(why); // read at the end of this function
             stop.cancel();
         }
     };
@@ -135,7 +135,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         async move {
             let code = supervisor.run().await;
             ending.cancel();
-            let _ = ended.send(code); // whoever waits for it is below
+            let _ = ended.send(code); // read at the end of this function
         }
     };
     let supervised = tokio::spawn(supervised);
@@ -149,7 +149,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let halt_stop = stop.clone();
     let mut halted = None;
     let halt = |error: &disk::Error| {
-        tracing::error!("{error}. This node exits"); // another one takes over
+        tracing::error!("{error}. This node exits"); // another node takes over
         halted = Some(error.to_string());
         halt_stop.cancel();
     };
@@ -186,7 +186,7 @@ async fn bind(args: &Args) -> Result<TcpListener, Failure> {
     listen.bind(may_be_exposed, tcp::bind).await
 }
 
-/// What a node has that keeps its promises.
+/// Durable state of a node that runs with `--quorum`.
 struct Disk {
     known: KnownPeers,
     writer: Writer<Promise>,
@@ -195,7 +195,7 @@ struct Disk {
 }
 
 impl Args {
-    /// The machine; with a quorum as its data directory has it.
+    /// Creates the machine. With `--quorum`, restores its state from the data directory.
     fn recover(&self, addr: SocketAddr) -> Result<(Bully, Option<Disk>), Failure> {
         let usage = |error: crate::bully::ConfigError| Failure::usage(error.to_string());
         if !self.quorum {
@@ -216,7 +216,7 @@ impl Args {
         let mut log = Log::open(&path, Options::new(entropy()?)).map_err(|error| disk_failure(&error))?;
         let mut promises = Vec::new();
         replay(&path, log.by_ref(), |promise: Promise| {
-            promises = vec![promise]; // the latest is the highest
+            promises = vec![promise]; // the latest record has the highest term
             Ok(())
         })?;
         let (mut log, _) = log.finish().map_err(|error| disk_failure(&error))?;
@@ -224,11 +224,11 @@ impl Args {
             .and_then(|starts| KnownPeers::open(dir.path(), &id, dir.incarnation(), starts))
             .map_err(local)?
             .of(Membership::Fixed);
-        // What --first-term has left there was promised to nobody, by a node that waits for its peers.
+        // A founding node that still waits for its peers can have a record from --first-term. That record is not a real vote.
         let has_begun = known.has_waited() || (!promises.is_empty() && !dir.is_founding());
         let newest = promises.first().map_or(Term(0), |promise| promise.term);
         self.check_members(&mut dir, &members, has_begun, newest)?;
-        // As if it had promised that term to itself: it leads none but a later one, after a restart, too.
+        // Store --first-term as a vote for this node itself. The node then leads only higher terms, even after a restart.
         if Term(self.first_term) > newest {
             let first = Promise { term: Term(self.first_term), to: self.id };
             writer::write_now(&mut log, &first).map_err(|error| disk_failure(&error))?;
@@ -245,7 +245,7 @@ impl Args {
         }
         let metrics = DiskMetrics::default();
         known.watch(metrics.clone());
-        // One promise replaces all before it.
+        // Each record replaces all earlier records.
         let kind = RecordKind { entries: |_| 1, begins: |_| true, completes: |_| true };
         let writer = Writer::start(log, metrics.clone(), kind)
             .map_err(|error| Failure::local(format!("cannot start the disk thread: {error}")))?;
@@ -254,7 +254,7 @@ impl Args {
         Ok((machine, Some(Disk { known, writer, metrics, _dir: dir })))
     }
 
-    /// A majority is one of the same nodes for ever: another one might share no node with it.
+    /// Rejects a change of the members once the node has begun, because the old and the new majority might not overlap.
     fn check_members(
         &self,
         dir: &mut DataDir,

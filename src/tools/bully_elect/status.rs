@@ -90,7 +90,7 @@ pub(super) async fn status(options: &StatusOptions, output: &Output) -> Result<(
     TABLE.print(&options.nodes, output).await
 }
 
-/// Waits for a leader, or for that one.
+/// Waits until the node reports a leader. With `--leader`, waits for that specific leader.
 pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), Failure> {
     interruptible(async {
         let deadline = Instant::now() + options.timeout;
@@ -111,7 +111,7 @@ pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), F
                         last = format!("it has no leader: {}", status["health"].as_str().unwrap_or("unknown reason"));
                     }
                 },
-                // The last attempt may have been too short. Then an earlier answer says more.
+                // An attempt just before the deadline may fail only because its timeout was short. Keep the earlier result then.
                 Err(why) if patience == STATUS_PATIENCE || patience >= WAIT_PAUSE && !has_answered => last = why,
                 Err(_) => {}
             }

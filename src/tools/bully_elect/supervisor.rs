@@ -1,7 +1,7 @@
-//! What follows from leading, and from leading no longer: the command starts and ends, and the machine hears of it.
+//! Starts the command when this node becomes the leader, terminates it when the leadership ends, and notifies the machine.
 //!
-//! In the classic mode nobody waits for the last leader's command to end. So there a new leader gives it the time for that before
-//! it starts its own: the grace, and the margin that all clocks get.
+//! Without `--quorum`, the election does not wait for the previous leader's command to exit. A new leader therefore delays its own command
+//! by the grace period plus the margin for clock drift.
 
 use std::io;
 use std::time::Duration;
@@ -23,14 +23,14 @@ use crate::http::bully::CommandState;
 use crate::net::driver::{Handle, Stopped};
 use crate::tools::entropy;
 
-/// Runs the command while this node leads.
+/// Runs the command while this node is the leader.
 pub(super) struct Supervisor {
     id: Id,
     order: Option<Order>,
     restart: bool,
-    /// How long a new leader waits for the command of the last one.
+    /// Time that a new leader waits for the previous leader's command to exit.
     pause: Duration,
-    /// How long one that stops waits for another to take over.
+    /// Time that a stopping leader waits for another node to take over.
     patience: Duration,
     handle: Handle<Bully>,
     told: mpsc::UnboundedReceiver<Event>,
@@ -40,35 +40,35 @@ pub(super) struct Supervisor {
     stop: CancellationToken,
 }
 
-/// Which term this node leads, and until when if it hears no more; as the machine was after its latest step.
+/// The term and the lease end of this node after the machine's latest step. `None` if the node is not the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Lease(Option<(Term, Moment)>);
 
-/// Why a command is to end, or was not started.
+/// The reason why a command ended or was not started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Why {
-    /// The node leads no longer.
+    /// The node has lost its leadership.
     SteppedDown,
-    /// It leads another term: the command needs the new token.
+    /// The node is the leader of a new term, so the command must restart with the new fencing token.
     NewTerm(Term),
-    /// The command has ended.
+    /// The command has exited by itself.
     Exited(Ended),
-    /// It does not run, for this reason of the system.
+    /// The command could not be executed. Contains the OS error number.
     Failed(i32),
-    /// The guard has ended it, or has failed.
+    /// The guard has terminated the command, or the guard has failed.
     Guard(By),
-    /// The node stops.
+    /// The node is shutting down.
     Stopped,
 }
 
-/// When the command starts, and the pause after its next exit.
+/// Restart backoff: the time at which the command starts, and the delay after its next exit.
 struct Restarts {
     begins: Instant,
     pause: Duration,
 }
 
 impl Restarts {
-    /// Plans the next start of a command that exited at `now`. The pause doubles, unless the command ran well.
+    /// Schedules the next start of a command that exited at `now`. The delay doubles each time, and is reset after a long run.
     fn plan(&mut self, now: Instant) {
         if now.saturating_duration_since(self.begins) >= RESTART_WELL {
             self.pause = *RESTART_PAUSE.start();
@@ -78,14 +78,14 @@ impl Restarts {
     }
 }
 
-/// What a node has that follows its events.
+/// The handles and channels that connect the supervisor to its node.
 pub(super) struct Post {
     pub(super) handle: Handle<Bully>,
-    /// When the machine's time began.
+    /// The instant that corresponds to time zero of the machine.
     pub(super) epoch: Instant,
     pub(super) told: mpsc::UnboundedReceiver<Event>,
     pub(super) reporter: Reporter,
-    /// Shows what runs.
+    /// Publishes the state of the running command to the HTTP API.
     pub(super) shown: watch::Sender<Option<CommandState>>,
     pub(super) stop: CancellationToken,
 }
@@ -97,7 +97,7 @@ impl Supervisor {
         let order = (!args.command.is_empty()).then(|| Order {
             command: args.command.clone(),
             id: args.id.0,
-            // To be killed takes a moment, too, and longer on a busy machine.
+            // Send SIGKILL before the grace period ends, because killing takes time, especially on a busy machine.
             kill_after: config.grace - Duration::min(config.grace / 5, config.timeout / 20),
             patience: lease,
             prints_on_stderr: args.common.json,
@@ -106,21 +106,22 @@ impl Supervisor {
         let Post { handle, epoch, told, reporter, shown, stop } = post;
         let (tells, is_told) = watch::channel(Lease(None));
         let watches = handle.clone();
-        // After every step: the guard hears of it with the next turn of this thread.
+        // Publish the lease after every step of the machine, so that the guard receives each renewal promptly.
         tokio::spawn(async move {
             let look = move |machine: &Bully| {
                 let leads = machine.role() == RoleName::Leader;
                 let until = match machine.leads_until() {
                     Some(until) => Moment::of(epoch + until.since_epoch()),
-                    None if machine.config().quorum => Moment::NEVER, // alone
-                    // Nobody bounds it. But a node that stands still for so long has a successor.
+                    None if machine.config().quorum => Moment::NEVER, // a cluster of one node
+                    // Without --quorum, the machine has no lease. Set one anyway, because the peers replace a leader that stalls for
+                    // longer.
                     None => Moment::now() + lease,
                 };
                 let now = Lease(leads.then_some((machine.term(), until)));
                 tells.send_if_modified(|before| std::mem::replace(before, now) != now);
                 None::<()>
             };
-            let _ = watches.until(look).await; // until the node has stopped
+            let _ = watches.until(look).await; // returns when the driver stops
         });
         let pause = if config.quorum { Duration::ZERO } else { config.grace + config.margin() };
         let patience = config.timeout.min(DRAIN / 2);
@@ -128,11 +129,11 @@ impl Supervisor {
         Self { id, order, restart, pause, patience, handle, told, lease: is_told, reporter, shown, stop }
     }
 
-    /// Follows the node until it stops, or until its command has ended for good: then with the exit code of that.
+    /// Runs until the node stops or the command has exited for good. In the second case, returns the command's exit code.
     pub(super) async fn run(mut self) -> Option<u8> {
         let code = self.follow().await;
-        // Another node may take over at once. Who asks this one is told that it does not want to lead: an answer that does not
-        // come takes a time-out.
+        // Resign and keep responding, so that another node can take over immediately. If this node just exited, its peers would have to
+        // wait for a timeout.
         let id = self.id;
         let left = async {
             let leads = |machine: &Bully| matches!(machine.role(), RoleName::Leader | RoleName::Leaving);
@@ -162,7 +163,7 @@ impl Supervisor {
             loop {
                 match self.lead(&order, term, restarts.begins).await {
                     Why::Stopped => return None,
-                    // Whoever has told all of a service to end has told the command, too.
+                    // A stop signal to the whole service also reaches the command, so this exit is part of the shutdown.
                     Why::Exited(_) if self.stop.is_cancelled() => return None,
                     Why::SteppedDown => {
                         self.ended().await;
@@ -178,7 +179,7 @@ impl Supervisor {
                             return Some(code);
                         }
                         if failures == MAX_FAILED_STARTS {
-                            self.lose(*RESTART_PAUSE.end()).await; // a healthy node may lead
+                            self.lose(*RESTART_PAUSE.end()).await; // let a healthy node take over
                             continue 'idle;
                         }
                         restarts.plan(Instant::now());
@@ -197,7 +198,7 @@ impl Supervisor {
         }
     }
 
-    /// Waits until this node leads, and gives the term. None, when the node stops.
+    /// Waits until this node becomes the leader, and returns the term. Returns `None` if the node stops.
     async fn next_leadership(&mut self) -> Option<Term> {
         loop {
             let event = tokio::select! {
@@ -213,25 +214,25 @@ impl Supervisor {
         }
     }
 
-    /// The command was lost, or does not start: another node is to lead, and this one not for so long.
+    /// Gives up the leadership because the command was lost or cannot start. The node starts no election for the duration `rest`.
     async fn lose(&self, rest: Duration) {
-        let _ = self.handle.request(Command::Lose { rest }).await; // it has stopped already
+        let _ = self.handle.request(Command::Lose { rest }).await; // fails only if the driver has stopped
         self.ended().await;
     }
 
-    /// Nothing runs here that should not.
+    /// Notifies the machine that no process of the command is running.
     async fn ended(&self) {
         let _: Result<(), Stopped> = self.handle.request(Command::Ended).await;
     }
 
-    /// Runs the command in a term that this node leads, from then on, until it is over, whatever the reason.
+    /// Starts the command at `start_at`, supervises it during `term`, and returns the reason why it ended.
     async fn lead(&mut self, order: &Order, term: Term, begins: Instant) -> Why {
         tokio::select! {
             biased;
             why = interrupted(self.id, &mut self.told, &self.stop, term) => return why,
             () = tokio::time::sleep_until(begins) => {}
         }
-        // What was told a moment ago may be over by now.
+        // Check the current lease, because the leadership may have ended since the event was sent.
         let Lease(Some((led, until))) = *self.lease.borrow_and_update() else { return Why::SteppedDown };
         if led != term {
             return Why::NewTerm(led);
@@ -290,7 +291,7 @@ impl Supervisor {
     }
 }
 
-/// Waits for a reason to end what runs in that term that is not its own.
+/// Waits until the node stops, steps down, or becomes the leader of a term after `current`.
 async fn interrupted(
     id: Id,
     told: &mut mpsc::UnboundedReceiver<Event>,
@@ -309,7 +310,7 @@ async fn interrupted(
             Some(Event::Leader { leader, term, .. }) if leader == id && term > current => {
                 return Why::NewTerm(term);
             }
-            // Of others, or of what this node has acted on before it was told.
+            // Ignore events about other nodes, and late events about terms that have been handled already.
             Some(
                 Event::StepDown { .. }
                 | Event::Leader { .. }
@@ -321,7 +322,7 @@ async fn interrupted(
     }
 }
 
-/// Waits until the leadership of that term lasts longer, or is over, which an event may tell much later: it waits for the disk.
+/// Waits until the lease of `term` is renewed or lost. The matching event can arrive much later, because events wait for the disk.
 async fn renewed(lease: &mut watch::Receiver<Lease>, term: Term) -> Result<Moment, Why> {
     if lease.changed().await.is_err() {
         return Err(Why::Stopped);
@@ -333,12 +334,12 @@ async fn renewed(lease: &mut watch::Receiver<Lease>, term: Term) -> Result<Momen
     }
 }
 
-/// Whether nobody waits for this node: another one leads, or there is none that could.
+/// Returns true if another node is the leader, or if no peer is alive to take over.
 fn is_left(machine: &Bully, id: Id) -> bool {
     machine.leader().is_some_and(|leader| leader != id) || !machine.peers().any(|(_, is_alive)| is_alive)
 }
 
-/// The exit code of a shell for that.
+/// Converts an exit status to the exit code that a shell would report.
 fn code_of(ended: Ended) -> u8 {
     match ended {
         Ended::Code(code) => u8::try_from(code).unwrap_or(1),
@@ -350,9 +351,9 @@ fn code_of(ended: Ended) -> u8 {
 mod tests {
     use super::*;
 
-    /// The pause before a start does not count as a good run, however long it is.
+    /// The delay before a start must not count as running time of the command.
     #[test]
-    fn pause_doubles_until_the_command_runs_well() {
+    fn restart_delay_doubles_and_resets_after_long_run() {
         let mut now = Instant::now();
         let mut restarts = Restarts { begins: now, pause: *RESTART_PAUSE.start() };
         let mut exits_after = |ran: Duration| {

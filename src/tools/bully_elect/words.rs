@@ -1,4 +1,4 @@
-//! What an elector and the guard of its command say to each other: a line each.
+//! The messages between an elector and its guard. Each message is one line of text.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -8,28 +8,26 @@ use tokio::time::Instant;
 
 use super::report::Ended;
 
-/// A moment of the clock that all processes of a machine share (CLOCK_MONOTONIC), in nanoseconds.
+/// A point in time in nanoseconds of `CLOCK_MONOTONIC`, which all processes on a computer share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Moment(u64);
 
 impl Moment {
-    /// Never.
     pub(super) const NEVER: Self = Self(u64::MAX);
 
-    /// Now.
     pub(super) fn now() -> Self {
         let now = clock_gettime(ClockId::Monotonic);
         let (seconds, nanos) = (u64::try_from(now.tv_sec), u64::try_from(now.tv_nsec));
         Self(seconds.unwrap_or_default() * 1_000_000_000 + nanos.unwrap_or_default())
     }
 
-    /// The moment of this process's `at`, or a little earlier.
+    /// Converts an `Instant`. The result can be slightly earlier than a future `at`, but not later.
     pub(super) fn of(at: Instant) -> Self {
         let now = Self::now();
         now + at.saturating_duration_since(Instant::now())
     }
 
-    /// That moment in this process, or a little later; `None` if it never comes.
+    /// Converts to an `Instant`, which can be slightly later than `self`. Returns `None` for `NEVER`.
     pub(super) fn instant(self) -> Option<Instant> {
         if self == Self::NEVER {
             return None;
@@ -47,7 +45,7 @@ impl std::ops::Add<Duration> for Moment {
     }
 }
 
-/// What the elector says: this node leads until then, unless it says more. The end of its stream ends the command.
+/// The elector's only message: the time at which its lease ends unless it is renewed. Closing the socket terminates the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Until(pub(super) Moment);
 
@@ -66,20 +64,20 @@ impl FromStr for Until {
     }
 }
 
-/// What the guard says.
+/// A message from the guard to the elector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Said {
-    /// The command runs as that process.
+    /// The command has started with this process ID.
     Started(i32),
-    /// The guard knows until when this node leads.
+    /// Acknowledges the lease that ends at this time.
     Heard(Moment),
-    /// The command has ended so; what it has started may be there yet.
+    /// The command has exited. Its descendants may still be running.
     Exited(Ended),
-    /// The guard ends the command, since the time is over.
+    /// The lease has expired, so the guard is terminating the command.
     Ending,
-    /// There is no such command, or it does not run, for this reason of the system.
+    /// The command does not exist or could not be executed. Contains the OS error number.
     Failed(i32),
-    /// No process can be started, for this reason of the system.
+    /// The guard could not start the launcher process. Contains the OS error number.
     Broken(i32),
 }
 
@@ -97,7 +95,7 @@ impl Said {
     }
 }
 
-/// Not what is said between the two.
+/// Error for a line that is not a valid message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct UnknownWord;
 
@@ -127,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_said_is_understood_and_nothing_else_is() {
+    fn messages_round_trip_and_invalid_lines_are_rejected() {
         let all = [
             Said::Started(7),
             Said::Heard(Moment(9)),
@@ -152,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_is_the_same_in_every_process() {
+    fn moment_converts_to_and_from_instant() {
         let at = Instant::now() + Duration::from_secs(5);
         let there = Moment::of(at).instant().unwrap();
         assert!(there.max(at) - there.min(at) < Duration::from_secs(1), "{there:?} {at:?}");
