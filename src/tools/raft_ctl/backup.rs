@@ -1,4 +1,4 @@
-//! `raft-ctl snapshot`, and how a backup is read.
+//! `raft-ctl snapshot`, and the reader of backup files.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -24,7 +24,6 @@ use crate::kv::snapshot;
 use crate::threads;
 use crate::tools::backup_target::{BackupTarget, is_stdout};
 
-/// What to do with a snapshot.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     raft-ctl snapshot --out today.backup\n  \
@@ -45,7 +44,7 @@ pub(super) struct Options {
     force: bool,
 }
 
-/// Backs up, or has a node write a snapshot of its own.
+/// With `--out`, writes a backup. Otherwise makes a node write a snapshot and shorten its log.
 pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -> Result<(), Failure> {
     match &options.out {
         None => signals::interruptible(compact(cluster, output)).await,
@@ -59,7 +58,7 @@ async fn compact(cluster: &Cluster, output: &Output) -> Result<(), Failure> {
     let answer = expect_ok(&cluster.ask(ask).await?, "the snapshot")?;
     output.result(&answer, || match answer["snapshotIndex"].as_u64() {
         Some(index) => format!("ok, contains all entries up to {index}"),
-        None => "ok".to_owned(), // the node was stopped before it could tell
+        None => "ok".to_owned(), // the node stopped before it could report the index
     })
 }
 
@@ -108,16 +107,17 @@ async fn back_up(cluster: &Cluster, out: &Path, options: &Options, output: &Outp
     ended.map(drop)
 }
 
-/// What a backup was of.
+/// Description of a completed backup.
 struct Summary {
     header: Header,
     keys: u64,
-    /// The last entry that is in it, and the last that the node has.
+    /// Index of the last entry that the backup includes.
     through: u64,
+    /// Index of the last entry in the node's log.
     last: u64,
 }
 
-/// Writes a backup, and counts its bytes as they come.
+/// Downloads a backup to `out`, and keeps the number of received bytes in `bytes`.
 async fn write(
     cluster: &Cluster,
     out: &Path,
@@ -132,7 +132,7 @@ async fn write(
     Ok(summary)
 }
 
-/// The backup of the first node that has one. Without a leader, the node with the newest entry is asked first.
+/// Opens the backup stream of the first node that provides one. If `stale` is true, tries the node with the newest entry first.
 async fn open(cluster: &Cluster, stale: bool) -> Result<Stream, Failure> {
     let mut last = None;
     let consistency = if stale { "&consistency=stale" } else { "" };
@@ -158,7 +158,7 @@ async fn open(cluster: &Cluster, stale: bool) -> Result<Stream, Failure> {
     Err(last.expect("there is a node to ask"))
 }
 
-/// The nodes of the command line, the one with the newest entry first.
+/// Returns the nodes from the command line, sorted by their last log entry, newest first.
 async fn by_newest_entry(cluster: &Cluster) -> Vec<String> {
     let mut nodes = Vec::new();
     for node in &cluster.nodes {
@@ -170,7 +170,7 @@ async fn by_newest_entry(cluster: &Cluster) -> Vec<String> {
     nodes.into_iter().map(|(_, node)| node).collect()
 }
 
-/// Copies a backup, and looks at every byte of it on the way.
+/// Passes a backup stream to `write`, and verifies it while copying.
 async fn copy(
     mut stream: Stream,
     bytes: &Cell<u64>,
@@ -190,7 +190,7 @@ async fn copy(
     Ok(Summary { header: header.expect("a whole backup has a header"), keys, through, last })
 }
 
-/// What is wrong with a backup.
+/// The reason why a backup is invalid.
 #[derive(Debug, thiserror::Error)]
 enum Broken {
     #[error("{0}")]
@@ -199,7 +199,7 @@ enum Broken {
     Content(#[from] snapshot::SnapshotError),
 }
 
-/// Reads a backup as it comes, checksums, order and limits included.
+/// Parses a backup incrementally, and verifies its checksums, key order and size limits.
 #[derive(Debug, Default)]
 struct Checker {
     file: backup::Reader,
@@ -207,7 +207,7 @@ struct Checker {
 }
 
 impl Checker {
-    /// Takes more bytes, and hands on each key that is whole. Returns the header, when it was among them.
+    /// Parses more bytes, and calls `take` for each complete key. Returns the header if these bytes completed it.
     fn push(&mut self, bytes: &[u8], mut take: impl FnMut(Bytes, Versioned)) -> Result<Option<Header>, Broken> {
         self.file.push(bytes);
         let mut found = None;
@@ -221,14 +221,14 @@ impl Checker {
         Ok(found)
     }
 
-    /// How many keys there were, if that was all.
+    /// Checks that the backup is complete, and returns its number of keys.
     fn finish(&self) -> Result<u64, Broken> {
         self.file.finish()?;
         Ok(self.content.finish()?)
     }
 }
 
-/// A backup that can be read as often as it takes.
+/// A backup file that can be read repeatedly.
 #[derive(Debug)]
 pub(super) struct Backup {
     name: String,
@@ -236,7 +236,7 @@ pub(super) struct Backup {
 }
 
 impl Backup {
-    /// Opens a file; `-` is stdin. What can be read only once, such as a pipe, is kept in a file without a name first.
+    /// Opens a file, or stdin for `-`. Stdin and pipes are first copied to a temporary file, because they can be read only once.
     pub(super) async fn open(path: &Path) -> Result<Self, Failure> {
         if path.as_os_str() == "-" {
             if io::stdin().is_terminal() {
@@ -258,7 +258,7 @@ impl Backup {
 
     async fn keep(name: String, mut from: impl Read + Send + 'static) -> Result<Self, Failure> {
         tracing::debug!("reading the backup from {name}");
-        // Beside the runtime, whose thread hears the signals.
+        // Copy on another thread, so that the runtime's thread can still handle signals.
         let kept = threads::blocking("backup", move || {
             let mut file = tempfile::tempfile()?;
             io::copy(&mut from, &mut file).map(|_| file)
@@ -273,14 +273,14 @@ impl Backup {
         Ok(Self { file: kept?, name })
     }
 
-    /// How many keys it has, once it was read to its end and found good.
+    /// Verifies the whole backup, and returns its number of keys.
     pub(super) fn verify(&self) -> Result<u64, Failure> {
         let mut items = self.items()?;
         while items.next()?.is_some() {}
         items.checker.finish().map_err(|error| items.broken(&error))
     }
 
-    /// Its keys, from the first. One such reader at a time.
+    /// Returns a reader that starts at the first key. Use only one reader at a time, because all readers share the file position.
     pub(super) fn items(&self) -> Result<Items<'_>, Failure> {
         let rewound = (&self.file).rewind();
         rewound.map_err(|error| Failure::local(format!("cannot read {}: {error}", self.name)))?;
@@ -288,7 +288,7 @@ impl Backup {
     }
 }
 
-/// The keys of a backup, in order.
+/// Reads the keys of a backup in order.
 #[derive(Debug)]
 pub(super) struct Items<'a> {
     backup: &'a Backup,
@@ -297,7 +297,7 @@ pub(super) struct Items<'a> {
 }
 
 impl Items<'_> {
-    /// The next key with its value; None at the end.
+    /// Returns the next key and its value, or `None` at the end.
     pub(super) fn next(&mut self) -> Result<Option<(Bytes, Versioned)>, Failure> {
         let mut buffer = [0; 64 << 10];
         while self.ready.is_empty() {

@@ -1,8 +1,8 @@
-//! `raft-ctl bench`: how many writes and reads a second, and how long they take.
+//! `raft-ctl bench`: measures the throughput and latency of writes and reads.
 //!
-//! Each client has one connection and one request at a time: a closed loop. A latency therefore tells what one such
-//! client waits, and throughput what so many of them get; a stall shows as the maximum, once a client. What stops all of
-//! them at a time, an election or a disk, shows as the longest time without any answer.
+//! The load is a closed loop: each client has one connection and one request in flight. A stall therefore delays only one request per
+//! client, and appears only in the maximum latency. To show stalls of the whole cluster, such as an election or a slow disk, the report
+//! includes the longest time without any response.
 
 use std::cell::RefCell;
 use std::fmt::Write as _;
@@ -27,7 +27,6 @@ use crate::defaults::MAX_VALUE_BYTES;
 use crate::http::client::ClientError;
 use crate::http::loader::Connection;
 
-/// The load.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Options {
     /// Number of clients; each waits for its answer before it sends the next request
@@ -63,10 +62,10 @@ fn value_size(text: &str) -> Result<usize, String> {
     text.parse().ok().filter(|size| *size <= MAX_VALUE_BYTES).ok_or_else(|| format!("a number up to {MAX_VALUE_BYTES}"))
 }
 
-/// After an error a client waits this long, lest it measure how fast errors are.
+/// Delay after an error, so that a client does not flood the cluster with requests that fail quickly.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// What all clients have measured.
+/// The combined measurements of all clients.
 struct Tally {
     writes: Answers,
     reads: Answers,
@@ -75,18 +74,19 @@ struct Tally {
     measuring: bool,
 }
 
-/// The answers to one kind of request.
+/// Measurements for one kind of request: reads or writes.
 struct Answers {
-    /// Nanoseconds that each took.
+    /// Latencies in nanoseconds.
     times: Histogram<u64>,
-    /// When the latest one came, to whichever client, and the longest time without any.
+    /// Time of the latest response to any client.
     latest: Instant,
+    /// Longest time without a response to any client.
     pause: Duration,
 }
 
 impl Answers {
     fn new() -> Self {
-        // Nanoseconds, a microsecond up to two minutes, three digits.
+        // Records nanoseconds from 1 microsecond to 2 minutes, with three significant digits.
         let times = Histogram::new_with_bounds(1000, 120_000_000_000, 3).expect("the bounds are valid");
         Self { times, latest: Instant::now(), pause: Duration::ZERO }
     }
@@ -128,7 +128,7 @@ impl Tally {
     }
 }
 
-/// Loads the cluster (whose keys under bench/ it leaves behind) and prints what it took.
+/// Runs the benchmark and prints the results. The keys under `bench/` are not deleted afterwards.
 pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -> Result<(), Failure> {
     let targets = match options.target {
         Target::Leader => vec![status::leader(cluster).await?.addr],
@@ -164,7 +164,6 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
     report(options, &tally.borrow(), seconds, signal, output)
 }
 
-/// One client.
 struct Load {
     nodes: Vec<String>,
     next_node: usize,
@@ -176,7 +175,7 @@ struct Load {
 }
 
 impl Load {
-    /// Asks for ever; after an error, on a new connection to the next node.
+    /// Sends requests until cancelled. After a connection error, connects to the next node.
     async fn run(&mut self) {
         loop {
             let node = self.nodes[self.next_node % self.nodes.len()].clone();
@@ -190,12 +189,12 @@ impl Load {
             if self.options.target == Target::Leader
                 && let Ok(leader) = status::leader(&self.cluster).await
             {
-                self.nodes = vec![leader.addr]; // it may have changed
+                self.nodes = vec![leader.addr]; // the leader may have changed
             }
         }
     }
 
-    /// Asks on one connection until it fails. One answer's time is the next request's: a look at the clock each.
+    /// Sends requests until the connection fails. The end time of a request is the start time of the next, which saves a clock read.
     async fn ask_on(&mut self, connection: &mut Connection) -> ClientError {
         let (mut path, mut body) = (String::new(), String::new());
         let mut started = Instant::now();
@@ -204,7 +203,7 @@ impl Load {
             let is_read = (self.rng.next_u32() as f64) < self.options.reads * f64::from(u32::MAX);
             let asked = if is_read {
                 path.clear();
-                let _ = write!(path, "/kv/bench%2F{key}"); // to a string, which takes everything
+                let _ = write!(path, "/kv/bench%2F{key}"); // writing to a `String` cannot fail
                 connection.get(&path, started).await
             } else {
                 body.clear();

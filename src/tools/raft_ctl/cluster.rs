@@ -1,4 +1,4 @@
-//! The nodes of a cluster, asked in turn, and what their answers mean to a person.
+//! Sends a request to the nodes of a cluster in turn, and converts error responses to messages for the user.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -13,25 +13,24 @@ use crate::cli::{Failure, Kind};
 use crate::http::client::{Client, ClientError, Response};
 use crate::http::kv::IDEMPOTENCY_KEY;
 
-/// What answers at the addresses of a cluster.
+/// Name of the server program, for error messages.
 pub(super) const SERVER: &str = "raft-node";
 
-/// Nodes that are all as good as each other.
+/// The addresses of a cluster's nodes. Any of these nodes can handle a request.
 #[derive(Clone, Debug)]
 pub(super) struct Cluster {
     pub(super) nodes: Vec<String>,
     pub(super) timeout: Duration,
-    /// The time-out, where the command line names one.
+    /// The value of `--timeout`, if the user set it.
     pub(super) given_timeout: Option<Duration>,
 }
 
-/// A request.
 #[derive(Clone, Debug)]
 pub(super) struct Ask {
     pub(super) method: Method,
     pub(super) path: String,
     pub(super) body: Bytes,
-    /// The name of a write, under which it may be sent again.
+    /// Makes a write safe to retry: the cluster applies a write with this key only once.
     pub(super) name: Option<String>,
     pub(super) if_version: Option<u64>,
 }
@@ -56,7 +55,7 @@ impl Ask {
         name.chain(self.if_version.map(|version| ("if-match", format!("\"{version}\"")))).collect()
     }
 
-    /// Whether it may have done something even if nobody says so.
+    /// Returns true if the request can change the cluster's state, even if no response arrives.
     fn is_change(&self) -> bool {
         self.method != Method::GET
     }
@@ -68,8 +67,8 @@ impl Ask {
 }
 
 impl Cluster {
-    /// The first answer that a node gives. The next node is asked when one cannot be reached or knows no leader, and
-    /// when it does not tell what became of a request that has a name, under which it is carried out once.
+    /// Sends the request to each node in turn, and returns the first definite response. Tries the next node if a node is unreachable, has
+    /// no leader, or leaves the outcome unknown. The idempotency key ensures that a retried write is applied only once.
     pub(super) async fn ask(&self, ask: Ask) -> Result<Response, Failure> {
         let (mut last, mut unknown) = (None, None);
         let end = Instant::now() + self.timeout;
@@ -78,12 +77,12 @@ impl Cluster {
             if left.is_zero() && (last.is_some() || unknown.is_some()) {
                 break;
             }
-            // One that is cut off from its cluster uses up its share of the time, and not that of the others.
+            // Split the remaining time among the remaining nodes, so that a partitioned node cannot use all of it.
             let share = left / (self.nodes.len() - place) as u32;
             match self.ask_node(node, &ask, share).await {
                 Ok(answer) if answer.status == StatusCode::SERVICE_UNAVAILABLE => last = Some(Ok(answer)),
                 Ok(answer) if answer.status == StatusCode::GATEWAY_TIMEOUT => unknown = unknown.or(Some(Ok(answer))),
-                // A node before this one may have done it.
+                // An earlier node may have applied the write, so report the outcome as unknown.
                 Ok(answer) if unknown.is_some() && is_name_refused(&answer) => break,
                 Ok(answer) => return Ok(answer),
                 Err(error @ ClientError::Connect { .. }) => {
@@ -103,7 +102,7 @@ impl Cluster {
 
     pub(super) async fn ask_node(&self, node: &str, ask: &Ask, timeout: Duration) -> Result<Response, ClientError> {
         let mut client = Client::connect(node, SERVER).await?;
-        // The node gives up a little earlier than this client, and can then say why.
+        // The node's timeout is slightly shorter than the client's, so that the node can still respond with the reason.
         let separator = if ask.path.contains('?') { '&' } else { '?' };
         let path = if ["/kv", "/members", "/leader"].iter().any(|path| ask.path.starts_with(path)) {
             format!("{}{separator}timeout={}ms", ask.path, timeout.as_millis().max(1))
@@ -115,12 +114,12 @@ impl Cluster {
     }
 }
 
-/// Whether a node refuses a write because of its name. Under a number that is used for the first time, it was not done.
+/// Returns true if the node rejected the write's idempotency key. If this was the first use of the key, the write was not applied.
 pub(super) fn is_name_refused(answer: &Response) -> bool {
     matches!(answer.status, StatusCode::CONFLICT | StatusCode::UNPROCESSABLE_ENTITY)
 }
 
-/// The same as [`expect_ok`], of a write: a node that refuses one for want of a leader, or of room, has not begun with it.
+/// Like [`expect_ok`], for a write. If the node had no leader or no capacity, the error adds that the write was not applied.
 pub(super) fn expect_done(answer: &Response, key: &str) -> Result<Value, Failure> {
     expect_ok(answer, key).map_err(|failure| match failure.kind {
         Kind::NoLeader => Failure::new(failure.kind, format!("{failure}; nothing was done")),
@@ -128,7 +127,7 @@ pub(super) fn expect_done(answer: &Response, key: &str) -> Result<Value, Failure
     })
 }
 
-/// The JSON of a good answer; what went wrong, of another.
+/// Returns the JSON body of a successful response, and converts any other response to a `Failure`.
 pub(super) fn expect_ok(answer: &Response, key: &str) -> Result<Value, Failure> {
     let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
     let error = escaped(body["error"].as_str().unwrap_or("no reason given"));
@@ -181,7 +180,7 @@ pub(super) fn failure(error: &ClientError, is_change: bool) -> Failure {
     }
 }
 
-/// A text in a table, or a dash.
+/// Formats a JSON string as a table cell. Any other value becomes a dash.
 pub(super) fn cell(value: &Value) -> Cow<'_, str> {
     escaped(value.as_str().unwrap_or("-"))
 }

@@ -14,10 +14,10 @@ use crate::cli::{Failure, Kind, Output};
 use crate::defaults::{LIST_LIMIT, MAX_LIST_LIMIT, MAX_VALUE_BYTES};
 use crate::tools::encoded;
 
-/// Bytes of a value that is too large which are read to tell how large it is.
+/// Maximum number of extra bytes that are read from stdin to report the size of an oversized value.
 const MAX_COUNTED: u64 = 1 << 30;
 
-/// Sets `key`, on conditions of its present value or version.
+/// Sets `key`. If `if_value` or `if_version` is given, the current value or version must match.
 pub(super) async fn set(
     cluster: &Cluster,
     key: &str,
@@ -43,7 +43,7 @@ pub(super) async fn get(cluster: &Cluster, key: &str, stale: bool, output: &Outp
     output.result(&item, || if to_person { harmless(value).into_owned() } else { value.to_owned() })
 }
 
-/// Deletes `key`, on the condition that it has that version.
+/// Deletes `key`. If `if_version` is given, the current version must match.
 pub(super) async fn delete(
     cluster: &Cluster,
     key: &str,
@@ -60,7 +60,7 @@ pub(super) async fn delete(
     }
 }
 
-/// Prints the pages of a listing as they come.
+/// Lists the keys that start with `prefix`, and prints each page as it arrives.
 pub(super) async fn list(
     cluster: &Cluster,
     prefix: &str,
@@ -96,7 +96,7 @@ pub(super) async fn list(
     Ok(())
 }
 
-/// A value from the command line, or from stdin for `-`.
+/// Returns `value`, or the content of stdin if `value` is `-`.
 fn from_argument(value: String) -> Result<String, Failure> {
     if value != "-" {
         return Ok(value);
@@ -105,11 +105,11 @@ fn from_argument(value: String) -> Result<String, Failure> {
     let read = stdin.by_ref().take(MAX_VALUE_BYTES as u64 + 1).read_to_end(&mut bytes);
     read.map_err(|error| Failure::usage(format!("cannot read the value from stdin: {error}")))?;
     if bytes.len() > MAX_VALUE_BYTES {
-        // How much it is, unless it does not end.
+        // Count the remaining bytes for the error message, but only up to a limit, because stdin may be endless.
         let rest = std::io::copy(&mut stdin.take(MAX_COUNTED), &mut std::io::sink()).unwrap_or_default();
         let (more, size) = (if rest == MAX_COUNTED { "more than " } else { "" }, bytes.len() as u64 + rest);
         let message = format!("a value has at most {MAX_VALUE_BYTES} bytes (1 MiB), and stdin has {more}{size}");
-        return Err(Failure::new(Kind::Peer, message)); // as if the node had been asked
+        return Err(Failure::new(Kind::Peer, message)); // same exit code as a rejection by the node
     }
     String::from_utf8(bytes)
         .map_err(|error| Failure::usage(format!("the value from stdin is not UTF-8 text: {}", error.utf8_error())))

@@ -12,7 +12,6 @@ use crate::http::client::Response;
 use crate::node_id::NodeId;
 use crate::tools::encoded;
 
-/// What to do with the members.
 #[derive(Clone, Debug, clap::Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -30,7 +29,6 @@ pub(super) struct Options {
     change: Option<Change>,
 }
 
-/// What to change.
 #[derive(Clone, Debug, Subcommand)]
 enum Change {
     /// Add a member, or change its address
@@ -105,7 +103,7 @@ pub(super) async fn members(cluster: &Cluster, options: Options, output: &Output
     }
 }
 
-/// Has each of the nodes take the next start of that member: what they remember is their own affair.
+/// Makes each node accept the next start of member `id`. Every node needs its own request, because known peers are not replicated.
 async fn vouch(cluster: &Cluster, id: NodeId, output: &Output) -> Result<(), Failure> {
     for node in &cluster.nodes {
         let one = Cluster { nodes: vec![node.clone()], ..cluster.clone() };
@@ -119,14 +117,14 @@ async fn vouch(cluster: &Cluster, id: NodeId, output: &Output) -> Result<(), Fai
     Ok(())
 }
 
-/// Lets another node lead.
+/// Transfers the leadership to node `to`.
 pub(super) async fn transfer(cluster: &Cluster, to: NodeId, output: &Output) -> Result<(), Failure> {
     let body = json!({ "to": to.as_str() });
     let answer = cluster.ask(change_of(Method::POST, "/leader".to_owned(), &body)).await?;
     output.result(&expect_ok(&answer)?, || format!("{to} leads"))
 }
 
-/// Makes a node ignore peers.
+/// Disconnects a node from `peers`, to simulate a network partition.
 pub(super) async fn cut(cluster: &Cluster, peers: &[NodeId], output: &Output) -> Result<(), Failure> {
     let [node] = &cluster.nodes[..] else {
         return Err(Failure::usage("name exactly one node to disconnect: --nodes HOST:PORT"));
@@ -153,7 +151,7 @@ async fn print(cluster: &Cluster, stale: bool, output: &Output) -> Result<(), Fa
     for member in answer["members"].as_array().map(Vec::as_slice).unwrap_or_default() {
         output.result(member, || {
             let role = if member["voter"] == json!(true) { "voter" } else { "learner" };
-            // From where the answering node stands.
+            // The connection state is as seen by the node that responded.
             let link = if member["connected"] == json!(false) { ", not connected" } else { "" };
             format!("{:<12} {:<22} {role}{link}", cell(&member["id"]), cell(&member["addr"]))
         })?;
@@ -163,7 +161,7 @@ async fn print(cluster: &Cluster, stale: bool, output: &Output) -> Result<(), Fa
 
 fn change_of(method: Method, path: String, body: &Value) -> Ask {
     let body = if body.is_null() { Bytes::new() } else { Bytes::from(body.to_string()) };
-    Ask { method, path, body, name: None, if_version: None } // done twice, it is done
+    Ask { method, path, body, name: None, if_version: None } // these changes are idempotent
 }
 
 fn expect_ok(answer: &Response) -> Result<Value, Failure> {
@@ -176,7 +174,7 @@ fn expect_ok(answer: &Response) -> Result<Value, Failure> {
             (Kind::NoLeader, " (raft-ctl status shows which nodes run; name others with --nodes)")
         }
         StatusCode::GATEWAY_TIMEOUT => (Kind::Deadline, " (raft-ctl members and raft-ctl leader show the result)"),
-        _ => (Kind::Peer, ""), // these say what to do
+        _ => (Kind::Peer, ""), // the node's message already includes the remedy
     };
     Err(Failure::new(kind, format!("{error}{remedy}")))
 }

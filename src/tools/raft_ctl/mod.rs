@@ -1,4 +1,4 @@
-//! `raft-ctl`: asks a Raft key-value cluster.
+//! `raft-ctl`: the command-line client of a Raft key-value cluster.
 
 use std::time::Duration;
 
@@ -173,7 +173,7 @@ impl Tool for Args {
         let timeout = self.timeout.unwrap_or(REQUEST_TIMEOUT);
         let cluster = &Cluster { nodes: self.nodes, timeout, given_timeout: self.timeout };
         match self.command {
-            // They have a summary to print when they are interrupted.
+            // These commands handle signals themselves, because they print a summary when they are interrupted.
             Command::Bench(options) => bench::run(cluster, &options, output).await,
             Command::Watch(options) => watch::run(cluster, &options, output).await,
             Command::Status(options) => status::run(cluster, &options, output).await,

@@ -1,12 +1,12 @@
-//! The names under which raft-ctl writes, so that a write may be sent again.
+//! Client names for idempotency keys (`NAME:NUMBER`), which make the writes of raft-ctl safe to retry.
 //!
-//! A cluster remembers so many names, and one that is used once pushes out another. So names are kept, below
-//! `$XDG_STATE_HOME` or in `~/.local/state`, each in a file that is locked while it is in use: calls one after another share
-//! one, and calls side by side have one each. Where none can be kept, a call has one of its own.
+//! A cluster remembers a limited number of client names, and each new name can evict an old one. raft-ctl therefore reuses its names. It
+//! stores each name in a file under `$XDG_STATE_HOME` or `~/.local/state`, and locks the file while the name is in use. Consecutive runs
+//! share a name, and concurrent runs use different names. If no file is available, a run uses a new name.
 //!
-//! The numbers under a name are the time, in nanoseconds, or one more than the last where the clock was put back. So none
-//! comes twice, also after a crash, or when the file was copied or put back to how it was; and a name is good for any
-//! cluster. Since a number is fresh, a node that has forgotten the name has not carried out what it names.
+//! The number is the current time in nanoseconds, or the previous number plus one if the clock was set back. A number therefore never
+//! repeats, even after a crash or after the file was copied or restored, and a name works with any cluster. Because each number is new, a
+//! node that has forgotten the name cannot have applied the write before.
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::Read;
@@ -23,26 +23,26 @@ use crate::defaults::{MAX_CLIENT_BYTES, MAX_KEPT_NAMES, NAME_PATIENCE};
 use crate::http::client::Response;
 use crate::tools::entropy;
 
-/// What the names begin with.
+/// Prefix of every client name.
 const PREFIX: &str = "raft-ctl-";
 
-/// What stands before the version of the store since which a name has been in use.
+/// Separates a name from its suffix: the version of the store when the name was created.
 const SINCE: &str = ";since=";
 
-/// A name that nobody else uses as long as this is there.
+/// A client name that no other process uses while this value exists.
 #[derive(Debug)]
 pub(super) struct Name {
     name: String,
     last: u64,
-    /// Where it is kept.
+    /// The locked file that stores the name.
     file: Option<File>,
 }
 
 impl Name {
-    /// One that has been used before, if there is one that nobody uses now; otherwise a new one.
+    /// Returns a stored name that is not in use, or a new name if there is none.
     ///
     /// # Errors
-    /// When the system gives no random numbers.
+    /// Fails if the operating system provides no random numbers.
     pub(super) async fn lease(cluster: &Cluster) -> Result<Self, Failure> {
         let file = free_file();
         match file.as_ref().and_then(kept) {
@@ -55,28 +55,28 @@ impl Name {
         }
     }
 
-    /// Another one, which is new.
+    /// Replaces the name with a new random name.
     ///
     /// # Errors
-    /// When the system gives no random numbers.
+    /// Fails if the operating system provides no random numbers.
     pub(super) async fn renew(&mut self, cluster: &Cluster) -> Result<(), Failure> {
         let random = entropy()?;
-        // The cluster tells for ever whether it has forgotten a name that says since which version it has been in use.
+        // If the name includes the store's version, the cluster can always detect that it has forgotten the name.
         let since = version_of(cluster).await.map(|version| format!("{SINCE}{version}")).unwrap_or_default();
         (self.name, self.last) = (format!("{PREFIX}{random:016x}{since}"), 0);
         Ok(())
     }
 
-    /// The name with its next number.
+    /// Returns the next idempotency key, `NAME:NUMBER`.
     pub(super) fn next(&mut self) -> String {
         #[expect(clippy::disallowed_methods, reason = "a number that was used before must not come again")]
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let now = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
         self.last = now.max(self.last.saturating_add(1));
         let named = format!("{}:{}", self.name, self.last);
-        // Of one that does not say since when, a cluster may forget that it has forgotten it.
+        // Store only names that include a version. The cluster can mistake a forgotten name without a version for a new one.
         if let Some(file) = self.file.as_ref().filter(|_| self.name.contains(SINCE)) {
-            // If it is lost, the next number is a later time all the same.
+            // A failed write is harmless, because the next number comes from the clock and is higher anyway.
             let line = format!("{named}\n");
             let kept = file.write_all_at(line.as_bytes(), 0).and_then(|()| file.set_len(line.len() as u64));
             kept.unwrap_or_else(|error| tracing::debug!("cannot keep the name of this client: {error}"));
@@ -85,7 +85,7 @@ impl Name {
     }
 }
 
-/// Asks under a name, so that it is done once. When a node refuses the name, it takes another one.
+/// Sends a write with an idempotency key. If the node rejects the key, retries once with a new client name.
 pub(super) async fn write(cluster: &Cluster, mut ask: Ask) -> Result<Response, Failure> {
     let mut name = Name::lease(cluster).await?;
     ask.name = Some(name.next());
@@ -98,7 +98,7 @@ pub(super) async fn write(cluster: &Cluster, mut ask: Ask) -> Result<Response, F
     cluster.ask(ask).await
 }
 
-/// A file for a name that nobody uses now, locked.
+/// Opens and locks the first name file that no other process is using.
 fn free_file() -> Option<File> {
     let dir = match std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|dir| dir.is_absolute()) {
         Some(dir) => dir,
@@ -113,7 +113,7 @@ fn free_file() -> Option<File> {
     files.find(|file| file.try_lock().is_ok())
 }
 
-/// The name that a file keeps, and its last number.
+/// Reads the client name and its last number from `file`. Returns `None` if the content is invalid.
 fn kept(file: &File) -> Option<(String, u64)> {
     let mut line = String::new();
     file.take(2 * MAX_CLIENT_BYTES as u64).read_to_string(&mut line).ok()?;
@@ -124,7 +124,7 @@ fn kept(file: &File) -> Option<(String, u64)> {
     last.filter(|_| is_whole).map(|last| (name.to_owned(), last))
 }
 
-/// The version of the store at the node that answers first. An older one does as well: it is only forgotten earlier.
+/// Returns the store's version from the first node that responds. A stale version is safe: the name only counts as forgotten earlier.
 async fn version_of(cluster: &Cluster) -> Option<u64> {
     let mut answers = JoinSet::new();
     for node in &cluster.nodes {
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_whole_line_of_its_own_is_taken_for_a_kept_name() {
+    fn stored_name_is_read_only_from_complete_valid_line() {
         let kept_in = |text: &str| {
             let mut file = tempfile::tempfile().unwrap();
             file.write_all(text.as_bytes()).unwrap();
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_rise_also_when_the_clock_was_put_back() {
+    fn numbers_increase_even_if_clock_was_set_back() {
         let mut name = Name { name: "n".to_owned(), last: u64::MAX / 2, file: None };
         assert_eq!(name.next(), format!("n:{}", u64::MAX / 2 + 1));
         let mut name = Name { name: "n".to_owned(), last: 0, file: None };

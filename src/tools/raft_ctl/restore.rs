@@ -1,7 +1,7 @@
 //! `raft-ctl restore`: writes the keys of a backup into a cluster.
 //!
-//! They are ordinary writes, many at a time: the cluster serves meanwhile, and gives the keys new versions. Each is safe to
-//! send again, so a connection that is lost, or a leader, only costs time; and so is the whole command.
+//! The keys are sent as ordinary concurrent writes, so the cluster keeps serving clients and assigns new versions. Each write is safe to
+//! retry after a lost connection or a leader change. The whole command is also safe to repeat.
 
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -24,7 +24,6 @@ use crate::defaults::{MAX_LIST_LIMIT, RECONNECT, RESTORE_WRITERS};
 use crate::http::client::{Client, ClientError, Response};
 use crate::tools::encoded;
 
-/// What to restore.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     raft-ctl restore today.backup\n  \
@@ -38,7 +37,7 @@ pub(super) struct Options {
     force: bool,
 }
 
-/// Verifies the whole file, then writes it, then deletes what is not in it.
+/// Verifies the whole backup and then writes its keys. With `--force`, also deletes the keys that are not in the backup.
 pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -> Result<(), Failure> {
     let mut signals = Signals::new()?;
     let backup = tokio::select! {
@@ -58,7 +57,7 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
         ended = work => ended,
         signal = signals.stop() => Err(Failure::new(Kind::Interrupted { signal }, "interrupted")),
     };
-    // To finish a bar moves it to its end.
+    // Read the counts first, because finishing a progress bar sets its position to the end.
     let (keys, deleted) = (progress.bar.position(), progress.deleted.position());
     progress.bar.finish_and_clear();
     let interrupted = matches!(&ended, Err(failure) if matches!(failure.kind, Kind::Interrupted { .. }));
@@ -85,7 +84,7 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
     })
 }
 
-/// How far it is; a bar on a terminal.
+/// Counts written and deleted keys, and shows a progress bar on a terminal.
 #[derive(Clone)]
 struct Progress {
     bar: ProgressBar,
@@ -142,7 +141,7 @@ async fn write_all(cluster: &Cluster, backup: &Backup, progress: &Progress) -> R
     crew.finish().await
 }
 
-/// Walks through the cluster's keys and the file's side by side.
+/// Deletes the cluster's keys that are not in the backup, by comparing the two sorted key lists.
 async fn delete_others(cluster: &Cluster, backup: &Backup, progress: &Progress) -> Result<(), Failure> {
     let mut items = backup.items()?;
     let mut kept = items.next()?;
@@ -173,7 +172,7 @@ struct Write {
     body: Bytes,
 }
 
-/// Writers that work side by side, each with a connection of its own.
+/// Concurrent writers, each with its own connection.
 struct Crew {
     queue: mpsc::Sender<Write>,
     writers: JoinSet<Result<(), Failure>>,
@@ -196,7 +195,7 @@ impl Crew {
         Ok(Self { queue, writers })
     }
 
-    /// Hands a write to whoever is free. The first writer that failed ends it all.
+    /// Queues a write for the next idle writer. Fails as soon as any writer has failed.
     async fn give(&mut self, write: Write) -> Result<(), Failure> {
         tokio::select! {
             biased;
@@ -219,7 +218,7 @@ impl Crew {
 struct Writer {
     cluster: Cluster,
     connection: Option<Client>,
-    /// Which node it is connected to.
+    /// Index of the current node in `cluster.nodes`, modulo its length.
     node: usize,
     name: Name,
 }
@@ -234,17 +233,17 @@ impl Writer {
         }
     }
 
-    /// Asks one node after another, under one name, until one has an answer.
+    /// Sends a write, and retries it with the same idempotency key until the timeout. Moves to the next node after a connection error.
     async fn write(&mut self, write: &Write) -> Result<(), Failure> {
         let end = Instant::now() + self.cluster.timeout;
         let mut pause = *RECONNECT.start();
-        // Why it may be done nevertheless: from then on no node's "nothing was done" is the whole truth.
+        // The first failure with an unknown outcome. It takes precedence over later failures, because the write may have been applied.
         let mut unknown = None;
         let mut name = self.name.next();
         loop {
             let failed = match self.ask(write, &name).await {
                 Ok(answer) if answer.status.is_success() => return Ok(()),
-                // It has no condition, so it may be done a second time.
+                // Retrying with a new client name is safe, because an unconditional write may be applied twice.
                 Ok(answer) if is_name_refused(&answer) && Instant::now() < end => {
                     self.name.renew(&self.cluster).await?;
                     name = self.name.next();

@@ -16,7 +16,6 @@ use crate::cli::{Failure, Kind, Output, args, escape};
 use crate::defaults::STATUS_PATIENCE;
 use crate::http::client::ClientError;
 
-/// How often.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     raft-ctl status\n  \
@@ -31,14 +30,13 @@ pub(super) struct Options {
     interval: Option<Duration>,
 }
 
-/// A leader and where it serves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Leader {
     pub(super) id: String,
     pub(super) addr: String,
 }
 
-/// Prints a row for each node that was named or that a named node knows: once, or again and again.
+/// Prints a row for each node in `--nodes` and for each member that these nodes report. With `--watch`, repeats the table.
 pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -> Result<(), Failure> {
     if options.watch {
         return watch(cluster, options.interval.unwrap_or(Duration::from_secs(1)), output).await;
@@ -59,15 +57,15 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
     Ok(())
 }
 
-/// What a terminal does when it is sent this: goes to its upper left corner, and forgets what is below.
+/// Escape sequence that moves the cursor to the top left corner and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[J";
 
-/// Prints the table until a signal comes. Nodes that do not answer are what one watches for.
+/// Prints the table repeatedly until a signal arrives. Unreachable nodes appear in the table and are not an error.
 async fn watch(cluster: &Cluster, interval: Duration, output: &Output) -> Result<(), Failure> {
     let mut signals = Signals::new()?;
     let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
     let in_place = std::io::stdout().is_terminal() && !is_dumb && !output.is_json();
-    // A node that does not answer is not to hold the others up, and may be slow all the same.
+    // The timeout must be short enough that a stuck node does not delay the table, and long enough for a slow node.
     let patience = interval.clamp(STATUS_PATIENCE / 4, STATUS_PATIENCE);
     let mut rounds = 0_u64;
     let ended = loop {
@@ -133,13 +131,13 @@ static HEADINGS: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
     )
 });
 
-/// What is known of each node that was asked, by address.
+/// The result of the status request to each node, by address.
 type Nodes = BTreeMap<String, Result<Value, Silence>>;
 
-/// Why a node says nothing.
+/// The reason why a node returned no status.
 #[derive(Debug)]
 pub(super) struct Silence {
-    /// It is connected, and does not answer.
+    /// True if the request timed out.
     is_stuck: bool,
     why: String,
 }
@@ -181,14 +179,14 @@ fn row(addr: &str, status: &Result<Value, Silence>, nodes: &Nodes) -> String {
     }
 }
 
-/// Characters of a reason that fit into the table.
+/// Maximum length of a health message in the table, in characters.
 const REASON: usize = 50;
 
 fn is_long(reason: &Value) -> bool {
     reason.as_str().is_some_and(|reason| reason.chars().count() > REASON)
 }
 
-/// One line for each reason that the table has no room for, and for each warning, with all nodes that report it.
+/// Returns the lines below the table: one per warning or long health message, with the nodes that report it.
 fn warnings(nodes: &Nodes) -> Vec<String> {
     let mut all: Vec<(&Value, bool, Vec<Cow<'_, str>>)> = Vec::new();
     for status in nodes.values().flatten() {
@@ -213,7 +211,7 @@ fn warnings(nodes: &Nodes) -> Vec<String> {
     all.into_iter().map(line).chain(survivor(nodes)).collect()
 }
 
-/// If at most half of the members answer and there is no leader, names the node with the newest data.
+/// Returns a hint that names the node with the newest data, if there is no leader and at most half of the members respond.
 fn survivor(nodes: &Nodes) -> Option<String> {
     let answers: Vec<_> = nodes.values().flatten().collect();
     let members = answers.iter().filter_map(|status| status["members"].as_array().map(Vec::len)).max()?;
@@ -232,7 +230,7 @@ fn members_in(nodes: &Nodes) -> impl Iterator<Item = &Value> {
     nodes.values().flatten().filter_map(|status| status["members"].as_array()).flatten()
 }
 
-/// The leader of the newest term that any node reports.
+/// Returns the leader of the highest term for which any node reports a leader.
 pub(super) async fn leader(cluster: &Cluster) -> Result<Leader, Failure> {
     let statuses = all(cluster, STATUS_PATIENCE).await;
     if statuses.values().all(Result::is_err) {
@@ -247,7 +245,7 @@ pub(super) async fn leader(cluster: &Cluster) -> Result<Leader, Failure> {
         .ok_or_else(|| Failure::new(Kind::NoLeader, "there is no leader (raft-ctl status shows the reason)"))
 }
 
-/// The term and the index of the last entry of a node. Of two nodes, the one where they are higher has the newer data.
+/// Returns the term and index of a node's last entry. The node with the higher pair has the newer data.
 pub(super) fn last_entry(status: &Value) -> Option<(u64, u64)> {
     Some((status["lastTerm"].as_u64()?, status["lastIndex"].as_u64()?))
 }
@@ -258,8 +256,8 @@ fn leader_in(status: &Value) -> Option<Leader> {
     Some(Leader { id: id.to_owned(), addr: member["addr"].as_str()?.to_owned() })
 }
 
-/// The status of every node that was named, and of every node these know. All are asked at once, and those that others tell
-/// of as soon as they do. Each has `patience`, unless the command line says otherwise.
+/// Requests the status of all nodes in `--nodes` concurrently, and of each further member as soon as a response lists it. Each request has
+/// `default_timeout`, unless `--timeout` is set.
 async fn all(cluster: &Cluster, patience: Duration) -> Nodes {
     let patience = cluster.given_timeout.unwrap_or(patience);
     let (mut nodes, mut asked, mut answers) = (Nodes::new(), BTreeSet::new(), JoinSet::new());
@@ -279,7 +277,7 @@ async fn all(cluster: &Cluster, patience: Duration) -> Nodes {
     }
 }
 
-/// The status of the node at `addr`, if it tells it within `patience`.
+/// Requests the status of the node at `addr` within `timeout`.
 pub(super) async fn of(cluster: &Cluster, addr: &str, patience: Duration) -> Result<Value, Silence> {
     let silent = |why: String| Silence { is_stuck: false, why };
     let no_answer = || Silence {
@@ -317,13 +315,13 @@ mod tests {
     }
 
     #[test]
-    fn node_to_continue_with_has_the_last_entry_of_the_highest_term() {
+    fn survivor_hint_names_node_with_highest_last_entry_term() {
         let status = |id: &str, term: u64, last_term: u64, last_index: u64| {
             let members = vec![json!({}); 5];
             json!({ "nodeId": id, "leaderId": null, "clusterId": "c", "health": "no leader", "members": members,
                     "term": term, "lastTerm": last_term, "lastIndex": last_index })
         };
-        // A deposed leader has more entries, and has seen a higher term since.
+        // The deposed leader has more entries and a higher current term, but its last entry is from an older term.
         let told = warnings(&nodes(&[status("deposed", 9, 2, 90), status("newest", 3, 3, 50)]));
         assert!(told.len() == 1 && told[0].contains("continue with newest"), "{told:?}");
     }

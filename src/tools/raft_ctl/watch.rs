@@ -13,7 +13,6 @@ use crate::http::client::{Client, ClientError, Stream};
 use crate::tools::encoded;
 use crate::wire::sse::{LAST_EVENT_ID, Message, Parser};
 
-/// What to watch.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     raft-ctl watch user/\n  \
@@ -32,17 +31,17 @@ pub(super) struct Options {
     count: Option<u64>,
 }
 
-/// How far it is.
+/// State of a running watch.
 struct Watch<'a> {
     cluster: &'a Cluster,
     options: &'a Options,
     output: &'a Output,
-    /// The version to go on after.
+    /// The version after which the watch resumes when it reconnects.
     after: Option<u64>,
     changes: u64,
 }
 
-/// Prints changes until there are enough or a signal comes, and a summary.
+/// Prints changes until `--count` is reached or a signal arrives, and then prints a summary.
 pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -> Result<(), Failure> {
     let mut signals = Signals::new()?;
     let mut watch = Watch { cluster, options, output, after: options.after, changes: 0 };
@@ -67,8 +66,8 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
 }
 
 impl Watch<'_> {
-    /// Follows the stream of one node after another. The first must be found within the usual time-out; once there was
-    /// one, another is looked for as long as it takes.
+    /// Prints the change stream of one node, and moves to the next node when the stream fails. The first stream must open within the
+    /// request timeout. After that, reconnection attempts continue without a limit.
     async fn follow(&mut self) -> Result<(), Failure> {
         let (end, mut ever) = (Instant::now() + self.cluster.timeout, false);
         let mut pause = *RECONNECT.start();
@@ -139,7 +138,7 @@ impl Watch<'_> {
         broken: impl Fn(&dyn std::fmt::Display) -> Failure,
     ) -> Result<(), Failure> {
         if message.data.is_empty() {
-            return Ok(()); // an id alone
+            return Ok(()); // the message contains only an event ID
         }
         let mut data: Value = serde_json::from_str(&message.data).map_err(|error| broken(&error))?;
         let text = |name: &str| escaped(data[name].as_str().unwrap_or_default());
@@ -151,7 +150,7 @@ impl Watch<'_> {
                 let remedy = "watch without --after, then list the keys";
                 return Err(Failure::new(Kind::No, format!("{why} ({remedy})")));
             }
-            _ => return Ok(()), // what a newer node may tell
+            _ => return Ok(()), // ignore event types of newer versions
         };
         let Some(fields) = data.as_object_mut() else { return Err(broken(&"an event without fields")) };
         fields.shift_insert(0, "event".to_owned(), Value::from(message.event.as_str()));
@@ -160,10 +159,10 @@ impl Watch<'_> {
     }
 }
 
-/// How a stream ended.
+/// The reason why a stream ended.
 enum Ended {
-    /// As many changes as were asked for.
+    /// The number of changes has reached `--count`.
     Enough,
-    /// Before that, and why.
+    /// The connection was lost for this reason.
     Lost(String),
 }
