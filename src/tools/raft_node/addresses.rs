@@ -1,4 +1,4 @@
-//! Where a node listens, where the others are, and where they reach it.
+//! Determines and checks the addresses of a node: the listen address, the advertised address and the join address.
 
 use std::net::SocketAddr;
 
@@ -14,7 +14,7 @@ use crate::tools::node::{Listen, out_of_reach};
 use crate::tools::{resolve, udp_failure};
 
 impl Args {
-    /// Listens.
+    /// Binds the listening socket.
     pub(super) async fn bind(&self) -> Result<TcpListener, Failure> {
         let listen = Listen {
             tool: Self::NAME,
@@ -35,7 +35,8 @@ impl Args {
         listen.bind(may_be_exposed, tcp::bind).await
     }
 
-    /// Where the others reach this node, which listens on `addr`: as said, or as the others were told in the same words.
+    /// Returns the address at which peers reach this node, which listens on `addr`. `--advertise` takes precedence. For a wildcard `addr`,
+    /// this node's own `--peer` entry is used if there is one.
     pub(super) async fn place(&self, addr: SocketAddr) -> Place {
         if let Some(advertise) = &self.advertise {
             return Place::Said(advertise.clone());
@@ -47,7 +48,7 @@ impl Args {
         if let Some(own) = named {
             return Place::Said(own.addr.clone());
         }
-        // Where members go by their hosts' names, so does this one, if that is what this machine is called.
+        // If peers use their host names as IDs, use this node's ID as its host name, provided that it resolves to this computer.
         if self.peers.iter().flatten().any(|peer| peer.is_bare) {
             let own = format!("{}:{}", self.id, addr.port());
             let found = tokio::time::timeout(CONNECT_TIMEOUT, resolve(&own)).await;
@@ -60,12 +61,13 @@ impl Args {
         Place::Listening(addr)
     }
 
-    /// Refuses to ask itself to let it in, which would go on for ever, and to ask where nobody could answer.
+    /// Rejects a `--join` address that is this node itself, because the join would never finish. Also rejects an address from which this
+    /// node is unreachable.
     pub(super) async fn check_join(&self, addr: SocketAddr, place: &Place) -> Result<(), Failure> {
         let Some(join) = &self.join else { return Ok(()) };
         let option = origin::name("--join", "JOIN");
         let found = tokio::time::timeout(CONNECT_TIMEOUT, resolve(join)).await;
-        let found = found.ok().and_then(Result::ok).unwrap_or_default(); // a name may get its address later
+        let found = found.ok().and_then(Result::ok).unwrap_or_default(); // the name may resolve later
         let here = own_addresses().map_err(|error| udp_failure(&error))?;
         let is_own = |at: &SocketAddr| {
             let everywhere = addr.ip().is_unspecified() && (at.ip().is_loopback() || here.contains(&at.ip()));

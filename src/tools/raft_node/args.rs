@@ -1,4 +1,4 @@
-//! The command line of a node.
+//! Command-line options of a `raft-node`.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -100,7 +100,7 @@ pub struct Args {
     pub(super) common: Common,
 }
 
-/// A size that leaves time for something else than snapshots.
+/// Parses `--snapshot-every`. The minimum keeps the node from spending all its time on snapshots.
 fn snapshot_every(text: &str) -> Result<u64, String> {
     let size = args::size(text)? as u64;
     if size >= MIN_SNAPSHOT_EVERY { Ok(size) } else { Err(format!("at least {MIN_SNAPSHOT_EVERY} bytes")) }
@@ -111,22 +111,22 @@ impl Args {
         self.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("{}.raft", self.id)))
     }
 
-    /// The other members.
+    /// Returns the `--peer` entries, without this node.
     pub(super) fn others(&self) -> impl Iterator<Item = &Peer> {
         self.peers.iter().flatten().filter(|peer| peer.id != self.id)
     }
 
-    /// The names by which it may be called: where it listens, where the others reach it, and its own.
+    /// Returns the host names that clients may use for this node: its listen host, its advertised host and its ID.
     pub(super) fn names(&self, advertised: Option<&str>) -> Vec<String> {
         names(self.listen.as_deref().into_iter().chain(advertised), self.id)
     }
 
-    /// Whether it is said with whom a cluster begins, or which one is joined.
+    /// Returns true if the command line has `--join`, or a `--peer` other than this node.
     pub(super) fn names_members(&self) -> bool {
         self.join.is_some() || self.others().next().is_some()
     }
 
-    /// The members of a cluster that begins now; none, when this node joins one.
+    /// Returns the initial members of a new cluster. The map is empty if this node joins an existing cluster.
     pub(super) fn first_members(&self, advertised: Option<&str>) -> BTreeMap<String, String> {
         if self.join.is_some() {
             return BTreeMap::new();
@@ -145,7 +145,7 @@ impl Args {
         }
     }
 
-    /// Refuses what cannot work before anything is touched.
+    /// Validates the options before the node opens any file or socket.
     pub(super) fn check(&self) -> Result<(), Failure> {
         let mut peers = BTreeMap::new();
         for Peer { id, addr, .. } in self.others() {
@@ -160,7 +160,7 @@ impl Args {
     }
 }
 
-/// What names the peers.
+/// Returns `--peer` or `PEER_IDS`, whichever supplied the peers, for use in messages.
 pub(super) fn peers_come_from() -> &'static str {
     origin::name("--peer", "PEER_IDS")
 }

@@ -1,4 +1,4 @@
-//! `raft-node dump`: a backup of what a data directory holds.
+//! `raft-node dump`: writes a backup from the data directory of a stopped node.
 
 use std::path::PathBuf;
 
@@ -15,11 +15,9 @@ use crate::raft::Index;
 use crate::tools::backup_target::{BackupTarget, is_stdout};
 use crate::tools::node::data_dir_failure;
 
-/// The subcommand.
+/// Name of the subcommand.
 pub(super) const NAME: &str = "dump";
-/// What it does.
 pub(super) const ABOUT: &str = "Back up the data directory of a stopped node";
-/// Examples.
 pub(super) const AFTER_HELP: &str = "The command only reads the directory. raft-ctl restore writes the backup into a cluster.\n\n\
     Examples:\n  \
     raft-node dump --data-dir n1.raft --out n1.backup\n  \
@@ -28,7 +26,7 @@ pub(super) const AFTER_HELP: &str = "The command only reads the directory. raft-
     Exit codes: 0 done, 2 wrong command line, 6 the directory is in use or damaged, or the\n\
     backup cannot be written";
 
-/// What is to be backed up, and where.
+/// Options of `raft-node dump`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Options {
     /// Data directory of a stopped node, or a copy of one
@@ -53,7 +51,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
 }
 
 async fn dump(options: Options, output: &Output) -> Result<(), Failure> {
-    // Beside the runtime, whose thread hears the signals.
+    // Read on another thread, so that the runtime's thread can still handle signals.
     let read = tokio::task::spawn_blocking(move || read(&options));
     let read = read.await.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()));
     let Dump { options, id, mut state, through, committed, last } = read?;
@@ -70,7 +68,7 @@ async fn dump(options: Options, output: &Output) -> Result<(), Failure> {
     while let Some(chunk) = state.next_chunk(view) {
         write(&writer.chunk(&chunk))?;
         write(&chunk)?;
-        tokio::task::yield_now().await; // a signal ends it
+        tokio::task::yield_now().await; // lets a signal interrupt the loop
     }
     write(&writer.end())?;
     target.finish(state.store().len() as u64, options.force)?;
@@ -98,14 +96,16 @@ async fn dump(options: Options, output: &Output) -> Result<(), Failure> {
     output.result(&summary, || format!("{file}: {said}"))
 }
 
-/// What a directory holds.
+/// The state that was read from a data directory.
 struct Dump {
     options: Options,
     id: String,
     state: State,
-    /// The last entry that is in the state, the last that is known to be committed, and the last that there is.
+    /// Index of the last entry that was applied to `state`.
     through: Index,
+    /// Index of the last entry that is known to be committed.
     committed: Index,
+    /// Index of the last entry in the log.
     last: Index,
 }
 
@@ -124,7 +124,7 @@ fn read(options: &Options) -> Result<Dump, Failure> {
     Ok(Dump { options: options.clone(), id: remains.id().to_owned(), state, through, committed, last })
 }
 
-/// Those after one and up to another.
+/// Formats the range of entries from `after` (exclusive) to `last` (inclusive).
 pub(super) fn entries(after: Index, last: Index) -> String {
     if last == after.next() { format!("entry {}", last.0) } else { format!("entries {} to {}", after.0 + 1, last.0) }
 }

@@ -1,4 +1,4 @@
-//! `raft-node --force-new-cluster`: one node goes on alone, in a new cluster, when the majority of the old one is lost.
+//! `raft-node --force-new-cluster`: turns a surviving node into a new single-node cluster after the majority is lost.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -24,21 +24,20 @@ use crate::tools::entropy;
 use crate::tools::node::{data_dir_failure, disk_failure};
 use crate::wire::Wire;
 
-/// How long each of the other members may take to say that nothing is lost.
+/// Timeout of the status request to each of the other members.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The node that goes on.
+/// The node that becomes the only member of the new cluster.
 pub(super) struct Survivor {
     pub(super) id: NodeId,
     pub(super) dir: PathBuf,
-    /// Where the others reach it from now on; None, where they did before.
+    /// New address of the node. `None` keeps the address from the old cluster.
     pub(super) addr: Option<String>,
-    /// Where the operator says that other members are.
+    /// Addresses of the other members from `--peer`.
     pub(super) given: BTreeMap<NodeId, String>,
 }
 
 impl Survivor {
-    /// The node of these arguments.
     pub(super) fn of(args: &Args) -> Self {
         let is_reachable =
             |addr: &&String| addr.parse().is_ok_and(|at: SocketAddr| at.port() != 0 && !at.ip().is_unspecified());
@@ -48,7 +47,7 @@ impl Survivor {
     }
 }
 
-/// Makes the data directory that of a cluster of one.
+/// Converts the data directory to that of a new single-node cluster.
 pub(super) async fn run(survivor: Survivor, output: &Output) -> Result<(), Failure> {
     let Survivor { id, dir, addr, given } = survivor;
     let remains = Remains::take(&dir, Args::NAME, id.as_str()).map_err(|error| data_dir_failure(&error))?;
@@ -123,7 +122,7 @@ pub(super) async fn run(survivor: Survivor, output: &Output) -> Result<(), Failu
     })
 }
 
-/// Refuses when one of the other members answers, and knows better.
+/// Fails if another member of the old cluster responds and reports a leader or newer data.
 async fn ask_others(
     id: NodeId,
     cluster: RandomId,
@@ -137,7 +136,7 @@ async fn ask_others(
     for (name, addr, answer) in asked.collect::<Vec<_>>() {
         let Some(status) = answer.await.ok().flatten() else { continue };
         if status["clusterId"] != json!(cluster) {
-            continue; // somebody else is there now
+            continue; // the node at this address is not in the old cluster
         }
         if let Some(leader) = status["leaderId"].as_str() {
             return Err(no(format!(
@@ -171,7 +170,7 @@ async fn status(addr: &str) -> Option<Value> {
     serde_json::from_slice(&answer.body).ok()
 }
 
-/// Writes a log that holds a snapshot of the state after entry `last`, and nothing else.
+/// Writes a new log that contains only a snapshot of the state after entry `last`.
 fn write_log(
     dir: &Path,
     mut state: State,

@@ -1,4 +1,4 @@
-//! The ways to call `raft-node`: as a node, with plain options, and with a subcommand.
+//! Parses the command line of `raft-node`, and runs a node or a subcommand.
 
 use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches, Parser};
 
@@ -7,12 +7,12 @@ use super::dump;
 use crate::cli::{Common, Failure, Output, Tool};
 use crate::tools::health::{self, HEALTH};
 
-/// What `raft-node` is to do.
+/// The parsed command line of `raft-node`.
 #[derive(Debug)]
 pub enum Invocation {
-    /// Be a node.
+    /// Run a node.
     Serve(Box<Args>),
-    /// Back up what a data directory holds.
+    /// Back up a data directory.
     Dump(dump::Options, Common),
     /// Print whether a node is healthy.
     Health(health::Options, Common),

@@ -1,4 +1,4 @@
-//! What a node does about its cluster's members beside its machine: dials them, joins them, learns which cluster they are.
+//! Membership tasks outside the machine: connecting to the members, joining a cluster and storing the cluster ID.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::raft::Configuration;
 use crate::raft_kv::RaftKv;
 use crate::tools::node::{self, Progress};
 
-/// The members are others now.
+/// Logs a membership change, and passes the new configuration to `members`.
 pub(super) fn changed(members: &Members, configuration: &Configuration) {
     let names: Vec<_> = configuration
         .members()
@@ -29,11 +29,11 @@ pub(super) fn changed(members: &Members, configuration: &Configuration) {
         .collect();
     tracing::info!("the members are {}", names.join(", "));
     if let Err(error) = members.set_configuration(configuration.clone()) {
-        tracing::error!("{error}"); // the next start does it
+        tracing::error!("{error}"); // the next start tries again
     }
 }
 
-/// Keeps a link to every member.
+/// Maintains a connection to every member.
 pub(super) async fn follow(dialler: Dialler) {
     let keep_up = |to: NodeId, addr: String, outbox: Arc<Outbox>| {
         let dialler = dialler.clone();
@@ -45,13 +45,13 @@ pub(super) async fn follow(dialler: Dialler) {
     dialler.members.follow(keep_up).await;
 }
 
-/// Starts the machine once the node may begin.
+/// Waits until the peers allow a new node to start, and then starts the machine.
 pub(super) async fn begin(machine: Handle<RaftKv>, members: Arc<Members>) {
     node::begin(members.known_peers()).await;
-    let _ = machine.start().await; // it has stopped already
+    let _ = machine.start().await; // fails only if the driver has stopped
 }
 
-/// Remembers the cluster's number as soon as it is in the replicated state.
+/// Stores the cluster ID as soon as it appears in the replicated state.
 pub(super) async fn learn_cluster(node: Handle<RaftKv>, members: Arc<Members>) {
     let Ok(cluster) = node.until(|machine| machine.state().cluster()).await else { return };
     if let Err(error) = members.known_peers().set_cluster(RandomId(cluster)) {
@@ -59,8 +59,8 @@ pub(super) async fn learn_cluster(node: Handle<RaftKv>, members: Arc<Members>) {
     }
 }
 
-/// Asks the node at `at` to add this one to its cluster, until it hears of members. Says so when it is one of them, and a
-/// leader speaks to it: its own log may not know yet that it was removed.
+/// Sends join requests to the node at `at` until this node receives the member list. Reports success only when this node is a member and
+/// also has a leader, because its own log may not yet contain its removal.
 pub(super) async fn join(at: String, node: Handle<RaftKv>, dialler: Dialler, output: Output) {
     let Dialler { id, members, .. } = &dialler;
     let (id, known) = (*id, members.known_peers());
@@ -83,10 +83,10 @@ pub(super) async fn join(at: String, node: Handle<RaftKv>, dialler: Dialler, out
     let cluster = known.cluster();
     let joined = json!({ "event": "joined", "id": id.as_str(), "cluster": cluster });
     let name = cluster.map_or("a cluster".to_owned(), |cluster| format!("cluster {cluster}"));
-    let _ = output.result(&joined, || format!("raft-node {id} is a member of {name}")); // as for any event of a server
+    let _ = output.result(&joined, || format!("raft-node {id} is a member of {name}")); // an output error must not stop the server
 }
 
-/// Asks again and again, until the node `is_in`, or has stopped.
+/// Repeats the join request until the future `is_in` completes, which means that the node has joined or stopped.
 async fn ask_until(
     is_in: impl Future<Output = Result<(), Stopped>>,
     at: &str,
@@ -101,7 +101,7 @@ async fn ask_until(
             () = &mut asked => {}
             found = &mut is_in => {
                 found?;
-                asked.await; // what is answered tells which cluster that is, and where this node is in it
+                asked.await; // the response is still needed: it provides the cluster ID and this node's address
                 return Ok(());
             }
         }
@@ -111,7 +111,7 @@ async fn ask_until(
     }
 }
 
-/// Asks, unless there are members already, and says what came of it.
+/// Sends one join request, unless this node already knows the members. Logs the outcome.
 async fn ask_once(at: &str, dialler: &Dialler, progress: &mut Progress) {
     let Dialler { id, members, .. } = dialler;
     let known = members.known_peers();
@@ -138,14 +138,14 @@ async fn ask_once(at: &str, dialler: &Dialler, progress: &mut Progress) {
     }
 }
 
-/// Gives the cluster's number, and where it was told that this node is.
+/// Sends a join request. Returns the cluster ID and the address that this node advertised in the request.
 async fn ask_to_join(at: &str, dialler: &Dialler) -> Result<(RandomId, String), String> {
     let mut client = Client::connect(at, Args::NAME).await.map_err(|error| error.to_string())?;
     let (local, remote) = client.ends().ok_or("the connection was closed at once")?;
     let addr = dialler.place.toward(local, remote).map_err(|why| why.to_string())?;
     let incarnation = dialler.members.known_peers().incarnation();
     let body = json!({ "id": dialler.id.as_str(), "addr": addr, "incarnation": incarnation });
-    // A little longer than the node tries, which can then say what it lacks.
+    // Wait slightly longer than the remote node's own timeout, so that its error response can arrive.
     let patience = REQUEST_TIMEOUT + JOIN_PAUSE;
     let answer = client.ask(Method::POST, "/members", Bytes::from(body.to_string()), &[], patience).await;
     let answer = answer.map_err(|error| error.to_string())?;

@@ -56,7 +56,7 @@ impl Tool for Args {
         let data_dir = self.data_dir();
         let is_new = std::fs::read_dir(&data_dir).map_or(true, |mut entries| entries.next().is_none());
         if is_new {
-            self.check_join(addr, &place).await?; // otherwise it has joined, and need not again
+            self.check_join(addr, &place).await?; // a node with existing data does not need to join again
         }
         let claim = Claim {
             tool: Self::NAME,
@@ -143,18 +143,18 @@ impl Tool for Args {
     }
 }
 
-/// A log may begin anew with a snapshot, once all of it is there.
+/// A complete snapshot replaces all earlier records of the log.
 const RECORDS: RecordKind<Record> = RecordKind {
     entries: Record::entries,
     begins: |record| matches!(record, Record::SnapshotBegin(_)),
     completes: |record| matches!(record, Record::SnapshotEnd),
 };
 
-/// For programs: who leads, as it changes. People read it in the log.
+/// With `--json`, prints each change of role or leader. Without `--json`, these changes appear only in the log.
 fn report_role(output: &Output, event: &Event) {
     if let (true, Event::RoleChanged { role, term, leader }) = (output.is_json(), event) {
         let leader = leader.map(|leader| leader.as_str().to_owned());
         let event = serde_json::json!({ "event": "role", "state": role.as_str(), "term": term.0, "leader": leader });
-        let _ = output.line(&event.to_string()); // a server does not stop because nobody listens
+        let _ = output.line(&event.to_string()); // an output error must not stop the server
     }
 }

@@ -1,18 +1,18 @@
-//! Another member, as the command line names it.
+//! Parses the `--peer` option.
 
 use crate::cli::args;
 use crate::node_id::{InvalidNodeId, NodeId};
 
-/// Another member, and where it is.
+/// A member from the `--peer` option.
 #[derive(Clone, Debug)]
 pub(super) struct Peer {
     pub(super) id: NodeId,
     pub(super) addr: String,
-    /// It was given without a name, and goes by its host's.
+    /// True if the entry had no ID, so that its host name is used as the ID.
     pub(super) is_bare: bool,
 }
 
-/// `ID=HOST:PORT`, or `HOST:PORT` with the host as the name; nothing between two commas.
+/// Parses `ID=HOST:PORT`, or `HOST:PORT` with the host as the ID. Returns `None` for an empty item of the comma-separated list.
 pub(super) fn parse(text: &str) -> Result<Option<Peer>, String> {
     let text = text.trim();
     if text.is_empty() {
@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peer_may_be_written_with_blanks_and_as_a_url() {
+    fn peer_parser_accepts_spaces_and_urls() {
         let of = |text| parse(text).unwrap().map(|peer| (peer.id.to_string(), peer.addr, peer.is_bare));
         let named = Some(("n2".to_owned(), "host:7002".to_owned(), false));
         for text in ["n2=host:7002", " n2 = host:7002 ", "n2=http://host:7002", "n2=http://host:7002/"] {

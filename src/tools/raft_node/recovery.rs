@@ -1,4 +1,4 @@
-//! A node from its data directory.
+//! Restores a node from its data directory.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,8 +22,8 @@ use crate::tools::entropy;
 use crate::tools::node::{data_dir_failure, disk_failure, newer, replay};
 
 impl Args {
-    /// The log, the machine that it makes, and whom the node has met. One that has not begun is as good as empty, and begins
-    /// with the members that the command line names now, if it names any.
+    /// Restores the log, the machine and the known peers. If the node has not yet taken part in a cluster, the members on the command line
+    /// (if any) replace the stored initial members.
     pub(super) fn recover(
         &self,
         data_dir: &mut DataDir,
@@ -56,8 +56,8 @@ impl Args {
         Ok((log, machine, known))
     }
 
-    /// Who is named with `--peer` is a member, unless the members have changed since: a cluster that was begun without one of
-    /// its nodes, by mistake, is another cluster.
+    /// Fails if `--peer` names a non-member, because the cluster was then probably founded without that node by mistake. If the members
+    /// have changed since the founding, only logs a warning.
     fn check_members(&self, data_dir: &DataDir, configuration: &Configuration) -> Result<(), Failure> {
         for Peer { id, addr: given, .. } in self.others() {
             let told = configuration.members().get(id).map(|member| MemberAddr::of(&member.addr).addr);
@@ -109,13 +109,13 @@ impl Args {
     }
 }
 
-/// Whether it has promised nothing to anybody.
+/// Returns true if the node has no term, no vote and no log entries.
 fn is_untouched(machine: &RaftKv) -> bool {
     let raft = machine.raft();
     raft.hard_state() == HardState::default() && raft.log().last().index == Index(0)
 }
 
-/// The log, and the node that its records make: a segment of them is in memory at a time.
+/// Opens the log and rebuilds the machine from its records. Holds only one log segment in memory at a time.
 fn recover(config: Config, snapshot_every: u64, dir: &Path) -> Result<(Log, RaftKv), Failure> {
     let open = || Log::open(dir, Options::new(entropy()?)).map_err(|error| disk_failure(&error));
     let (records, recovery) = fold(&config.initial, dir, open, |_| {})?;
@@ -124,16 +124,16 @@ fn recover(config: Config, snapshot_every: u64, dir: &Path) -> Result<(Log, Raft
     Ok((log, machine))
 }
 
-/// What the log in `dir` says, of which nothing is changed.
+/// The result of reading a log without modifying it.
 #[derive(Debug)]
 pub(super) struct Found {
-    /// The node that its records make. It is not to be started.
+    /// The machine that was rebuilt from the records. It must not be started.
     pub(super) machine: RaftKv,
-    /// The last entry that it knows to be committed.
+    /// Index of the last entry that is known to be committed.
     pub(super) committed: Index,
 }
 
-/// Reads the log in a data directory, whose node does not run.
+/// Reads the log in the data directory of a stopped node.
 pub(super) fn read(remains: &Remains) -> Result<Found, Failure> {
     let damaged =
         |error: InvalidNodeId| Failure::local(format!("the members in {} are damaged: {error}", remains.id()));
@@ -145,7 +145,7 @@ pub(super) fn read(remains: &Remains) -> Result<Found, Failure> {
     let config = Config { initial: initial.into_iter().collect(), ..Config::new(id, 0, []) };
     let dir = &remains.log();
     let mut applied = Index(0);
-    // A snapshot is of what was committed, whether it got whole or not.
+    // A snapshot covers only committed entries, so even an incomplete snapshot proves that its last entry is committed.
     let look = |record: &Record| {
         if let Record::SnapshotBegin(checkpoint) = record {
             applied = applied.max(checkpoint.last.index);
@@ -188,7 +188,7 @@ where
     }
 }
 
-/// What an entry says is found out when it is committed, which is too late to say that this netbelt is too old for it.
+/// Fails if an entry contains a command from a newer netbelt version. Without this check, the error would appear only at commit time.
 fn check_commands(record: &Record, dir: &Path) -> Result<(), Failure> {
     let (Record::Append(entries) | Record::SnapshotTail(entries)) = record else { return Ok(()) };
     for entry in entries {
