@@ -1,4 +1,4 @@
-//! The command line of a node.
+//! Command-line options of a `replica-node`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -14,7 +14,6 @@ use crate::http::roster::{CHANGES, Settings};
 use crate::node_id::NodeId;
 use crate::replica::{Config, Replication, Rule};
 
-/// The tool.
 pub(super) const NAME: &str = "replica-node";
 
 /// Run one node of a key-value store that copies the writes of one leader to all nodes
@@ -131,7 +130,7 @@ fn replication(text: &str) -> Result<Replication, String> {
     mode.ok_or_else(|| format!("'{text}' is not a replication mode: use async, semi-sync or sync"))
 }
 
-/// `6s`, which is 6s..7.5s, or a range.
+/// Parses a range, or a single duration, which gets 25 % added as its upper bound: `6s` means `6s..7.5s`.
 fn election_timeout(text: &str) -> Result<RangeInclusive<Duration>, String> {
     if text.contains("..") {
         return args::duration_range(text);
@@ -140,7 +139,7 @@ fn election_timeout(text: &str) -> Result<RangeInclusive<Duration>, String> {
     Ok(shortest..=shortest.saturating_add(shortest / 4))
 }
 
-/// A size that leaves time for something else than snapshots.
+/// Parses `--backlog`. The minimum keeps the node from spending all its time on snapshots.
 fn backlog(text: &str) -> Result<u64, String> {
     let size = args::size(text)? as u64;
     if size >= MIN_SNAPSHOT_EVERY {
@@ -150,7 +149,7 @@ fn backlog(text: &str) -> Result<u64, String> {
     }
 }
 
-/// `http://HOST[:PORT]`, as a browser says it.
+/// Parses an origin in the form of a browser's `Origin` header: `http[s]://HOST[:PORT]`.
 fn web_origin(text: &str) -> Result<String, String> {
     let host = text.strip_prefix("http://").or_else(|| text.strip_prefix("https://"));
     let is_host =
@@ -161,7 +160,7 @@ fn web_origin(text: &str) -> Result<String, String> {
     }
 }
 
-/// What names the peers.
+/// Returns `--peer` or `PEERS`, whichever supplied the peers, for use in messages.
 pub(super) fn peers_come_from() -> &'static str {
     origin::name("--peer", "PEERS")
 }
@@ -171,18 +170,18 @@ impl Args {
         self.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("{}.replica", self.id)))
     }
 
-    /// The other nodes that are named.
+    /// Returns the peers that were given with an ID, without this node.
     pub(super) fn named(&self) -> BTreeMap<NodeId, String> {
         let named = self.peers.iter().flatten().filter_map(|peer| Some((peer.id?, peer.addr.clone())));
         named.filter(|(id, _)| *id != self.id).collect()
     }
 
-    /// Where those are that tell their names.
+    /// Returns the addresses of the peers that were given without an ID.
     pub(super) fn unnamed(&self) -> BTreeSet<String> {
         self.peers.iter().flatten().filter(|peer| peer.id.is_none()).map(|peer| peer.addr.clone()).collect()
     }
 
-    /// What the machine is told, with so many peers that tell their names.
+    /// Returns the machine's configuration. `unnamed` is the number of peers that were given without an ID.
     pub(super) fn config(&self, unnamed: usize, seed: u64) -> Config {
         Config {
             unnamed,
@@ -199,7 +198,7 @@ impl Args {
         }
     }
 
-    /// What was said and means nothing, and what means less than it seems.
+    /// Returns warnings about options that have no effect, or less effect than the user may expect.
     pub(super) fn idle(&self) -> Vec<&'static str> {
         let is_async = self.replication == Replication::Async;
         let nodes = self.config(self.unnamed().len(), 0).nodes();
@@ -222,7 +221,7 @@ impl Args {
         idle
     }
 
-    /// What must be the same on every node. How many there are comes from the roster.
+    /// Returns the settings that must be the same on every node. The roster adds the number of nodes.
     pub(super) fn settings(&self) -> Settings {
         let switch = |is_on: bool| if is_on { "on" } else { "off" }.to_owned();
         let time = |duration: Duration| humantime::format_duration(duration).to_string();
@@ -241,7 +240,7 @@ impl Args {
         Settings(settings.into_iter().chain(changes).collect())
     }
 
-    /// Refuses what cannot work before anything is touched.
+    /// Validates the options before the node opens any file or socket.
     pub(super) fn check(&self) -> Result<(), Failure> {
         let from = peers_come_from();
         let mut names = BTreeMap::new();
@@ -258,7 +257,7 @@ impl Args {
                 return Err(Failure::usage(format!("{from} names {addr} twice: name every node only once")));
             }
         }
-        // Without votes, a node decides by --min-replicas whether it can lead. This is safe only if the value was never lower.
+        // Without --rule vote, a node uses --min-replicas to decide whether it may lead. This is safe only if the value was never lower.
         if self.change_settings && self.replication == Replication::Sync && self.rule != Rule::Vote {
             return Err(Failure::usage(
                 "--change-settings can lose writes with --replication sync and without --rule vote: stop all nodes, and start them \
@@ -274,7 +273,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_election_timeout_is_a_time_and_a_quarter_more_or_a_range() {
+    fn election_timeout_parses_range_or_adds_25_percent() {
         let ms = Duration::from_millis;
         assert_eq!(election_timeout("6s"), Ok(ms(6000)..=ms(7500)));
         assert_eq!(election_timeout("6s..6s"), Ok(ms(6000)..=ms(6000)));
@@ -283,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn an_origin_is_what_a_browser_says() {
+    fn web_origin_accepts_only_scheme_host_and_port() {
         for origin in ["http://app.example:3000", "https://app.example", "http://[::1]:8080"] {
             assert_eq!(web_origin(origin).as_deref(), Ok(origin));
         }

@@ -1,4 +1,4 @@
-//! `replica-node dump`: all keys with their values.
+//! `replica-node dump`: prints all keys and their values.
 
 use serde_json::Value;
 
@@ -33,7 +33,6 @@ pub(super) struct Options {
     local: bool,
 }
 
-/// Prints them.
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
     interruptible(async {
         let addr = if options.local {

@@ -1,4 +1,4 @@
-//! The ways to call `replica-node`: as a node, with plain options, and with a subcommand.
+//! Parses the command line of `replica-node`, and runs a node or a subcommand.
 
 use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches, Parser};
 
@@ -7,7 +7,7 @@ use super::{dump, rejected, restore, serve, status};
 use crate::cli::{Common, Failure, Output, Tool};
 use crate::tools::health::{self, HEALTH};
 
-/// What `replica-node` is to do.
+/// The parsed command line of `replica-node`.
 #[derive(Debug)]
 pub struct Invocation {
     what: What,
@@ -16,15 +16,15 @@ pub struct Invocation {
 
 #[derive(Debug)]
 enum What {
-    /// Be a node.
+    /// Run a node.
     Serve(Box<Args>),
-    /// Print what was taken out of a node's state.
+    /// Print the writes that a node has rolled back.
     Rejected(rejected::Options),
-    /// Print how some nodes are.
+    /// Print the status of the given nodes.
     Status(status::Options),
     /// Print all data.
     Dump(dump::Options),
-    /// Write what was printed before.
+    /// Write a dump or rolled-back writes to the leader.
     Restore(restore::Options),
     /// Print whether a node is healthy.
     Health(health::Options),

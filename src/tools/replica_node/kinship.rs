@@ -1,7 +1,7 @@
-//! Determines the cluster of a node: the leader that gets the first write draws the id, and each follower adopts the id of its leader.
+//! Determines the cluster ID. The leader that receives the first write generates the ID, and each follower adopts its leader's ID.
 //!
-//! A node without data never draws an id. Otherwise a wiped node that leads for a moment could pass a new id to a follower that has the
-//! data of the old cluster but has not stored its id yet. The other nodes of the old cluster would then reject both.
+//! A node without data never generates an ID. Otherwise a wiped node that is briefly the leader could pass a new ID to a follower that has
+//! the data of the old cluster but has not stored its ID yet. The other nodes of the old cluster would then reject both nodes.
 
 use std::sync::Arc;
 
@@ -17,15 +17,15 @@ use crate::net::place::Place;
 use crate::node_id::NodeId;
 use crate::replica::{Replica, RoleName};
 
-/// The task that stores the id of the cluster.
+/// The task that determines and stores the cluster ID.
 pub(super) struct Kinship {
     pub(super) cluster: Arc<Cluster>,
     pub(super) roster: Arc<Roster<ReplicaSpeech>>,
     pub(super) handle: Handle<Replica>,
     pub(super) place: Place,
-    /// The id to use if this node creates the cluster.
+    /// The random ID to use if this node creates the cluster.
     pub(super) drawn: RandomId,
-    /// True if this node has never followed a leader, so that no other node can have an id for its data.
+    /// True if this node has never followed a leader. No other node can then have a cluster ID for this node's data.
     pub(super) is_first: bool,
     /// Notified when the role or the leader of the node changes.
     pub(super) news: Arc<Notify>,
@@ -39,7 +39,7 @@ struct Seen {
 }
 
 impl Kinship {
-    /// Keeps the id up to date until the node stops.
+    /// Keeps the cluster ID up to date until the node stops.
     pub(super) async fn run(mut self) -> Result<(), Stopped> {
         if !self.cluster.has_data() {
             self.wait_for_data().await?;
@@ -65,12 +65,13 @@ impl Kinship {
         Ok(())
     }
 
-    /// Stores the id that the node must have. Returns false if the caller must try again.
+    /// Determines the cluster ID and stores it. Returns false if the caller must try again.
     async fn learn(&mut self, seen: &Seen) -> bool {
         let found = match seen.leader {
             None => return true,
             Some(_) if seen.leads && self.cluster.word().is_some() => return true,
-            // An earlier leader may have drawn an id. This node would have adopted it from any connected peer that knows it.
+            // An earlier leader may have generated an ID, which this node adopts from any connected peer. So use a new ID only if there was
+            // no earlier leader, or if all peers are connected.
             Some(_) if seen.leads => {
                 let hears_all = seen.hears_all && self.roster.unnamed().is_empty();
                 Some(self.drawn).filter(|_| self.is_first || hears_all)

@@ -1,4 +1,4 @@
-//! `replica-node`: one node of several that have what one leader writes.
+//! `replica-node`: a node of a key-value store that replicates the writes of one leader to its followers.
 
 mod args;
 mod dump;

@@ -1,8 +1,8 @@
-//! Peers that have an address and no name, as in `PEERS=http://node2:4000`.
+//! Discovers the names of peers that are given only by address, as in `PEERS=http://node2:4000`.
 //!
-//! They are asked. What has this node's own name is this node itself, and is counted no more, before anything is done that
-//! counts nodes. With votes nothing is begun before all names are known: a majority is one of certain nodes. Without, a node
-//! that is not there is silent, named or not, and the others go on.
+//! The node requests the name from each such address. An address that turns out to be this node itself is removed before any decision
+//! depends on the number of nodes. With `--rule vote`, the node starts only when all names are known, because a majority requires a fixed
+//! set of nodes. With the other rules, an unreachable peer counts as down, and the node starts without its name.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -24,21 +24,21 @@ use crate::node_id::NodeId;
 use crate::replica::{Command, Replica, Rule};
 use crate::tools::node::Progress;
 
-/// What it takes to learn names.
+/// State of the discovery of peer names.
 pub(super) struct Names {
     pub(super) roster: Arc<Roster<ReplicaSpeech>>,
     pub(super) handle: Handle<Replica>,
     pub(super) place: Place,
-    /// Those of an earlier start.
+    /// Peer names that were stored during an earlier run.
     pub(super) remembered: PeerNames,
     pub(super) dir: Arc<Mutex<DataDir>>,
     pub(super) has_begun: bool,
-    /// Those that were learned, by address.
+    /// Peer names that are known in this run, by address.
     pub(super) learned: BTreeMap<String, NodeId>,
 }
 
 impl Names {
-    /// Asks everybody, and with votes until all have told their names.
+    /// Requests the names of all unnamed peers. With `--rule vote`, retries until all names are known.
     pub(super) async fn learn(&mut self, args: &Args, own: &str) -> Result<(), Failure> {
         self.ask(args, true).await?;
         self.remember().await;
@@ -54,7 +54,8 @@ impl Names {
         self.settle(args, own)
     }
 
-    /// Nobody votes here: peers may come back with other directories, also when there are votes again.
+    /// Deletes the known peers of a node that runs without `--rule vote`. Peers may then return with new data directories, even if `--rule
+    /// vote` is enabled again later.
     pub(super) fn forget_directories(&self) {
         let dir = self.dir.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = KnownPeers::forget(dir.path()) {
@@ -64,7 +65,7 @@ impl Names {
         }
     }
 
-    /// Goes on asking until all have told their names.
+    /// Keeps requesting names until all peers have reported theirs.
     pub(super) async fn learn_the_rest(mut self, args: Arc<Args>, own: String) {
         while !self.roster.unnamed().is_empty() {
             tokio::time::sleep(ASK_PAUSE).await;
@@ -75,7 +76,8 @@ impl Names {
         }
     }
 
-    /// Once. What cannot be a peer is a mistake to be told at the start; later it may be on its way to become one.
+    /// Requests each missing name once. A duplicate ID or an incompatible version is an error only if `is_first` is true. In later rounds
+    /// the problem may be temporary.
     async fn ask(&mut self, args: &Args, is_first: bool) -> Result<(), Failure> {
         for (addr, told) in self.roster.ask_names(&self.place).await {
             let refuse = |why: String| Failure::new(Kind::Peer, why);
@@ -109,10 +111,10 @@ impl Names {
         Ok(())
     }
 
-    /// The machine first: it takes messages of those that it knows.
+    /// Registers a peer's name. The machine is updated before the roster, because it accepts messages only from peers that it knows.
     async fn introduce(&mut self, addr: &str, name: NodeId) {
         tracing::debug!("{addr} is {name}");
-        let _ = self.handle.request(Command::Introduced { peer: name }).await; // it has stopped already
+        let _ = self.handle.request(Command::Introduced { peer: name }).await; // fails only if the driver has stopped
         self.roster.name(addr, name);
         self.learned.insert(addr.to_owned(), name);
     }
@@ -122,11 +124,11 @@ impl Names {
         let nodes = self.roster.peers().len() + self.roster.unnamed().len();
         let others = nodes - args.named().len();
         args.config(others, 0).validate().map_err(|error| Failure::usage(error.to_string()))?;
-        let _ = self.handle.request(Command::NoPeer).await; // it has stopped already
+        let _ = self.handle.request(Command::NoPeer).await; // fails only if the driver has stopped
         Ok(())
     }
 
-    /// Those who did not answer are called what they were called before.
+    /// Uses the names from an earlier run for the peers that did not respond.
     async fn remember(&mut self) {
         let silent: Vec<_> = self.roster.unnamed().into_keys().collect();
         for addr in silent {
@@ -137,7 +139,7 @@ impl Names {
         }
     }
 
-    /// Writes down what was learned; once all names are known, which nodes there are.
+    /// Stores the discovered names. Once all names are known, also checks and stores the member list.
     fn settle(&mut self, args: &Args, own: &str) -> Result<(), Failure> {
         let names = self.learned.iter().map(|(addr, name)| (addr.clone(), name.to_string())).collect();
         if let Err(error) = self.remembered.set(names) {

@@ -1,17 +1,17 @@
-//! Another node, as the command line names it.
+//! Parses the `--peer` option.
 
 use crate::cli::args;
 use crate::node_id::{InvalidNodeId, NodeId};
 
-/// Another node: where it is, and what it is called, if that is said.
+/// A node from the `--peer` option.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Peer {
-    /// None: it tells its name.
+    /// `None` if the ID must be requested from the peer.
     pub(super) id: Option<NodeId>,
     pub(super) addr: String,
 }
 
-/// `ID=HOST:PORT`, or `http://HOST:PORT` or `HOST:PORT` of one that tells its name; nothing between two commas.
+/// Parses `ID=HOST:PORT`, `HOST:PORT` or `http://HOST:PORT`. Returns `None` for an empty item of the comma-separated list.
 pub(super) fn parse(text: &str) -> Result<Option<Peer>, String> {
     let text = text.trim();
     if text.is_empty() {
@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peer_has_a_name_or_tells_it() {
+    fn peer_is_parsed_with_or_without_id() {
         let of = |text| parse(text).unwrap().map(|peer| (peer.id.map(|id| id.to_string()), peer.addr));
         let named = Some((Some("node-2".to_owned()), "host:4002".to_owned()));
         for text in ["node-2=host:4002", " node-2 = http://host:4002/"] {

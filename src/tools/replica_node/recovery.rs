@@ -1,4 +1,4 @@
-//! A node from its data directory.
+//! Restores a node from its data directory.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,25 +18,25 @@ use crate::replica::{PROTOCOL, Payload, Promise, Record, Recovery, Replica, Rule
 use crate::tools::entropy;
 use crate::tools::node::{data_dir_failure, disk_failure, newer, open_data_dir, replay};
 
-/// What a data directory makes.
+/// The state that was restored from a data directory.
 pub(super) struct Found {
     pub(super) dir: DataDir,
     pub(super) log: Log,
     pub(super) machine: Replica,
-    /// With votes: whom it has met. Without them nothing is promised, and a node that has lost its data takes a whole copy.
+    /// Set only with `--rule vote`. With the other rules there are no votes to protect, and a wiped node just receives a full copy.
     pub(super) known: Option<KnownPeers>,
     pub(super) cluster: Cluster,
     pub(super) names: PeerNames,
-    /// Whether it has ever had anything to lose.
+    /// True if the node has taken part in its cluster, so that it may have votes or writes that must not be lost.
     pub(super) has_begun: bool,
     pub(super) rejected: RejectedFiles,
 }
 
 impl Args {
-    /// The node as its data directory has it; clients reach it at `own`.
+    /// Restores the node from its data directory. `own` is the address at which clients reach the node.
     pub(super) fn recover(&self, own: &str) -> Result<Found, Failure> {
         let (named, unnamed) = (self.named(), self.unnamed());
-        // Who has not told his name goes by his address until he does.
+        // A peer's address serves as its name until the peer reports the real name.
         let members: BTreeMap<String, String> = named
             .iter()
             .map(|(id, addr)| (id.to_string(), addr.clone()))
@@ -84,7 +84,7 @@ impl Args {
 }
 
 impl Found {
-    /// With votes: whom it has met, and what it waits for if it is new.
+    /// Loads the known peers, for `--rule vote`. A new node is set to wait for its peers before it starts.
     fn meet(&mut self, args: &Args) -> Result<(), Failure> {
         let (dir, id) = (&self.dir, args.id.as_str());
         let known = BootHistory::begin(dir.path(), RandomId(entropy()?))
@@ -108,8 +108,8 @@ impl Found {
     }
 }
 
-/// The nodes are these, whose names are all known. With votes a majority is one of the same nodes for ever: another one might
-/// share no node with it.
+/// Compares `members` with the stored members, and stores a change. With `--rule vote`, rejects a change once the node has begun, because
+/// the old and the new majority might not overlap.
 pub(super) fn check_members(
     dir: &mut DataDir,
     members: &BTreeMap<String, String>,
@@ -122,7 +122,7 @@ pub(super) fn check_members(
     if rule != Rule::Vote || !has_begun {
         return match dir.begin_with(members) {
             Err(error) if rule != Rule::Vote => {
-                tracing::warn!("{error}"); // nothing rests on it
+                tracing::warn!("{error}"); // only --rule vote depends on the stored members
                 Ok(())
             }
             begun => begun.map_err(|error| data_dir_failure(&error)),
@@ -139,8 +139,8 @@ pub(super) fn check_members(
     )))
 }
 
-/// What an entry says is found out when it is applied, which is too late to say that this netbelt is too old for it. Whether there
-/// are writes in it.
+/// Returns true if the record contains writes. Fails if a write is from a newer netbelt version, which would otherwise be detected only
+/// when the write is applied.
 fn check_writes(record: &Record, dir: &Path) -> Result<bool, Failure> {
     let (Record::Append(entries) | Record::SnapshotTail(entries)) = record else { return Ok(false) };
     let mut has_writes = false;

@@ -1,4 +1,4 @@
-//! `replica-node rejected DIR`: the writes that were taken out of a node's state.
+//! `replica-node rejected DIR`: prints the writes that a node has rolled back.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -29,10 +29,9 @@ pub(super) struct Options {
     dir: PathBuf,
 }
 
-/// Longest value in the table.
+/// Maximum number of characters of a value that the table shows.
 const SHOWN: usize = 60;
 
-/// Prints them.
 pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
     data_dir::owner(&options.dir, NAME).map_err(|error| data_dir_failure(&error))?;
     let read = |path: &Path| {

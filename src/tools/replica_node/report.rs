@@ -1,4 +1,4 @@
-//! What a node tells: lines for people, or JSON, and the same to those who follow its events.
+//! Prints the events of a node as text or as JSON, and also sends them to the subscribers of its event stream.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -18,7 +18,7 @@ use crate::http::roster::Roster;
 use crate::node_id::NodeId;
 use crate::replica::{Event, Rejected, RoleName, Rule};
 
-/// Tells events. Never waits for whoever reads them. Cheap to clone.
+/// Reports events without blocking on a slow reader. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct Reporter {
     events: Events,
@@ -30,7 +30,7 @@ pub(super) struct Reporter {
     seen: Arc<Mutex<Seen>>,
 }
 
-/// What tells whether a leader goes on alone.
+/// State for the warning that a leader continues without a majority of the nodes.
 #[derive(Debug, Default)]
 struct Seen {
     leads: bool,
@@ -39,10 +39,10 @@ struct Seen {
 }
 
 impl Reporter {
-    /// For node `id`, whose peers are on the roster.
+    /// Starts the thread that prints the events of node `id`.
     ///
     /// # Errors
-    /// When there is no thread.
+    /// Fails if the thread cannot be started.
     pub(super) fn start(
         output: &Output,
         feed: Feed,
@@ -50,12 +50,12 @@ impl Reporter {
         rule: Rule,
         roster: Arc<Roster<ReplicaSpeech>>,
     ) -> io::Result<Self> {
-        // A server does not stop because nobody listens.
+        // Use a separate token, so that a closed stdout does not stop the server.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
         Ok(Self { events, feed, json: output.is_json(), id, rule, roster, seen: Arc::default() })
     }
 
-    /// Of the machine.
+    /// Reports an event of the machine.
     pub(super) fn event(&self, event: &Event) {
         if let Some((name, json)) = told::of(event) {
             self.put(name, &json, || self.text(event));
@@ -63,7 +63,7 @@ impl Reporter {
         }
     }
 
-    /// Writes are in a file, and will be taken out.
+    /// Reports that writes were saved in `file` and will be rolled back.
     pub(super) fn rejected(&self, rejected: &Rejected, file: &Path) {
         let (count, file) = (rejected.writes.len(), file.display());
         let json = told::rejected(rejected.fork, count, rejected.complete, &file);
@@ -78,13 +78,13 @@ impl Reporter {
         });
     }
 
-    /// They cannot be written there.
+    /// Reports that the writes to be rolled back could not be saved to a file.
     pub(super) fn not_saved(&self, why: &str) {
         tracing::error!("{why}");
         self.put("not_saved", &told::not_saved(why), || format!("{} {why}", self.id));
     }
 
-    /// Waits until all is printed, a while at most.
+    /// Waits up to one second until all events are printed.
     pub(super) async fn finish(&self) {
         let is_written = self.events.written_within(Duration::min(DRAIN, Duration::from_secs(1))).await;
         if !is_written {

@@ -65,7 +65,7 @@ struct Line {
     complete: Option<bool>,
 }
 
-/// `null` is a value, too.
+/// Deserialises JSON `null` as a present value, so that it differs from a missing field.
 fn any_value<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Box<RawValue>>, D::Error> {
     Box::<RawValue>::deserialize(value).map(Some)
 }
@@ -74,13 +74,13 @@ fn any_value<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Box<RawValue>
 type Writes = BTreeMap<String, Write>;
 
 struct Write {
-    /// Term and offset of a write that was rolled back. A dump has neither.
+    /// Term and offset of a rolled-back write, or `(0, 0)` for a line of a dump.
     position: (u64, u64),
-    /// None: the key was deleted.
+    /// `None` if the key was deleted.
     value: Option<Box<RawValue>>,
 }
 
-/// How many keys there are of each kind.
+/// Numbers of keys that were written, deleted or left unchanged.
 #[derive(Default)]
 struct Tally {
     written: AtomicU64,
@@ -88,7 +88,7 @@ struct Tally {
     kept: AtomicU64,
 }
 
-/// Reads everything, then writes it.
+/// Reads all files first, and then writes their keys to the leader.
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
     let mut writes = Writes::new();
     for file in &options.files {
@@ -129,7 +129,7 @@ fn read(lines: impl BufRead, file: &Path, writes: &mut Writes) -> Result<(), Fai
             serde_json::from_str(&line).map_err(|error| bad(&error.to_string()))?;
         let position = (term.unwrap_or(0), offset.unwrap_or(0));
         match key {
-            // The shell sorts 10-5.jsonl before 9-3.jsonl, so the order of the files does not count.
+            // The highest position wins, not the last file, because the shell sorts 10-5.jsonl before 9-3.jsonl.
             Some(key) if value.is_some() != deleted => {
                 if writes.get(&key).is_none_or(|known| known.position <= position) {
                     writes.insert(key, Write { position, value });
@@ -149,7 +149,7 @@ fn unreadable(file: &Path, error: &io::Error) -> Failure {
 }
 
 async fn write_all(options: &Options, writes: Writes, tally: &Arc<Tally>) -> Result<(), Failure> {
-    leader_of(&options.node).await?; // a wrong address is reported at once, and only a later failure is retried
+    leader_of(&options.node).await?; // fail immediately on a wrong address; the writers would retry
     let queue = Arc::new(Mutex::new(writes.into_iter()));
     let mut writers = JoinSet::new();
     for _ in 0..RESTORE_WRITERS {
@@ -162,11 +162,11 @@ async fn write_all(options: &Options, writes: Writes, tally: &Arc<Tally>) -> Res
     Ok(())
 }
 
-/// One of several tasks that write at the same time.
+/// One of the concurrent tasks that send writes.
 struct Writer {
     node: String,
     force: bool,
-    /// To the leader.
+    /// Connection to the leader.
     connection: Option<Client>,
 }
 
@@ -185,7 +185,7 @@ impl Writer {
         }
     }
 
-    /// Asks until there is an answer. Returns false if the key was kept as it is.
+    /// Sends a write, and retries temporary failures until a deadline. Returns false if the key exists and was left unchanged.
     async fn write(&mut self, key: &str, value: Option<&RawValue>) -> Result<bool, Failure> {
         let end = Instant::now() + RESTORE_PATIENCE;
         loop {

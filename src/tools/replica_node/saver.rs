@@ -1,5 +1,5 @@
-//! Writes that are to be taken out of the state go to a file first, off the runtime's thread; and the machine cuts nothing until
-//! that is durable.
+//! Saves writes to a file before they are rolled back. The file I/O runs on a separate thread, and the machine truncates its log only after
+//! the file is durable.
 
 use std::io;
 use std::sync::Arc;
@@ -13,20 +13,19 @@ use crate::net::driver::Handle;
 use crate::replica::{Command, Event, Position, Rejected, Replica};
 use crate::threads;
 
-/// Saves what is told to be saved.
+/// Saves the writes that the machine is about to roll back.
 pub(super) struct Saver {
     pub(super) files: RejectedFiles,
     pub(super) handle: Handle<Replica>,
     pub(super) reporter: Reporter,
-    /// Why it cannot, while it cannot.
+    /// The current error message while saving fails, otherwise `None`.
     pub(super) not_saved: watch::Sender<Option<String>>,
 }
 
-/// What there is to do.
 #[derive(Debug)]
 enum Task {
     Save(Arc<Rejected>),
-    /// What was saved of that fork is not in the log any more; of any fork, where a whole copy has taken the log's place.
+    /// Makes the saved file permanent, because the log was truncated at this fork. `None` means that a full copy replaced the log.
     Keep(Option<Position>),
 }
 
@@ -48,13 +47,13 @@ impl Task {
 }
 
 impl Saver {
-    /// Does so until there are no more events.
+    /// Handles events until the channel is closed.
     pub(super) async fn run(self, mut told: mpsc::UnboundedReceiver<Event>) {
-        // In a file, and not cut off yet.
+        // Writes that are saved in a file, but not yet truncated from the log.
         let mut saved: Option<Arc<Saved>> = None;
         while let Some(event) = told.recv().await {
             let Some(mut task) = Task::of(event) else { continue };
-            // A later task takes the place of one that cannot be done: another leader has come.
+            // Retry until the task succeeds. A later task replaces the failing one, because it means that the leader has changed.
             while let Err(error) = self.attempt(&task, &mut saved).await {
                 self.fails(&error);
                 tokio::select! {
@@ -84,7 +83,7 @@ impl Saver {
                 let fork = done.fork;
                 self.reporter.rejected(rejected, &done.file);
                 *saved = Some(Arc::new(done));
-                let _ = self.handle.request(Command::Saved { fork }).await; // it has stopped already
+                let _ = self.handle.request(Command::Saved { fork }).await; // fails only if the driver has stopped
             }
             Task::Keep(fork) => {
                 let is_it = |saved: &Arc<Saved>| fork.is_none_or(|fork| saved.fork == fork);

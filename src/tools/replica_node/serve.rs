@@ -1,4 +1,4 @@
-//! A node: from its arguments to its end.
+//! Starts, runs and shuts down a `replica-node`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -31,11 +31,11 @@ use crate::replica::{Event, Record, Replica, Replication, Rule};
 use crate::tools::entropy;
 use crate::tools::node::{Listen, begin, first_request, likely, look_out, names};
 
-/// A log may begin anew with a snapshot, once all of it is there.
+/// A complete snapshot replaces all earlier records of the log.
 const RECORDS: RecordKind<Record> =
     RecordKind { entries: Record::entries, begins: Record::begins, completes: Record::completes };
 
-/// Runs a node until a signal.
+/// Runs a node until it receives a stop signal.
 pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let stop = signals::stop_token()?;
     args.check()?;
@@ -52,7 +52,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let place = args.advertise.clone().map_or(Place::Listening(addr), Place::Said);
 
     let Found { dir, mut log, machine, known, cluster, names: remembered, has_begun, rejected } = args.recover(&own)?;
-    let dir = Arc::new(Mutex::new(dir)); // which nobody else may use until the end
+    let dir = Arc::new(Mutex::new(dir)); // keeps the directory locked until the node exits
     let known = known.map(Arc::new);
     let disk = DiskMetrics::default();
     let reserve = Reserve::default();
@@ -70,7 +70,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let roster = Arc::new(roster.and_unnamed(args.unnamed()).of(Arc::clone(&cluster)));
 
     let (first, halted) = (first_request()?, Halted::default());
-    let subscribers = Subscribers::new(first / 1000); // smaller numbers, which a browser's scripts can count with
+    let subscribers = Subscribers::new(first / 1000); // keeps event IDs small enough for JavaScript numbers
     let reporter = Reporter::start(output, subscribers.feed.clone(), args.id, args.rule, Arc::clone(&roster));
     let reporter =
         reporter.map_err(|error| Failure::local(format!("cannot start the thread that prints events: {error}")))?;
@@ -85,7 +85,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
                 if matches!(event, Event::RoleChanged { .. }) {
                     news.notify_one();
                 }
-                let _ = tell.send(event); // whoever listened has stopped
+                let _ = tell.send(event); // fails only if the saver has stopped
             }
         }
     };
@@ -130,7 +130,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let stop_refused = stop.clone();
     tokio::spawn(async move {
         if let Err(why) = start(named, Arc::new(args), own).await {
-            let _ = refused.send(why); // whoever waits for it is below
+            let _ = refused.send(why); // read at the end of this function
             stop_refused.cancel();
         }
     });
@@ -152,24 +152,24 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     node::run(driver, server, stop, farewell, halt).await.map_err(|error| Failure::local(error.to_string()))?;
     reporter.finish().await;
     drop(dir);
-    is_refused.try_recv().map_or(Ok(()), Err) // it was sent before the end began
+    is_refused.try_recv().map_or(Ok(()), Err) // a start-up error is sent before the shutdown begins
 }
 
-/// Takes part, once it is known who the others are, and nothing speaks against it.
+/// Discovers the names of the peers, checks that no peer rejects this node, and then starts the machine.
 async fn start(mut named: Names, args: Arc<Args>, own: String) -> Result<(), Failure> {
     named.learn(&args, &own).await?;
     let others = named.roster.peers().len() + named.roster.unnamed().len() - args.named().len();
     tracing::info!("{}", args.config(others, 0).guarantee());
     let (roster, handle): (_, Handle<Replica>) = (Arc::clone(&named.roster), named.handle.clone());
     tokio::spawn(Arc::clone(&roster).follow(named.place.clone()));
-    // Who is refused for its settings must not lead alone: so every peer is heard that is there.
+    // Contact every reachable peer first, so that a node whose settings are rejected does not become a leader on its own.
     roster.may_start(CONNECT_TIMEOUT).await.map_err(|why| Failure::new(Kind::Peer, why))?;
     match roster.known_peers() {
         Some(known) => begin(known).await,
         None => named.forget_directories(),
     }
     roster.start();
-    let _ = handle.start().await; // it has stopped already
+    let _ = handle.start().await; // fails only if the driver has stopped
     tokio::spawn(named.learn_the_rest(args, own));
     Ok(())
 }

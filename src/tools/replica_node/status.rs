@@ -1,4 +1,4 @@
-//! `replica-node status`, and which node the leader is.
+//! `replica-node status`, and the lookup of the leader's address.
 
 use serde_json::Value;
 
