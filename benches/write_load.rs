@@ -22,9 +22,9 @@ use tokio::time::Instant;
 const USAGE: &str = "usage: write_load replica|raft|etcd|redis|redis-wait ADDR CLIENTS SECONDS VALUE_BYTES";
 /// Number of different keys.
 const KEYS: u64 = 10_000;
-/// Writes in this first part are not counted, because the connections are still being opened. A short run has a shorter part.
+/// Initial period whose writes are not counted, because connections are still being opened. At most half of SECONDS is used.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// Much longer than the slowest write that succeeds.
+/// Request timeout, far above the latency of the slowest successful write.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy)]
@@ -68,7 +68,7 @@ impl Client {
         Ok(Self::Http { connection, server })
     }
 
-    /// Writes `value`, which is in base64 for etcd.
+    /// Writes `value` to `key`. For etcd, `value` must already be base64-encoded.
     async fn write(&mut self, key: u64, value: &str, now: Instant) -> Result<(), Box<dyn Error>> {
         let key = format!("bench-{key}");
         match self {

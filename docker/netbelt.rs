@@ -1,5 +1,5 @@
-//! All tools in one executable, which is a quarter of the size of one executable for each. scripts/static.sh builds it for the
-//! container image. The name by which it is called selects the tool.
+//! All tools in one executable, which needs a quarter of the space of separate executables. scripts/static.sh builds it for the container
+//! image. The program name (`argv[0]`) selects the tool.
 
 use std::env;
 use std::path::Path;
@@ -13,7 +13,7 @@ fn main() -> ExitCode {
     // `worker-pool --bring` appends a version to the name.
     match programs::ALL.iter().find(|(tool, _)| name.starts_with(tool)) {
         Some((_, run)) => run(),
-        // The image's default command, which runs a node as its environment describes it: only replica-node has PEERS.
+        // The container's default command selects the node type from the environment. Only replica-node uses PEERS.
         None if env::var_os("PEERS").is_some() => programs::replica_node(),
         None => programs::raft_node(),
     }

@@ -1,4 +1,5 @@
-//! Output files that are never emptied. With `--append`, a record that a full disk or a crash has cut short is removed first.
+//! Opens output files without ever emptying them. With `--append`, first removes an incomplete last record, which a full disk or a crash
+//! can leave.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -10,12 +11,12 @@ use rustix::fs::{FlockOperation, flock};
 use super::counted;
 use crate::cli::Failure;
 
-/// Longer than any line that a tool writes.
+/// Upper bound on the length of a line that any tool writes.
 const LONGEST_LINE: u64 = 1 << 20;
 
-/// Opens the file of `option` for appending. A file that is not empty requires `append`.
+/// Opens `path`, which the command-line option `option` names, for appending. Fails if the file has data and `append` is false.
 ///
-/// `whole` gets such a file and its length, and returns the length of its complete records.
+/// `complete_length` receives a non-empty file and its length, and returns the length of the file's complete records.
 pub(super) fn open(
     option: &str,
     path: &Path,
@@ -24,7 +25,7 @@ pub(super) fn open(
 ) -> Result<File, Failure> {
     let name = path.display();
     let failed = |error| Failure::local(format!("cannot write {option} {name}: {error}"));
-    // To open a named pipe for reading would hide that it has no other reader.
+    // Open only regular files for reading. On a named pipe, this process would count as a reader and hide that the real reader has exited.
     let is_read = append && fs::metadata(path).is_ok_and(|metadata| metadata.is_file());
     let file = File::options().create(true).append(true).read(is_read).open(path).map_err(failed)?;
     let metadata = file.metadata().map_err(failed)?;
@@ -35,7 +36,7 @@ pub(super) fn open(
             "{option} {name} already contains {bytes}: choose another file, or append to it with --append"
         )));
     }
-    // Each writer holds a shared lock. If another writer runs, it will complete the last record.
+    // Each writer holds a shared lock. If another writer is running, an incomplete last record may still be in progress and must stay.
     let is_alone = flock(&file, FlockOperation::NonBlockingLockExclusive) != Err(rustix::io::Errno::WOULDBLOCK);
     if length > 0 && is_alone {
         let whole = whole(&file, length)
@@ -52,8 +53,8 @@ pub(super) fn open(
     Ok(file)
 }
 
-/// Returns the length of the complete lines of a file. An incomplete last line counts as cut short if `is_ours` recognises it. Any other
-/// text is kept, and gets a newline.
+/// Returns the length to keep of a text file. An incomplete last line is excluded if `is_ours` recognises it as the tool's output. Any
+/// other incomplete line is kept, and a newline is appended.
 pub(super) fn whole_lines(mut file: &File, length: u64, is_ours: impl FnOnce(&[u8]) -> bool) -> io::Result<u64> {
     let from = length.saturating_sub(LONGEST_LINE);
     let mut end = vec![0; (length - from) as usize];
@@ -65,7 +66,7 @@ pub(super) fn whole_lines(mut file: &File, length: u64, is_ours: impl FnOnce(&[u
     file.write_all(b"\n").map(|()| length)
 }
 
-/// Returns true if `line` begins with `start`, or was cut short within it.
+/// Returns true if `line` starts with `start`, or is a prefix of `start`.
 pub(super) fn begins_like(line: &[u8], start: &str) -> bool {
     line.iter().zip(start.as_bytes()).all(|(one, other)| one == other)
 }

@@ -1,4 +1,4 @@
-//! Where a backup is written.
+//! Writes a backup to a file, a pipe or stdout.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
@@ -10,7 +10,7 @@ use crate::cli::{Failure, Kind, Output};
 use crate::kv::backup::{self, MAGIC, Part};
 use crate::kv::snapshot;
 
-/// An open backup.
+/// The open destination of a backup.
 pub(super) struct BackupTarget<'a> {
     path: PathBuf,
     to: To<'a>,
@@ -18,9 +18,9 @@ pub(super) struct BackupTarget<'a> {
 
 enum To<'a> {
     Stdout(&'a Output),
-    /// Whole and durable under its name, or not there at all.
+    /// A temporary file that is synced and renamed at the end, so that the target path never holds a partial backup.
     File(NamedTempFile),
-    /// A device, or a pipe.
+    /// A device or a pipe.
     Other(File),
 }
 
@@ -43,7 +43,6 @@ impl<'a> BackupTarget<'a> {
         Ok(Self { path: path.to_owned(), to })
     }
 
-    /// Writes what comes next.
     pub(super) fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         let written = match &mut self.to {
             To::Stdout(output) => return output.bytes(bytes),
@@ -53,7 +52,7 @@ impl<'a> BackupTarget<'a> {
         written.map_err(|error| failed(&self.path, &error))
     }
 
-    /// Completes a backup of so many keys. Without `force`, a backup that has keys is not replaced by one that has none.
+    /// Completes a backup that contains `keys` keys. Without `force`, an empty backup does not replace a backup that has keys.
     pub(super) fn finish(self, keys: u64, force: bool) -> Result<(), Failure> {
         let To::File(file) = self.to else { return Ok(()) };
         if keys == 0 && !force && may_have_keys(&self.path) {
@@ -81,7 +80,7 @@ fn may_have_keys(path: &Path) -> bool {
     let (mut buffer, mut is_empty, mut found) = (vec![0; 64 << 10], true, false);
     loop {
         match file.read(&mut buffer) {
-            Ok(0) => return !is_empty && reader.finish().is_err(), // it may have been cut off
+            Ok(0) => return !is_empty && reader.finish().is_err(), // a truncated backup may have had keys
             Ok(read) => {
                 is_empty = false;
                 reader.push(&buffer[..read]);
@@ -103,7 +102,7 @@ fn may_have_keys(path: &Path) -> bool {
     }
 }
 
-/// A newer backup takes the place of an older one, and of nothing else.
+/// Fails if `path` is a non-empty file that is not a backup, so that unrelated files are never overwritten.
 fn refuse_another(path: &Path) -> Result<(), Failure> {
     let mut begins = [0; MAGIC.len()];
     let Ok(mut file) = File::open(path) else { return Ok(()) };
@@ -116,7 +115,6 @@ fn refuse_another(path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Whether that is stdout.
 pub(super) fn is_stdout(path: &Path) -> bool {
     path.as_os_str() == "-"
 }

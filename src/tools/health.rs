@@ -13,7 +13,7 @@ use crate::http::client::{Client, ClientError};
 /// The name of the subcommand.
 pub(super) const HEALTH: &str = "health";
 
-/// Which node to ask.
+/// Options of the `health` subcommand.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Options {
     /// The address of the node
@@ -21,14 +21,14 @@ pub struct Options {
     node: String,
 }
 
-/// The subcommand of `tool`, whose nodes listen on `port` by default.
+/// Builds the `health` subcommand of `tool`. `port` is the tool's default port, for the example in the help.
 pub(super) fn command(tool: &str, port: u16) -> Command {
     Options::augment_args(Command::new(HEALTH))
         .about("Print whether a node is healthy: exit 0 if it is, 1 if it is not, 3 if it cannot be reached")
         .after_help(format!("Example:\n  {tool} health 127.0.0.1:{port}"))
 }
 
-/// Asks a node of `tool`, and fails unless it is healthy.
+/// Prints the health of a node, and fails unless the node is healthy.
 pub(super) async fn run(tool: &'static str, options: &Options, output: &Output) -> Result<(), Failure> {
     let addr = &options.node;
     let answer = interruptible(async { Ok(ask(tool, addr).await) }).await?;

@@ -1,4 +1,4 @@
-//! One file or folder a tool: its arguments, and what it does with the rest of the library.
+//! The command-line tools. Each tool has one module, which parses its arguments and calls the rest of the library.
 
 mod append;
 mod backup_target;
@@ -32,7 +32,7 @@ use crate::net::address::{self, ResolveError};
 use crate::net::bind::BindError;
 use crate::threads;
 
-/// Why nothing can be served, and the exit code for it.
+/// Converts a bind error to a `Failure` with an exit code and a remedy.
 fn bind_failure(error: &BindError) -> Failure {
     let (kind, remedy) = match error {
         BindError::Resolve(error) => (resolve_kind(error), ""),
@@ -49,7 +49,7 @@ fn bind_failure(error: &BindError) -> Failure {
     Failure::new(kind, format!("{error}{remedy}"))
 }
 
-/// Why an address leads nowhere, as an exit code.
+/// Returns the exit code for a failed name resolution.
 fn resolve_kind(error: &ResolveError) -> Kind {
     match error {
         ResolveError::NotFound { source, .. } if threads::none_left(source) => Kind::Local,
@@ -59,12 +59,12 @@ fn resolve_kind(error: &ResolveError) -> Kind {
     }
 }
 
-/// The addresses of `addr`, in the order in which they are to be tried.
+/// Resolves `addr` to socket addresses, in the order in which to try them.
 async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, Failure> {
     address::resolve(addr).await.map_err(|error| Failure::new(resolve_kind(&error), error.to_string()))
 }
 
-/// What went wrong with a socket, what to do about it, and the exit code.
+/// Converts a UDP socket error to a `Failure` with an exit code and a remedy.
 fn udp_failure(error: &datagram::Error) -> Failure {
     let (kind, remedy) = match error {
         datagram::Error::Resolve(error) => (resolve_kind(error), ""),
@@ -105,12 +105,12 @@ fn join_remedy(reason: &io::Error) -> &'static str {
     }
 }
 
-/// A random number of the system's.
+/// Returns a random number from the operating system.
 fn entropy() -> Result<u64, Failure> {
     getrandom::u64().map_err(|error| Failure::local(format!("cannot get random numbers from the system: {error}")))
 }
 
-/// Waits until then, or for ever.
+/// Sleeps until `time`, or for ever if `time` is `None`.
 async fn at(time: Option<Instant>) {
     match time {
         Some(time) => tokio::time::sleep_until(time).await,
@@ -123,7 +123,7 @@ fn encoded(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 
-/// `1 packet`, `2 packets`.
+/// Formats a count with a singular or plural noun: `1 packet`, `2 packets`.
 fn counted(count: u64, what: &str) -> String {
     format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }

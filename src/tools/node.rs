@@ -1,4 +1,4 @@
-//! What the tools share that are nodes: where they listen, their data directories, the records in them.
+//! Code that the cluster node tools share: binding the listen address, opening the data directory and replaying the log.
 
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -19,23 +19,23 @@ use crate::net::place::{OutOfReach, Place, local_toward};
 use crate::node_id::NodeId;
 use crate::wire::Wire;
 
-/// Where a node is to listen.
+/// The options that determine a node's listen address.
 pub(super) struct Listen<'a> {
-    /// Who listens.
+    /// Name of the tool, for error messages.
     pub(super) tool: &'static str,
-    /// As `--listen` or `LISTEN` says.
+    /// Value of `--listen` or `LISTEN`.
     pub(super) listen: Option<&'a str>,
-    /// As `PORT` says.
+    /// Value of `PORT`.
     pub(super) port: Option<u16>,
-    /// Where nothing says it.
+    /// Port to use if neither `listen` nor `port` is set.
     pub(super) default_port: u16,
-    /// Whether others than this machine may reach it.
+    /// True if other computers may connect to the node.
     pub(super) insecure: bool,
 }
 
 impl Listen<'_> {
-    /// Has the socket bound. `may_be_exposed` is asked about an address that others reach. What is wrong with an address that a
-    /// variable gave names that.
+    /// Resolves the address and binds it with `bind`. `may_be_exposed` can reject an address that is not a loopback address. If the address
+    /// came from an environment variable, errors name that variable.
     pub(super) async fn bind<S>(
         &self,
         may_be_exposed: impl FnOnce(SocketAddr) -> Result<(), Failure>,
@@ -58,7 +58,7 @@ impl Listen<'_> {
     ) -> Result<S, Failure> {
         let (listen, addrs) = match (self.listen, self.port) {
             (Some(listen), _) => (listen.to_owned(), resolve(listen).await?),
-            // Who serves others than this machine, in a container say, serves them all. Where there is no IPv6, [::] fails.
+            // PORT with --insecure, as in a container, listens on all addresses. 0.0.0.0 is the fallback for systems without IPv6.
             (None, Some(port)) if self.insecure => {
                 tracing::info!(
                     "PORT with --insecure: this node listens on all addresses of the machine. To choose one, set --listen"
@@ -85,25 +85,25 @@ impl Listen<'_> {
     }
 }
 
-/// What a node that listens on `addr` says of where it is, before it has reached anybody: of every address the one that leads to
-/// the rest of the world, or any that another machine may know.
+/// Returns the address that a node advertises before it has reached a peer. Replaces a wildcard `addr` with the source address of the
+/// default route, or else with any non-loopback IPv4 address.
 pub(super) fn likely(addr: SocketAddr) -> SocketAddr {
     if !addr.ip().is_unspecified() {
         return addr;
     }
-    let far = SocketAddr::from((Ipv4Addr::new(192, 0, 2, 1), 9)); // nobody's (RFC 5737), and nothing is sent there
+    let far = SocketAddr::from((Ipv4Addr::new(192, 0, 2, 1), 9)); // reserved for documentation (RFC 5737); no packet is sent
     let outward = local_toward(far).map(|local| local.ip()).ok();
     let known = || own_addresses().unwrap_or_default().into_iter().find(|ip| ip.is_ipv4() && !ip.is_loopback());
     SocketAddr::new(outward.or_else(known).unwrap_or(Ipv4Addr::LOCALHOST.into()), addr.port())
 }
 
-/// Logs a warning, once, if one of the peers cannot reach this node. A cluster that starts like that has no leader, or several.
+/// Logs one warning if a peer cannot reach this node. Such a cluster would have no leader, or several leaders.
 pub(super) async fn look_out(place: Place, mut peers: Vec<String>) {
     while matches!(place, Place::Listening(_)) && !peers.is_empty() {
         let mut nameless = Vec::new();
         for peer in peers {
             let Ok(found) = resolve(&peer).await else {
-                nameless.push(peer); // it may not have been started yet
+                nameless.push(peer); // the peer's name may resolve only after it has started
                 continue;
             };
             if let Some(why) = out_of_reach(&place, &found) {
@@ -116,25 +116,25 @@ pub(super) async fn look_out(place: Place, mut peers: Vec<String>) {
     }
 }
 
-/// The reason why none of these addresses can reach this node, if it is known.
+/// Returns the reason if none of the addresses in `others` can reach this node. Returns `None` if one can, or if this is unknown.
 pub(super) fn out_of_reach(place: &Place, others: &[SocketAddr]) -> Option<OutOfReach> {
     let mut ways = others.iter().filter_map(|at| Some(place.toward(local_toward(*at).ok()?, *at)));
     let first = ways.next()?.err()?;
     ways.all(|way| way.is_err()).then_some(first)
 }
 
-/// The names by which a node may be called: those of the addresses that are its own, and its own.
+/// Returns the host names that clients may use for a node: the hosts in `addrs` that are not IP addresses, and the node's ID.
 pub(super) fn names<'a>(addrs: impl Iterator<Item = &'a str>, id: NodeId) -> Vec<String> {
     let hosts = addrs.filter_map(|addr| addr.rsplit_once(':').map(|(host, _)| host.to_owned()));
     let names = hosts.filter(|host| !host.starts_with('[') && host.parse::<IpAddr>().is_err());
     names.chain([id.to_string()]).collect()
 }
 
-/// Waits until a node may begin: at once, unless its directory is new and its peers have yet to say that theirs are, too. Says
-/// what it waits for, at each change and now and then.
+/// Waits until the node may start. A node with a new data directory must wait until its peers confirm that they have no data either.
+/// Periodically logs the reason for the wait.
 pub(super) async fn begin(known: &KnownPeers) {
     let mut progress = Progress::default();
-    // What is missing at the very beginning is nobody's mistake: its peers start, too.
+    // Log nothing at first, because the peers are probably still starting.
     if tokio::time::timeout(JOIN_PAUSE * 5, known.begins()).await.is_err() {
         loop {
             if let Some(waits) = known.waits_for() {
@@ -147,22 +147,22 @@ pub(super) async fn begin(known: &KnownPeers) {
     }
 }
 
-/// Request numbers of one life are larger than those of earlier lives: they begin at the wall clock's nanoseconds, and no
-/// node takes a request a nanosecond. A clock that was set back costs at most a forwarded write its answer.
+/// Returns the first request number of this run: the wall-clock time in nanoseconds. This exceeds all numbers of earlier runs, because a
+/// node handles less than one request per nanosecond. If the clock was set back, a forwarded write may at worst lose its response.
 pub(super) fn first_request() -> Result<u64, Failure> {
     #[expect(clippy::disallowed_methods, reason = "names requests; nothing is decided by it")]
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     Ok(now.map_or(0, |since| since.as_nanos() as u64))
 }
 
-/// Says how it goes: at each change, and now and then while nothing changes.
+/// Logs a status message when it changes, and repeats an unchanged message periodically.
 #[derive(Default)]
 pub(super) struct Progress {
     said: Option<(String, Instant)>,
 }
 
 impl Progress {
-    /// That is how it goes.
+    /// Logs `message`, unless it was logged recently. A new message is logged as info if `is_good` is true, otherwise as a warning.
     pub(super) fn is(&mut self, what: &str, is_good: bool) {
         let last = self.said.as_ref();
         match last.map(|(said, at)| (said == what, at.elapsed())) {
@@ -175,7 +175,7 @@ impl Progress {
     }
 }
 
-/// Opens the directory that `--data-dir` names, or `DATA_DIR`.
+/// Opens the data directory. If the path came from `DATA_DIR`, errors name that variable.
 pub(super) fn open_data_dir(path: &Path, claim: &Claim<'_>) -> Result<DataDir, Failure> {
     DataDir::open(path, claim).map_err(|error| {
         let failure = data_dir_failure(&error);
@@ -186,7 +186,7 @@ pub(super) fn open_data_dir(path: &Path, claim: &Claim<'_>) -> Result<DataDir, F
     })
 }
 
-/// Hands `take` the records of the log in `dir`, oldest first.
+/// Decodes the records of the log in `dir`, and passes them to `take`, oldest first.
 pub(super) fn replay<R: Wire>(
     dir: &Path,
     records: impl Iterator<Item = Result<Bytes, disk::Error>>,
@@ -199,12 +199,11 @@ pub(super) fn replay<R: Wire>(
     Ok(())
 }
 
-/// What is wrong with a disk.
 pub(super) fn disk_failure(error: &disk::Error) -> Failure {
     Failure::local(error.to_string())
 }
 
-/// What is whole and not understood: its checksum holds, so it is what somebody wrote.
+/// Returns the error for data that has a valid checksum but cannot be decoded. A newer netbelt version must have written such data.
 pub(super) fn newer(dir: &Path, what: &str, error: &dyn Display) -> Failure {
     Failure::local(format!(
         "{what} of the log in {} was written by a newer version of netbelt ({error}). Start that version, or a later one",
@@ -212,7 +211,7 @@ pub(super) fn newer(dir: &Path, what: &str, error: &dyn Display) -> Failure {
     ))
 }
 
-/// What is wrong with a data directory, and what to do about it.
+/// Converts a data directory error to a `Failure` with a remedy.
 pub(super) fn data_dir_failure(error: &DataDirError) -> Failure {
     let remedy = match error {
         DataDirError::InUse(_) => ". Stop that process, or choose another --data-dir".to_owned(),
@@ -236,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_on_every_address_names_one_that_it_has() {
+    fn wildcard_address_is_advertised_as_a_local_address() {
         let own = own_addresses().unwrap();
         for every in ["0.0.0.0:7001", "[::]:7001"] {
             let likely = likely(every.parse().unwrap());
@@ -246,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_refused_for_a_copy_is_told_what_to_do_with_one_that_was_moved() {
+    fn copied_directory_error_suggests_moved_option() {
         let copied = DataDirError::Copied { path: "n1.raft".into(), id: "n1".to_owned() };
         let said = data_dir_failure(&copied).to_string();
         assert!(said.starts_with(&copied.to_string()) && said.contains("--moved"), "{said}");

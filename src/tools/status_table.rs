@@ -12,28 +12,28 @@ use crate::cli::{Failure, Kind, Output, escape};
 use crate::defaults::STATUS_PATIENCE;
 use crate::http::client::Client;
 
-/// The nodes of one tool, and what its table shows of them.
+/// Layout of the status table of one tool.
 pub(super) struct StatusTable {
     pub(super) tool: &'static str,
-    /// The fields of `/status`. In JSON, a node that does not answer has null in each of them.
+    /// Names of the fields of `/status`. The JSON output sets these fields to null for a node that does not respond.
     pub(super) fields: &'static [&'static str],
-    /// The field that no other tool has.
+    /// A `/status` field that only this tool has. It is used to detect a node of another tool.
     pub(super) own_field: &'static str,
     /// Width of the column with the IDs.
     pub(super) id_width: usize,
-    /// The headings between LEADER and HEALTH, as wide as what `cells` returns.
+    /// Headings of the columns between LEADER and HEALTH. Must be as wide as the result of `cells`.
     pub(super) headings: &'static str,
     pub(super) cells: fn(&Value) -> String,
 }
 
-/// The role of a node that does not answer.
+/// The role that is shown for a node that does not respond.
 const UNREACHABLE: &str = "unreachable";
 
-/// The longest health in the table. A longer one gets a line below.
+/// Maximum length of a health message in the table. Longer messages are printed below the table.
 const HEALTH_WIDTH: usize = 20;
 
 impl StatusTable {
-    /// Asks all nodes at once and prints a row for each.
+    /// Requests the status of all nodes concurrently, and prints a row for each node.
     pub(super) async fn print(&self, nodes: &[String], output: &Output) -> Result<(), Failure> {
         let mut asked = JoinSet::new();
         for (place, node) in nodes.iter().cloned().enumerate() {
@@ -61,7 +61,7 @@ impl StatusTable {
         if answers.iter().all(|(_, answer)| answer.is_err()) {
             let why = "no node answers: check the addresses, and whether the nodes run";
             if output.is_json() {
-                tracing::error!("{why}"); // stdout has a line for each node, and nothing else
+                tracing::error!("{why}"); // stdout must contain only one line per node
                 return Err(Failure::new(Kind::Unreachable, ""));
             }
             return Err(Failure::new(Kind::Unreachable, why));
@@ -69,7 +69,7 @@ impl StatusTable {
         Ok(())
     }
 
-    /// The status of the node at `addr`, if it answers within `patience`.
+    /// Requests the status of the node at `addr` within `timeout`.
     pub(super) async fn ask(&self, addr: &str, patience: Duration) -> Result<Value, String> {
         status_of(self.tool, self.own_field, addr, patience).await
     }
@@ -110,7 +110,7 @@ impl StatusTable {
     }
 }
 
-/// A string or a number, and `-` for everything else.
+/// Formats a JSON string or number as a table cell. Any other value becomes `-`.
 pub(super) fn text(value: &Value) -> String {
     match value {
         Value::String(text) => escape::escaped(text).into_owned(),
@@ -123,7 +123,7 @@ fn is_short(health: &str) -> bool {
     health.chars().count() <= HEALTH_WIDTH
 }
 
-/// What the table has no room for.
+/// Returns a line to print below the table if the node is unreachable or its health message is too long for the table.
 fn details(addr: &str, answer: &Result<Value, String>) -> Option<String> {
     let (who, why) = match answer {
         Ok(status) => (format!("{} at {addr}", text(&status["nodeId"])), status["health"].as_str()?),
