@@ -1,7 +1,7 @@
-//! What the processes of a test inherit, and how they end if the test does not end them.
+//! Sets up the child processes of tests, and kills any children that a test leaves running.
 //!
-//! Every process that a test starts has a mark in its environment. Its own children inherit the mark, also if they leave its
-//! process group. A guard kills all marked processes after the test program has ended, for whatever reason.
+//! Every process that a test starts has a mark in an environment variable. Its descendants inherit the mark, even if they leave the process
+//! group. A guard process kills all marked processes when the test program exits, for any reason.
 
 use std::fs;
 use std::io::Write;
@@ -16,8 +16,11 @@ use tokio::signal::unix::{SignalKind, signal};
 /// Name of the environment variable that holds the mark.
 pub(crate) const MARK: &str = "NETBELT_TEST";
 
-/// Kills the processes with each mark that it reads, and at the end of its input those whose mark begins with `$1`. It scans until
-/// two scans find nothing, because a process can start another one during a scan. The limit is for a process that cannot end.
+/// Shell script of the guard process. It reads marks from stdin and kills the processes that have each mark. When stdin closes, it kills
+/// all processes whose mark starts with `$1`.
+///
+/// The script repeats its scan until two scans in a row find nothing, because a process can start a child during a scan. It stops after 100
+/// scans in case a process cannot be killed.
 const GUARD: &str = r#"
 trap '' HUP INT QUIT TERM
 kill_marked() {
@@ -35,11 +38,11 @@ while read -r mark; do kill_marked "$mark"; done
 kill_marked "$1"
 "#;
 
-/// This test program, from its first child on.
+/// State shared by all tests in this program. It is created when the first child is started.
 struct Program {
-    /// The beginning of the mark of each of its processes. It is random, so that each test program has another one.
+    /// Prefix of the marks of all child processes. The prefix is random, so that test programs do not kill each other's children.
     mark: String,
-    /// It reads until the system closes its input, which happens when this program ends.
+    /// The guard process. Its stdin closes when this program exits.
     guard: Mutex<Child>,
 }
 
@@ -52,9 +55,10 @@ static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
     Program { mark, guard: Mutex::new(guard) }
 });
 
-/// Installs a handler that does nothing for each signal that this process ignores. Its children then start with the default action
-/// of the signal, while they would inherit that it is ignored. `nohup` starts a program with SIGHUP ignored, and a shell starts a
-/// background process with SIGINT and SIGQUIT ignored.
+/// Installs an empty handler for each signal that this process ignores.
+///
+/// A child inherits ignored signals, but a signal with a handler is reset to its default action in the child. Signals may be ignored
+/// because of `nohup` (SIGHUP), or because a shell started the tests in the background (SIGINT and SIGQUIT).
 fn handle_ignored_signals() {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
@@ -64,27 +68,29 @@ fn handle_ignored_signals() {
     for number in (1..32).filter(|number| ignored & (1 << (number - 1)) != 0) {
         // Rust ignores SIGPIPE itself, and resets it in its children.
         if number != Signal::PIPE.as_raw() {
-            let _ = signal(SignalKind::from_raw(number)); // the handler stays when this is dropped
+            let _ = signal(SignalKind::from_raw(number)); // the handler stays installed after the stream is dropped
         }
     }
 }
 
-/// The mark of the processes of this test: the name of the thread is the name of the test.
+/// Returns the mark for the processes of the current test. The mark contains the thread name, which is the name of the test.
 pub(crate) fn mark() -> String {
     format!("{}{}/", PROGRAM.mark, thread::current().name().unwrap_or_default())
 }
 
-/// Prepares a command to be started by a test. The process gets its own process group: a closed terminal sends SIGHUP to the whole
-/// group of the test program, and under `nohup` only the test program ignores it.
+/// Adds the mark of the current test to a command, and gives the command its own process group.
+///
+/// A separate group is needed because a closed terminal sends SIGHUP to the whole group of the test program. Under `nohup`, only the test
+/// program ignores that signal.
 pub(crate) fn adopt(mut command: Command) -> Command {
     command.env(MARK, mark()).process_group(0);
     command
 }
 
-/// Kills all processes of this test, which has failed.
+/// Kills all processes of the current test. Called when the test has failed.
 pub(crate) fn kill_all() {
     if thread::current().name().is_some() {
         let mut guard = PROGRAM.guard.lock().unwrap_or_else(PoisonError::into_inner);
-        let _ = writeln!(guard.stdin.as_mut().expect("it is piped"), "{}", mark()); // without a guard they stay
+        let _ = writeln!(guard.stdin.as_mut().expect("it is piped"), "{}", mark()); // fails only if the guard has exited
     }
 }

@@ -1,4 +1,4 @@
-//! Several real nodes that know each other.
+//! A test cluster of real `raft-node` processes.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,13 +16,13 @@ use tempfile::TempDir;
 use super::http::{self, Http};
 use super::{Node, eventually, raft_node, until_something_is_printed};
 
-/// A port of 127.0.0.1 that is free now and that this process gives to nobody else. Not one of those that the system
-/// hands to outgoing connections: a node that restarts needs its port again.
+/// Returns a free port on 127.0.0.1. Each call returns a different port. The port is outside the ephemeral range, so that no outgoing
+/// connection takes it while a node restarts.
 pub(crate) fn reserve_port() -> u16 {
     const FIRST: u32 = 12_000;
     const COUNT: u32 = 20_000;
     static NEXT: AtomicU32 = AtomicU32::new(0);
-    // Test processes that run side by side begin at different places.
+    // Concurrent test processes start at different offsets in the port range.
     let start = std::process::id().wrapping_mul(97);
     loop {
         let port = FIRST + (start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed))) % COUNT;
@@ -36,7 +36,7 @@ pub(crate) fn reserve_port() -> u16 {
 /// Long enough for nodes that share a busy machine with other tests.
 const ELECTION_TIMEOUT: &str = "600ms..1200ms";
 
-/// Nodes n1, n2, ... with their data in one directory. Killed when dropped.
+/// A cluster of nodes n1, n2, ... with their data in one temporary directory. The nodes are killed on drop.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     members: Vec<Member>,
@@ -51,16 +51,16 @@ struct Member {
 }
 
 impl Cluster {
-    /// Three nodes, started, one of which leads.
+    /// Starts three nodes and waits for a leader.
     #[track_caller]
     pub(crate) fn of_three() -> Self {
         Self::with_election_timeout(ELECTION_TIMEOUT)
     }
 
-    /// Three nodes with that election timeout.
+    /// Starts three nodes with the given election timeout and waits for a leader.
     #[track_caller]
     pub(crate) fn with_election_timeout(election_timeout: &'static str) -> Self {
-        // Somebody may take a port between its reservation and its use: then all begin anew with other ports.
+        // Another process may take a reserved port before the node binds it. In that case, retry with new ports.
         for _ in 0..5 {
             let members = (0..3).map(|_| Member { addr: ([127, 0, 0, 1], reserve_port()).into(), node: None });
             let dir = tempfile::tempdir().expect("a temporary directory");
@@ -73,7 +73,7 @@ impl Cluster {
         panic!("no free ports");
     }
 
-    /// Three nodes that have never been started.
+    /// Creates a cluster of three nodes without starting them.
     #[track_caller]
     pub(crate) fn of_three_not_started() -> Self {
         let members = (0..3).map(|_| Member { addr: ([127, 0, 0, 1], reserve_port()).into(), node: None });
@@ -96,12 +96,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// The command that starts a node of this cluster.
+    /// Returns the command that starts node `number`.
     pub(crate) fn command(&self, number: usize) -> Command {
         self.command_with(number, &self.addr(number).to_string(), &self.dir.path().join(Self::id(number)))
     }
 
-    /// The same, elsewhere.
+    /// Returns the command that starts node `number` with a custom listen address and data directory.
     pub(crate) fn command_with(&self, number: usize, listen: &str, data_dir: &Path) -> Command {
         let mut command = self.lonely(number, listen, data_dir);
         for other in (0..self.members.len()).filter(|other| *other != number) {
@@ -110,12 +110,12 @@ impl Cluster {
         command
     }
 
-    /// The command that starts a node of this cluster which is told of no other one.
+    /// Returns the command that starts node `number` without any `--peer` options.
     pub(crate) fn joining(&self, number: usize) -> Command {
         self.lonely(number, &self.addr(number).to_string(), &self.dir.path().join(Self::id(number)))
     }
 
-    /// The command that starts a node there with no peers.
+    /// Returns the command that starts node `number` without peers, with a custom listen address and data directory.
     pub(crate) fn lonely(&self, number: usize, listen: &str, data_dir: &Path) -> Command {
         let mut command = raft_node();
         command.args(["--id", &Self::id(number), "--listen", listen, "--json"]);
@@ -136,25 +136,25 @@ impl Cluster {
         self.members[number].addr
     }
 
-    /// Every node's address, of those that are down too.
+    /// Returns the addresses of all nodes, including stopped nodes.
     pub(crate) fn addrs(&self) -> Vec<SocketAddr> {
         self.members.iter().map(|member| member.addr).collect()
     }
 
-    /// A node that runs.
+    /// Returns node `number`. Panics if the node is not running.
     #[track_caller]
     pub(crate) fn node(&self, number: usize) -> &Node {
         self.members[number].node.as_ref().unwrap_or_else(|| panic!("node {number} is down"))
     }
 
-    /// `kill -9`.
+    /// Kills a node with SIGKILL.
     pub(crate) fn kill(&mut self, number: usize) {
         if let Some(mut node) = self.members[number].node.take() {
             node.process.kill();
         }
     }
 
-    /// SIGTERM, and how the node ended.
+    /// Stops a node with SIGTERM and returns its exit status.
     #[track_caller]
     pub(crate) fn stop(&mut self, number: usize) -> ExitStatus {
         self.members[number].node.take().expect("it runs").stop()
@@ -167,20 +167,20 @@ impl Cluster {
         eventually("the node's port", || self.try_start(number));
     }
 
-    /// The same with more arguments.
+    /// Starts a stopped node with additional flags.
     #[track_caller]
     pub(crate) fn restart_with(&mut self, number: usize, flags: &[&str]) {
         eventually("the node's port", || self.try_start_with(number, flags));
     }
 
-    /// The number of the node that leads, once all nodes that run agree on it.
+    /// Waits until all running nodes agree on a leader, and returns the leader's number.
     #[track_caller]
     pub(crate) fn leader(&self) -> usize {
         let up: Vec<_> = (0..self.members.len()).filter(|number| self.members[*number].node.is_some()).collect();
         self.leader_among(&up)
     }
 
-    /// The number of the node that leads, once all of these agree on it; it is one of them.
+    /// Waits until the nodes in `numbers` agree that one of them is the leader, and returns the leader's number.
     #[track_caller]
     pub(crate) fn leader_among(&self, numbers: &[usize]) -> usize {
         eventually("a leader that all agree on", || {
@@ -195,7 +195,7 @@ impl Cluster {
         })
     }
 
-    /// Waits until every node has committed and applied the same, and gives what each of them holds.
+    /// Waits until all nodes have committed the same log, asserts that their data is equal, and returns that data.
     #[track_caller]
     pub(crate) fn converged(&self) -> BTreeMap<String, (String, u64)> {
         self.leader();
@@ -212,14 +212,14 @@ impl Cluster {
     }
 }
 
-/// The body of `/status`.
+/// Returns the JSON body of `GET /status`.
 pub(crate) fn status(addr: SocketAddr) -> io::Result<Value> {
     let mut connection = Http::connect_with(addr, Duration::from_secs(2))?;
     let answer = connection.ask("GET", "/status", &["connection: close"], b"")?;
     if answer.status == 200 { Ok(answer.json()) } else { Err(io::Error::other(format!("{answer:?}"))) }
 }
 
-/// Waits until the health of a node says this.
+/// Waits until the `health` field of a node's status contains all of `texts`.
 #[track_caller]
 pub(crate) fn wait_for_health(cluster: &Cluster, number: usize, texts: &[&str]) {
     eventually("a health that says why", || {
@@ -228,7 +228,7 @@ pub(crate) fn wait_for_health(cluster: &Cluster, number: usize, texts: &[&str]) 
     });
 }
 
-/// Insists that none of these nodes finds a leader, for many election timeouts in which they seek election.
+/// Asserts that none of the nodes in `numbers` reports a leader during several election timeouts.
 #[track_caller]
 pub(crate) fn assert_no_leader(cluster: &Cluster, numbers: &[usize]) {
     for _ in 0..120 {
@@ -240,7 +240,7 @@ pub(crate) fn assert_no_leader(cluster: &Cluster, numbers: &[usize]) {
     }
 }
 
-/// A client that stays connected to one node and goes to the next one when it fails.
+/// A client that stays connected to one node, and switches to the next node when a request fails.
 #[derive(Debug)]
 pub(crate) struct Client {
     addrs: Vec<SocketAddr>,
@@ -249,13 +249,13 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Begins with the node of that number.
+    /// Creates a client that connects to `addrs[at]` first.
     pub(crate) fn new(addrs: Vec<SocketAddr>, at: usize) -> Self {
         Self { addrs, at, connection: None }
     }
 
-    /// Asks the node it is connected to, or the next one that takes a connection. An error means that the request may
-    /// or may not have been carried out.
+    /// Sends a request to the current node, or to the next node that accepts a connection. After an error, the request may or may not have
+    /// been applied.
     pub(crate) fn ask(&mut self, method: &str, path: &str, headers: &[&str], body: &str) -> io::Result<http::Answer> {
         let connection = loop {
             match &mut self.connection {
@@ -265,7 +265,7 @@ impl Client {
                     Err(error) => {
                         self.at += 1;
                         if self.at.is_multiple_of(self.addrs.len()) {
-                            until_something_is_printed(Duration::from_millis(10)); // all are down
+                            until_something_is_printed(Duration::from_millis(10)); // all nodes are down
                             return Err(error);
                         }
                     }
@@ -281,7 +281,7 @@ impl Client {
     }
 }
 
-/// Threads that set keys nobody else sets, and remember those that were acknowledged.
+/// Threads that write unique keys and record which writes were acknowledged.
 #[derive(Debug)]
 pub(crate) struct Writers {
     stop: Arc<AtomicBool>,
@@ -319,7 +319,7 @@ impl Writers {
         Self { threads: threads.collect(), stop, acknowledged }
     }
 
-    /// Waits until so many more writes have been acknowledged.
+    /// Waits until `count` more writes have been acknowledged.
     #[track_caller]
     pub(crate) fn wait_for_more(&self, count: usize) {
         let goal = self.acknowledged.load(Ordering::Relaxed) + count;
@@ -329,14 +329,14 @@ impl Writers {
         });
     }
 
-    /// Every key that was acknowledged, with its value.
+    /// Stops the writers and returns the key and value of every acknowledged write.
     pub(crate) fn stop(self) -> Vec<(String, String)> {
         self.stop.store(true, Ordering::Relaxed);
         self.threads.into_iter().flat_map(|thread| thread.join().expect("writers do not panic")).collect()
     }
 }
 
-/// Insists that every acknowledged write is there.
+/// Asserts that `listing` contains every acknowledged write.
 #[track_caller]
 pub(crate) fn assert_holds(listing: &BTreeMap<String, (String, u64)>, acknowledged: &[(String, String)]) {
     let lost: Vec<_> =

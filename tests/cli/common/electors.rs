@@ -1,4 +1,4 @@
-//! Several real `bully-elect`s that know each other.
+//! A test cluster of real `bully-elect` processes.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use super::cluster::{reserve_port, status};
 use super::{Server, bully_elect, eventually, http};
 
-/// Electors 1, 2, ... with their data in one directory. Killed when dropped.
+/// A group of electors with IDs 1, 2, ... and their data in one temporary directory. The processes are killed on drop.
 #[derive(Debug)]
 pub(crate) struct Electors {
     addrs: BTreeMap<u64, SocketAddr>,
@@ -22,11 +22,11 @@ pub(crate) struct Electors {
     command: Vec<String>,
 }
 
-/// Times that a busy machine keeps.
+/// Timing options that are long enough for a busy machine.
 pub(crate) const TIMES: [&str; 6] = ["--heartbeat", "100ms", "--timeout", "1s", "--grace", "300ms"];
 
 impl Electors {
-    /// So many, none of them started, with these flags.
+    /// Creates `count` electors with `flags`, without starting them.
     pub(crate) fn of(count: u64, flags: &[&str]) -> Self {
         Self {
             addrs: (1..=count).map(|id| (id, ([127, 0, 0, 1], reserve_port()).into())).collect(),
@@ -37,12 +37,12 @@ impl Electors {
         }
     }
 
-    /// The same, which run that command while they lead.
+    /// Sets the command that each elector runs while it is the leader.
     pub(crate) fn with_command(self, command: &[&str]) -> Self {
         Self { command: command.iter().map(|word| (*word).to_owned()).collect(), ..self }
     }
 
-    /// The same, all started.
+    /// Starts all electors.
     #[track_caller]
     pub(crate) fn started(mut self) -> Self {
         for id in self.ids() {
@@ -63,12 +63,12 @@ impl Electors {
         self.addrs[&id]
     }
 
-    /// What starts one.
+    /// Returns the command that starts elector `id`.
     pub(crate) fn invocation(&self, id: u64) -> Command {
         self.invocation_at(id, self.addrs[&id])
     }
 
-    /// The same with another address than the one at which the others look for it.
+    /// Returns the command that starts elector `id` on `addr`. The other electors still use its original address.
     pub(crate) fn invocation_at(&self, id: u64, addr: SocketAddr) -> Command {
         let mut command = bully_elect();
         command.args(["--id", &id.to_string(), "--listen", &addr.to_string(), "--json", "--cut"]);
@@ -88,7 +88,7 @@ impl Electors {
         self.running.insert(id, server);
     }
 
-    /// One that runs.
+    /// Returns elector `id`. Panics if the elector is not running.
     #[track_caller]
     pub(crate) fn node(&self, id: u64) -> &Server {
         self.running.get(&id).unwrap_or_else(|| panic!("{id} is down"))
@@ -103,12 +103,12 @@ impl Electors {
         self.running.contains_key(&id)
     }
 
-    /// `kill -9`.
+    /// Kills an elector with SIGKILL.
     pub(crate) fn kill(&mut self, id: u64) {
         drop(self.running.remove(&id));
     }
 
-    /// SIGTERM; gives the exit code.
+    /// Stops an elector with SIGTERM and returns its exit code.
     #[track_caller]
     pub(crate) fn stop(&mut self, id: u64) -> Option<i32> {
         let mut server = self.running.remove(&id).unwrap_or_else(|| panic!("{id} is down"));
@@ -119,7 +119,7 @@ impl Electors {
         status(self.addr(id))
     }
 
-    /// From now on `id` ignores these, and all others not.
+    /// Makes elector `id` ignore `peers`, replacing any earlier list of ignored peers.
     #[track_caller]
     pub(crate) fn cut(&self, id: u64, peers: &[u64]) {
         let peers: Vec<_> = peers.iter().map(u64::to_string).collect();
@@ -128,7 +128,7 @@ impl Electors {
         assert_eq!(answer.status, 200, "{answer:?}");
     }
 
-    /// Waits until all of these follow one of them, which leads; gives it and its term.
+    /// Waits until the electors in `ids` agree that one of them is the leader. Returns the leader's ID and term.
     #[track_caller]
     pub(crate) fn leader_among(&self, ids: &[u64]) -> (u64, u64) {
         eventually("a leader", || {
@@ -150,7 +150,7 @@ impl Electors {
         })
     }
 
-    /// Waits until that one leads all that run; gives its term.
+    /// Waits until all running electors report `leader` as their leader, and returns the term.
     #[track_caller]
     pub(crate) fn wait_for(&self, leader: u64) -> u64 {
         eventually(&format!("{leader} to lead"), || {

@@ -1,4 +1,4 @@
-//! A small blocking HTTP/1.1 client, which sends whatever a test wants and reads what comes back.
+//! A small blocking HTTP/1.1 client that can also send raw or malformed requests.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 
 use super::PATIENCE;
 
-/// A connection.
+/// An HTTP client connection.
 #[derive(Debug)]
 pub(crate) struct Http {
     stream: BufReader<TcpStream>,
 }
 
-/// An answer, read to its end.
+/// A complete HTTP response.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
@@ -44,13 +44,13 @@ impl Answer {
         serde_json::from_slice(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
 
-    /// The reason it gives, as every error does.
+    /// Returns the `error` field of the JSON body. Every error response must have this field.
     #[track_caller]
     pub(crate) fn error(&self) -> String {
         self.json()["error"].as_str().unwrap_or_else(|| panic!("an error says why: {self:?}")).to_owned()
     }
 
-    /// Insists on a status.
+    /// Asserts that the response has the given status code.
     #[track_caller]
     pub(crate) fn expect(self, status: u16) -> Self {
         assert_eq!(self.status, status, "{self:?}");
@@ -63,7 +63,7 @@ impl Http {
         Self::connect_with(addr, PATIENCE)
     }
 
-    /// A connection on which nothing takes longer than `patience`.
+    /// Connects to `addr`. `timeout` applies to connecting and to each read and write.
     pub(crate) fn connect_with(addr: SocketAddr, patience: Duration) -> io::Result<Self> {
         let stream = TcpStream::connect_timeout(&addr, patience)?;
         stream.set_read_timeout(Some(patience))?;
@@ -72,33 +72,32 @@ impl Http {
         Ok(Self { stream: BufReader::new(stream) })
     }
 
-    /// Sends bytes as they are.
+    /// Sends raw bytes.
     pub(crate) fn send(&mut self, bytes: impl AsRef<[u8]>) -> io::Result<()> {
         self.stream.get_mut().write_all(bytes.as_ref())
     }
 
-    /// Has the kernel keep little of what is not read.
+    /// Shrinks the socket's receive buffer, so that the kernel buffers little unread data.
     pub(crate) fn keep_little(&self) {
         socket2::SockRef::from(self.socket()).set_recv_buffer_size(4 << 10).expect("a socket has a buffer");
     }
 
-    /// The connection itself.
     pub(crate) fn socket(&self) -> &TcpStream {
         self.stream.get_ref()
     }
 
-    /// Says that no more will be sent.
+    /// Shuts down the write half of the connection.
     pub(crate) fn finish_sending(&self) -> io::Result<()> {
         self.stream.get_ref().shutdown(std::net::Shutdown::Write)
     }
 
-    /// Sends a request and reads its answer.
+    /// Sends a request and reads the response.
     pub(crate) fn ask(&mut self, method: &str, path: &str, headers: &[&str], body: &[u8]) -> io::Result<Answer> {
         self.send(request(method, path, headers, body))?;
         self.answer(method == "HEAD")
     }
 
-    /// Reads the next answer; that of a HEAD request has no body.
+    /// Reads the next response. Set `is_head` if the request was HEAD, because that response has no body.
     pub(crate) fn answer(&mut self, of_head: bool) -> io::Result<Answer> {
         let bad = |what: &str| io::Error::new(ErrorKind::InvalidData, what.to_owned());
         let status_line = self.line()?;
@@ -125,7 +124,7 @@ impl Http {
         Ok(answer)
     }
 
-    /// The next line, without its end.
+    /// Reads the next line and strips the line ending.
     pub(crate) fn line(&mut self) -> io::Result<String> {
         let mut line = String::new();
         if self.stream.read_line(&mut line)? == 0 {
@@ -134,17 +133,17 @@ impl Http {
         Ok(line.trim_end().to_owned())
     }
 
-    /// Everything until the other side hangs up, be it politely or not.
+    /// Reads until the server closes or resets the connection.
     ///
     /// # Errors
-    /// When it does not hang up in time.
+    /// Fails if the read timeout expires first.
     pub(crate) fn until_closed(&mut self) -> io::Result<Vec<u8>> {
         let mut all = Vec::new();
         self.read_until_closed(&mut all)?;
         Ok(all)
     }
 
-    /// Like [`Http::until_closed`]; what has come before an error is in `all`.
+    /// Like [`Http::until_closed`], but appends to `all`, so the data received before an error is kept.
     pub(crate) fn read_until_closed(&mut self, all: &mut Vec<u8>) -> io::Result<()> {
         match self.stream.read_to_end(all) {
             Ok(_) => Ok(()),
@@ -154,7 +153,7 @@ impl Http {
     }
 }
 
-/// The bytes of a request.
+/// Encodes a request as bytes.
 pub(crate) fn request(method: &str, path: &str, headers: &[&str], body: &[u8]) -> Vec<u8> {
     let mut head = format!("{method} {path} HTTP/1.1\r\nhost: localhost\r\n");
     for header in headers {
@@ -166,7 +165,7 @@ pub(crate) fn request(method: &str, path: &str, headers: &[&str], body: &[u8]) -
     [format!("{head}\r\n").as_bytes(), body].concat()
 }
 
-/// One request on a connection of its own.
+/// Sends one request on a new connection.
 pub(crate) fn ask(addr: SocketAddr, method: &str, path: &str, body: &str) -> io::Result<Answer> {
     Http::connect(addr)?.ask(method, path, &["connection: close"], body.as_bytes())
 }
@@ -179,12 +178,12 @@ pub(crate) fn set_body(key: &str, value: &str) -> String {
     json!({ "key": key, "value": value }).to_string()
 }
 
-/// A key as it is written in a path.
+/// Percent-encodes a key for use in a URL.
 pub(crate) fn encoded(key: &str) -> String {
     utf8_percent_encode(key, NON_ALPHANUMERIC).to_string()
 }
 
-/// The value in the answer to a read of one key.
+/// Extracts the value from the response to `GET /kv/KEY`. Returns `None` for status 404.
 #[track_caller]
 pub(crate) fn value_in(answer: &Answer) -> Option<String> {
     match answer.status {
@@ -194,7 +193,7 @@ pub(crate) fn value_in(answer: &Answer) -> Option<String> {
     }
 }
 
-/// Every key with its value and version, page by page.
+/// Fetches all pages of `GET /kv`, and returns every key with its value and version.
 pub(crate) fn listing(addr: SocketAddr, parameters: &str) -> io::Result<BTreeMap<String, (String, u64)>> {
     let mut connection = Http::connect(addr)?;
     let (mut all, mut after) = (BTreeMap::new(), String::new());

@@ -1,7 +1,7 @@
-//! Real processes for tests: started, watched, asked over HTTP, and killed when the test is done with them.
+//! Helpers that start real processes, capture their output, send HTTP requests to them, and kill them when the test ends.
 //!
-//! Nothing here sleeps. Whoever waits asks again whenever a child has printed something (or a few milliseconds later),
-//! until a deadline, and then tells what it last saw.
+//! The helpers do not sleep for a fixed time. A wait checks its condition whenever a child prints a line, or after a few milliseconds. At
+//! the deadline, the wait panics with the last error.
 
 #![allow(dead_code, reason = "each test crate uses its part of this")]
 #![expect(clippy::disallowed_methods, reason = "deadlines of real processes need a real clock")]
@@ -25,10 +25,10 @@ pub(crate) mod net;
 pub(crate) mod replicas;
 pub(crate) mod saboteur;
 
-/// How long a test waits for what must happen. Only a failing test waits this long, so it is long enough for a busy machine.
+/// Deadline for a condition that must become true. Only a failing test waits until the deadline, so the value can allow for a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(180);
 
-/// The variables that netbelt reads: those of whoever runs the tests must not reach the children.
+/// Environment variables that netbelt reads. Child processes must not inherit them from the user who runs the tests.
 const VARIABLES: [&str; 14] = [
     "NODE_ID",
     "PEERS",
@@ -46,67 +46,54 @@ const VARIABLES: [&str; 14] = [
     "NO_COLOR",
 ];
 
-/// `raft-node`, without arguments.
 pub(crate) fn raft_node() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_raft-node")))
 }
 
-/// `raft-ctl`, without arguments.
 pub(crate) fn raft_ctl() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_raft-ctl")))
 }
 
-/// `bully-elect`, without arguments.
 pub(crate) fn bully_elect() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_bully-elect")))
 }
 
-/// `replica-node`, without arguments.
 pub(crate) fn replica_node() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_replica-node")))
 }
 
-/// `netsim`, without arguments.
 pub(crate) fn netsim() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_netsim")))
 }
 
-/// `tcp-echo`, without arguments.
 pub(crate) fn tcp_echo() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_tcp-echo")))
 }
 
-/// `udp-listen`, without arguments.
 pub(crate) fn udp_listen() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_udp-listen")))
 }
 
-/// `udp-send`, without arguments.
 pub(crate) fn udp_send() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_udp-send")))
 }
 
-/// `worker-pool`, without arguments.
 pub(crate) fn worker_pool() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_worker-pool")))
 }
 
-/// `dht-node`, without arguments.
 pub(crate) fn dht_node() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_dht-node")))
 }
 
-/// `dht-put`, without arguments.
 pub(crate) fn dht_put() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_dht-put")))
 }
 
-/// `dht-get`, without arguments.
 pub(crate) fn dht_get() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_dht-get")))
 }
 
-/// `sync-peer`, without arguments.
 pub(crate) fn sync_peer() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_sync-peer")))
 }
@@ -115,13 +102,13 @@ fn clean(mut command: Command) -> Command {
     for variable in VARIABLES {
         command.env_remove(variable);
     }
-    // What tools keep between calls is not that of whoever runs the tests.
+    // Keep the files that the tools store between runs out of the user's home directory.
     command.env("XDG_STATE_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/state"));
     command.env("XDG_DATA_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/data"));
     children::adopt(command)
 }
 
-/// `outer`, which runs `inner`: its arguments end with the command line of `inner`, and it has its environment and directory.
+/// Appends the command line of `inner` to the wrapper command `outer`, and copies the environment and working directory of `inner`.
 pub(crate) fn inside(mut outer: Command, inner: &Command) -> Command {
     outer.arg(inner.get_program()).args(inner.get_args());
     for (variable, value) in inner.get_envs() {
@@ -136,7 +123,7 @@ pub(crate) fn inside(mut outer: Command, inner: &Command) -> Command {
     outer
 }
 
-/// `raft-node` as node `id` on a free port, with its data in `dir` and timeouts that a busy machine keeps.
+/// Returns a `raft-node` command for node `id`, with a free port, data in `dir`, and timeouts that are long enough for a busy machine.
 pub(crate) fn node_in(dir: &Path, id: &str) -> Command {
     let mut command = raft_node();
     command.args(["--id", id, "--listen", "127.0.0.1:0", "--json"]).arg("--data-dir").arg(dir.join(id));
@@ -144,7 +131,7 @@ pub(crate) fn node_in(dir: &Path, id: &str) -> Command {
     command
 }
 
-/// How a process ended.
+/// The exit code and output of a process that has exited.
 #[derive(Debug)]
 pub(crate) struct Ended {
     pub(crate) code: Option<i32>,
@@ -153,7 +140,7 @@ pub(crate) struct Ended {
 }
 
 impl Ended {
-    /// Insists on an exit code.
+    /// Asserts that the process exited with `code` and did not panic.
     #[track_caller]
     pub(crate) fn expect(self, code: i32) -> Self {
         assert_eq!(self.code, Some(code), "stdout:\n{}\nstderr:\n{}", self.stdout, self.stderr);
@@ -161,7 +148,7 @@ impl Ended {
         self
     }
 
-    /// Insists on these texts in stderr.
+    /// Asserts that stderr contains each of `texts`.
     #[track_caller]
     pub(crate) fn says(self, texts: &[&str]) -> Self {
         for text in texts {
@@ -170,7 +157,7 @@ impl Ended {
         self
     }
 
-    /// Stdout, which is one line of JSON.
+    /// Parses stdout, which must be exactly one line of JSON.
     #[track_caller]
     pub(crate) fn json(&self) -> Value {
         let lines: Vec<_> = self.stdout.lines().collect();
@@ -179,36 +166,38 @@ impl Ended {
     }
 }
 
-/// Runs a command to its end.
+/// Runs a command until it exits.
 pub(crate) fn run(command: Command) -> Ended {
     run_with(command, "")
 }
 
-/// Runs a command with this on its stdin, to its end.
+/// Runs a command with the input `stdin` until it exits.
 pub(crate) fn run_with(command: Command, stdin: impl Into<Vec<u8>>) -> Ended {
     let mut command = assert_cmd::Command::from_std(children::adopt(command));
-    // It may do thousands of things, each of which a busy machine delays.
+    // The timeout is long because a command may perform thousands of operations, and a busy machine delays each operation.
     let output = command.timeout(5 * PATIENCE).write_stdin(stdin).output().expect("the binary can be started");
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     Ended { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
 }
 
-/// Gives a process and the calling thread most of the processor time, if the user may do that. Otherwise, a test of a time limit can fail on
-/// a busy machine.
+/// Raises the scheduling priority of `process` and of the calling thread, if the user has permission. At normal priority, a test of a time
+/// limit can fail on a busy machine.
 pub(crate) fn prefer(process: u32) {
     let thread = rustix::thread::gettid().as_raw_nonzero();
     let _ = Command::new("renice").args(["-n", "-15", "-p", &process.to_string(), &thread.to_string()]).output();
 }
 
-/// Copies a program in another process. If this process had the file open for writing, a child that another test starts at the same time
-/// would inherit the open file, and the system could not start the program ("text file busy").
+/// Copies an executable by running `install`.
+///
+/// This process must not open the file for writing. A child that another test starts at the same time would inherit the open file, and
+/// starting the executable would then fail with "text file busy".
 #[track_caller]
 pub(crate) fn copy_program(from: &Path, to: &Path) {
     let ended = Command::new("install").args(["-m", "755"]).args([from, to]).output().expect("install is there");
     assert!(ended.status.success(), "{ended:?}");
 }
 
-/// Writes a script that can be started at once: see [`copy_program`].
+/// Writes an executable script. Uses [`copy_program`] to avoid the error "text file busy".
 #[track_caller]
 pub(crate) fn write_script(path: &Path, text: &str) {
     let draft = path.with_extension("draft");
@@ -217,13 +206,13 @@ pub(crate) fn write_script(path: &Path, text: &str) {
     std::fs::remove_file(draft).expect("it is there");
 }
 
-/// Asks until there is an answer; panics with the last reason when there is none in time.
+/// Calls `attempt` until it returns `Ok`. Panics with the last error if the default timeout expires first.
 #[track_caller]
 pub(crate) fn eventually<T, E: Display>(what: &str, attempt: impl FnMut() -> Result<T, E>) -> T {
     within(PATIENCE, what, attempt)
 }
 
-/// Like [`eventually`], with another deadline.
+/// Like [`eventually`], but with the timeout `time`.
 #[track_caller]
 pub(crate) fn within<T, E: Display>(time: Duration, what: &str, mut attempt: impl FnMut() -> Result<T, E>) -> T {
     let deadline = Instant::now() + time;
@@ -236,7 +225,7 @@ pub(crate) fn within<T, E: Display>(time: Duration, what: &str, mut attempt: imp
     }
 }
 
-/// Rings whenever any child prints a line or closes its output.
+/// Counter that is incremented whenever a child prints a line or closes its output, and the condition variable to wait for that.
 static BELL: (Mutex<u64>, Condvar) = (Mutex::new(0), Condvar::new());
 
 fn ring() {
@@ -244,7 +233,7 @@ fn ring() {
     BELL.1.notify_all();
 }
 
-/// Waits for the next line of any child, up to `at_most`.
+/// Waits until any child prints a line, but no longer than `at_most`.
 pub(crate) fn until_something_is_printed(at_most: Duration) {
     let rung = lock(&BELL.0);
     let before = *rung;
@@ -255,12 +244,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What a child prints, as it comes.
+/// The text that a child has printed to one stream so far, and whether the stream is closed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Printed(Arc<Mutex<(String, bool)>>);
 
 impl Printed {
-    /// Each whole line so far, which is JSON.
+    /// Parses each complete line of the output as JSON.
     #[track_caller]
     pub(crate) fn events(&self) -> Vec<Value> {
         let text = self.text();
@@ -268,7 +257,7 @@ impl Printed {
         whole.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line:?}"))).collect()
     }
 
-    /// The first event of that name, once it is there.
+    /// Waits for the first JSON event called `name` and returns it.
     #[track_caller]
     pub(crate) fn event(&self, name: &str) -> Value {
         eventually(&format!("the event {name}"), || {
@@ -297,7 +286,7 @@ impl Printed {
         printed
     }
 
-    /// All of it so far.
+    /// Returns all output so far.
     pub(crate) fn text(&self) -> String {
         lock(&self.0).0.clone()
     }
@@ -306,7 +295,7 @@ impl Printed {
         lock(&self.0).1
     }
 
-    /// The first line that contains `text`, once it is there.
+    /// Waits for the first line that contains `text` and returns it.
     #[track_caller]
     pub(crate) fn line_with(&self, text: &str) -> String {
         eventually(&format!("a line with {text:?}"), || {
@@ -316,12 +305,11 @@ impl Printed {
     }
 }
 
-/// How much of its stdout a child gets rid of.
+/// How much of a child's stdout the test reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reader {
-    /// All.
     ToTheEnd,
-    /// The first line; then the pipe is closed, as `head -1` does.
+    /// Reads the first line and then closes the pipe, as `head -1` does.
     OneLine,
 }
 
@@ -334,19 +322,18 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Starts a command.
     pub(crate) fn start(command: Command) -> Self {
         Self::start_read_by(command, Reader::ToTheEnd)
     }
 
-    /// Starts a command that is fed through its stdin: gives the writing end.
+    /// Starts a command with a pipe as its stdin. Returns the process and the write end of the pipe.
     pub(crate) fn start_fed(command: Command) -> (Self, ChildStdin) {
         let mut process = Self::spawn(command, Reader::ToTheEnd, Stdio::piped());
         let stdin = process.child.stdin.take().expect("it is piped");
         (process, stdin)
     }
 
-    /// Starts a command whose stdout is read in this way.
+    /// Starts a command. `reader` selects how much of its stdout is read.
     pub(crate) fn start_read_by(command: Command, reader: Reader) -> Self {
         Self::spawn(command, reader, Stdio::null())
     }
@@ -368,12 +355,12 @@ impl Process {
         self.child.id()
     }
 
-    /// Sends a signal: `TERM`, `STOP`, ...
+    /// Sends the signal `name`, such as `TERM` or `STOP`.
     pub(crate) fn signal(&self, name: &str) {
         signal(self.pid(), name);
     }
 
-    /// Waits for the end.
+    /// Waits until the process has exited and all its output has been read.
     #[track_caller]
     pub(crate) fn ended(&mut self) -> ExitStatus {
         eventually("the end of a process", || match self.child.try_wait() {
@@ -383,14 +370,14 @@ impl Process {
         })
     }
 
-    /// Whether it has ended and all that it said is here.
+    /// Returns true if the process has exited and all its output has been read.
     pub(crate) fn has_ended(&mut self) -> bool {
         self.out.is_closed() && self.err.is_closed() && !matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Kills it, as `kill -9` does, and waits until it is gone.
+    /// Kills the process with SIGKILL and waits until it has exited.
     pub(crate) fn kill(&mut self) {
-        let _ = self.child.kill(); // it may have ended
+        let _ = self.child.kill(); // fails if the process has already exited
         let _ = self.child.wait();
     }
 }
@@ -405,29 +392,29 @@ impl Drop for Process {
     }
 }
 
-/// Sends a signal through the shell's own `kill`.
+/// Sends a signal with the shell's built-in `kill`.
 pub(crate) fn signal(pid: u32, name: &str) {
     let sent = Command::new("sh").arg("-c").arg(format!("kill -{name} {pid}")).status().expect("there is a shell");
     assert!(sent.success(), "cannot send {name} to {pid}");
 }
 
-/// A server that is ready. Killed when dropped.
+/// A server process that has printed its ready line. The process is killed on drop.
 #[derive(Debug)]
 pub(crate) struct Server {
     pub(crate) process: Process,
     pub(crate) addr: SocketAddr,
-    /// Its ready line.
+    /// The server's ready line, parsed as JSON.
     pub(crate) ready: Value,
 }
 
 impl Server {
-    /// Starts a server, which must have been told `--json`, and waits for its ready line.
+    /// Starts a server and waits for its ready line. The command must include `--json`.
     #[track_caller]
     pub(crate) fn start(command: Command) -> Self {
         Self::try_start(command).unwrap_or_else(|stderr| panic!("the server did not start:\n{stderr}"))
     }
 
-    /// Starts a server; gives what it said on stderr when it ends instead of serving.
+    /// Starts a server. Returns its stderr as the error if the server exits before it is ready.
     pub(crate) fn try_start(command: Command) -> Result<Self, String> {
         let mut process = Process::start(command);
         let ready = eventually("the ready line", || {
@@ -445,14 +432,14 @@ impl Server {
         Ok(Self { process, addr, ready })
     }
 
-    /// Sends SIGTERM and waits for the end.
+    /// Sends SIGTERM and waits until the server has exited.
     #[track_caller]
     pub(crate) fn stop(&mut self) -> ExitStatus {
         self.process.signal("TERM");
         self.process.ended()
     }
 
-    /// Most memory it ever had resident, in bytes.
+    /// Returns the peak resident memory of the server, in bytes.
     pub(crate) fn peak_memory(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.process.pid())).expect("it runs");
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("Linux says so");
@@ -460,7 +447,7 @@ impl Server {
     }
 }
 
-/// A `raft-node` that serves. Killed when dropped.
+/// A running `raft-node`. The process is killed on drop.
 #[derive(Debug)]
 pub(crate) struct Node {
     server: Server,
@@ -482,7 +469,7 @@ impl DerefMut for Node {
 }
 
 impl Node {
-    /// A cluster of one, with its data in `dir`, once it leads.
+    /// Starts a single-node cluster with its data in `dir`, and waits until the node is the leader.
     #[track_caller]
     pub(crate) fn alone(dir: &Path) -> Self {
         let node = Self::start(node_in(dir, "n1"));
@@ -490,20 +477,20 @@ impl Node {
         node
     }
 
-    /// Starts a `raft-node`, which must have been told `--json`, and waits for its ready line.
+    /// Starts a `raft-node` and waits for its ready line. The command must include `--json`.
     #[track_caller]
     pub(crate) fn start(command: Command) -> Self {
         Self::try_start(command).unwrap_or_else(|stderr| panic!("the node did not start:\n{stderr}"))
     }
 
-    /// Starts a `raft-node`; gives what it said on stderr when it ends instead of serving.
+    /// Starts a `raft-node`. Returns its stderr as the error if the node exits before it is ready.
     pub(crate) fn try_start(command: Command) -> Result<Self, String> {
         let server = Server::try_start(command)?;
         let id = server.ready["id"].as_str().unwrap_or_else(|| panic!("no id in {}", server.ready)).to_owned();
         Ok(Self { server, id })
     }
 
-    /// Waits until it can serve.
+    /// Waits until `/health` returns 200.
     #[track_caller]
     pub(crate) fn wait_healthy(&self) {
         eventually("a healthy node", || match http::get(self.addr, "/health") {
@@ -512,13 +499,13 @@ impl Node {
         });
     }
 
-    /// Asks for what must have an answer.
+    /// Sends a GET request. Panics if no response arrives.
     #[track_caller]
     pub(crate) fn get(&self, path: &str) -> http::Answer {
         self.ask("GET", path, "")
     }
 
-    /// Asks for what must have an answer, on a connection of its own.
+    /// Sends a request on a new connection. Panics if no response arrives.
     #[track_caller]
     pub(crate) fn ask(&self, method: &str, path: &str, body: &str) -> http::Answer {
         http::ask(self.addr, method, path, body).unwrap_or_else(|error| {
@@ -526,14 +513,14 @@ impl Node {
         })
     }
 
-    /// Sets a key, which must succeed.
+    /// Sets a key and asserts that the write succeeds.
     #[track_caller]
     pub(crate) fn set(&self, key: &str, value: &str) {
         let answer = self.ask("POST", "/kv", &http::set_body(key, value));
         assert_eq!(answer.status, 200, "{answer:?}");
     }
 
-    /// The value of a key, read linearizably.
+    /// Returns the value of a key, using a linearizable read.
     #[track_caller]
     pub(crate) fn value(&self, key: &str) -> Option<String> {
         http::value_in(&self.get(&format!("/kv/{}", http::encoded(key))))

@@ -1,4 +1,4 @@
-//! Machines of their own for tests: network namespaces on one bridge, each with an address, a link-local one and names.
+//! Simulates separate hosts with network namespaces that are connected by a bridge.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::inside;
 
-/// Machines 1, 2, ... at 10.99.0.1, ... and fe80::1, ..., each with an interface eth0 and the same names. Gone when dropped.
+/// A network of hosts 1, 2, ... Host N has the addresses 10.99.0.N and fe80::N on its interface eth0. All hosts have the same `/etc/hosts`.
+/// The namespaces are deleted on drop.
 #[derive(Debug)]
 pub(crate) struct Net {
     prefix: String,
@@ -15,8 +16,8 @@ pub(crate) struct Net {
 }
 
 impl Net {
-    /// So many machines, which find each other by these names: the first one's, the second one's, ... Says so and gives nothing
-    /// where this process may not make any.
+    /// Creates `machines` hosts. `names` gives the host names, starting with host 1. Prints a message and returns `None` if this process
+    /// cannot create network namespaces.
     pub(crate) fn of(machines: u8, names: &[&str]) -> Option<Self> {
         static MADE: AtomicU32 = AtomicU32::new(0);
         let prefix = format!("nbt{}-{}", std::process::id(), MADE.fetch_add(1, Ordering::Relaxed));
@@ -51,19 +52,19 @@ impl Net {
         Some(net)
     }
 
-    /// Where a machine is.
+    /// Returns the IPv4 address of host `number`.
     pub(crate) fn addr(number: u8) -> String {
         format!("10.99.0.{number}")
     }
 
-    /// The same command on a machine.
+    /// Wraps `inner` so that it runs on host `number`.
     pub(crate) fn on(&self, number: u8, inner: &Command) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.name(number)]);
         inside(command, inner)
     }
 
-    /// Cuts a machine off, without a sign to either side.
+    /// Disconnects a host from the bridge. Packets are dropped silently in both directions.
     pub(crate) fn cut(&self, number: u8) {
         self.ip(0, &format!("link set to{number} nomaster"));
     }
@@ -72,7 +73,7 @@ impl Net {
         format!("{}-{number}", self.prefix)
     }
 
-    /// What `ip netns exec` puts in place of the files in /etc.
+    /// Returns the directory whose files `ip netns exec` mounts over those in `/etc`.
     fn etc(&self, number: u8) -> PathBuf {
         PathBuf::from("/etc/netns").join(self.name(number))
     }
@@ -87,7 +88,7 @@ impl Net {
 impl Drop for Net {
     fn drop(&mut self) {
         for number in 0..=self.machines {
-            let _ = Command::new("ip").args(["netns", "del", &self.name(number)]).output(); // it may not have been made
+            let _ = Command::new("ip").args(["netns", "del", &self.name(number)]).output(); // the namespace may not exist
             let _ = fs::remove_dir_all(self.etc(number));
         }
     }

@@ -1,4 +1,4 @@
-//! Several `replica-node`s that know each other.
+//! A test cluster of real `replica-node` processes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,22 +13,22 @@ use super::cluster::reserve_port;
 use super::http::{self, Answer, Http};
 use super::{Server, eventually, replica_node};
 
-/// Times that a busy machine keeps.
+/// Timing options that are long enough for a busy machine.
 pub(crate) const TIMES: [&str; 4] = ["--heartbeat", "100ms", "--election-timeout", "2s..3s"];
 
-/// Nodes node-1, node-2, ... with their data in one directory. Killed when dropped.
+/// A cluster of nodes node-1, node-2, ... with their data in one temporary directory. The nodes are killed on drop.
 #[derive(Debug)]
 pub(crate) struct Replicas {
     addrs: Vec<SocketAddr>,
     nodes: Vec<Option<Server>>,
     dir: TempDir,
     flags: Vec<String>,
-    /// Whether peers are told by where they are alone.
+    /// True if `--peer` gives only the URL of each node, without its ID.
     by_url: bool,
 }
 
 impl Replicas {
-    /// Three nodes with these flags, one of which leads: node-1, unless they vote.
+    /// Starts three nodes with `flags` and waits for a leader. The leader is node-1, unless `flags` selects the rule `vote`.
     #[track_caller]
     pub(crate) fn of_three(flags: &[&str]) -> Self {
         let replicas = Self::started(3, flags, false);
@@ -36,7 +36,7 @@ impl Replicas {
             replicas.leader();
             return replicas;
         }
-        // On a busy machine another one may have been there for longer than a time-out before node-1 was heard.
+        // On a busy machine, another node may time out and become the leader before node-1 contacts it.
         eventually("node-1 as the leader", || {
             if replicas.leader() == 0 {
                 return Ok(());
@@ -46,7 +46,7 @@ impl Replicas {
         replicas
     }
 
-    /// Three nodes that are told where the nodes are, themselves included, and not what they are called.
+    /// Starts three nodes and waits for a leader. Each node gets the URLs of all nodes, including its own, but no peer IDs.
     #[track_caller]
     pub(crate) fn by_url(flags: &[&str]) -> Self {
         let replicas = Self::started(3, flags, true);
@@ -54,7 +54,7 @@ impl Replicas {
         replicas
     }
 
-    /// So many that have never been started.
+    /// Creates a cluster of `count` nodes without starting them.
     pub(crate) fn not_started(count: usize, flags: &[&str], by_url: bool) -> Self {
         Self {
             addrs: (0..count).map(|_| ([127, 0, 0, 1], reserve_port()).into()).collect(),
@@ -67,7 +67,7 @@ impl Replicas {
 
     #[track_caller]
     fn started(count: usize, flags: &[&str], by_url: bool) -> Self {
-        // Somebody may take a port between its reservation and its use: then all begin anew with other ports.
+        // Another process may take a reserved port before the node binds it. In that case, retry with new ports.
         for _ in 0..5 {
             let mut replicas = Self::not_started(count, flags, by_url);
             if (0..count).all(|number| replicas.try_start(number, &[]).is_ok()) {
@@ -88,7 +88,7 @@ impl Replicas {
         Ok(())
     }
 
-    /// The command that starts a node.
+    /// Returns the command that starts node `number`.
     pub(crate) fn command(&self, number: usize) -> Command {
         let mut command = replica_node();
         command.args(["--id", &Self::id(number), "--listen", &self.addr(number).to_string(), "--json"]);
@@ -103,7 +103,7 @@ impl Replicas {
         command
     }
 
-    /// The same without flags, but for those.
+    /// Replaces the flags that nodes get when they are next started.
     pub(crate) fn reflag(&mut self, flags: &[&str]) {
         self.flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
     }
@@ -124,20 +124,20 @@ impl Replicas {
         self.dir.path().join(Self::id(number))
     }
 
-    /// A node that runs.
+    /// Returns node `number`. Panics if the node is not running.
     #[track_caller]
     pub(crate) fn node(&self, number: usize) -> &Server {
         self.nodes[number].as_ref().unwrap_or_else(|| panic!("node {number} is down"))
     }
 
-    /// `kill -9`.
+    /// Kills a node with SIGKILL.
     pub(crate) fn kill(&mut self, number: usize) {
         if let Some(mut node) = self.nodes[number].take() {
             node.process.kill();
         }
     }
 
-    /// SIGTERM, and how the node ended.
+    /// Stops a node with SIGTERM and returns its exit status.
     #[track_caller]
     pub(crate) fn stop(&mut self, number: usize) -> ExitStatus {
         self.nodes[number].take().expect("it runs").stop()
@@ -150,7 +150,7 @@ impl Replicas {
         eventually("the node's port", || self.try_start(number, &[]));
     }
 
-    /// Whom each node ignores from now on.
+    /// Simulates a network partition: node `i` ignores the nodes in `ignored[i]`.
     pub(crate) fn cut(&self, ignored: &[&[usize]]) {
         for (number, ignored) in ignored.iter().enumerate() {
             let names: Vec<_> = ignored.iter().map(|other| Self::id(*other)).collect();
@@ -158,7 +158,7 @@ impl Replicas {
         }
     }
 
-    /// Asks for what must have an answer.
+    /// Sends a request to node `number`. Panics if no response arrives.
     #[track_caller]
     pub(crate) fn ask(&self, number: usize, method: &str, path: &str, body: &str) -> Answer {
         let answer = http::ask(self.addr(number), method, path, body);
@@ -170,13 +170,13 @@ impl Replicas {
         self.ask(number, "GET", path, "")
     }
 
-    /// Writes, which must succeed, and gives the answer.
+    /// Writes a key at node `number`, asserts success, and returns the response body.
     #[track_caller]
     pub(crate) fn put(&self, number: usize, key: &str, value: &str) -> Value {
         self.ask(number, "PUT", &format!("/key/{key}"), value).expect(200).json()
     }
 
-    /// Writes at whoever leads, once that goes well, and gives who it was.
+    /// Writes a key at the current leader, retrying until the write succeeds. Returns the leader's number.
     #[track_caller]
     pub(crate) fn put_at_leader(&self, key: &str, value: &str) -> usize {
         eventually("a write that goes well", || {
@@ -186,20 +186,20 @@ impl Replicas {
         })
     }
 
-    /// The status of a node that runs.
+    /// Returns the status of a running node.
     #[track_caller]
     pub(crate) fn status(&self, number: usize) -> Value {
         status(self.addr(number)).unwrap_or_else(|error| panic!("the status of node {number}: {error}"))
     }
 
-    /// The number of the node that leads, once all nodes that run agree on it.
+    /// Waits until all running nodes agree on a leader, and returns the leader's number.
     #[track_caller]
     pub(crate) fn leader(&self) -> usize {
         let up: Vec<_> = (0..self.nodes.len()).filter(|number| self.nodes[*number].is_some()).collect();
         self.leader_among(&up)
     }
 
-    /// The number of the node that leads, once all of these agree on it; it is one of them.
+    /// Waits until the nodes in `numbers` agree that one of them is the leader, and returns the leader's number.
     #[track_caller]
     pub(crate) fn leader_among(&self, numbers: &[usize]) -> usize {
         eventually("a leader that all agree on", || {
@@ -214,11 +214,11 @@ impl Replicas {
         })
     }
 
-    /// Waits until these have the same state, which the leader vouches for by a hash.
+    /// Waits until `POST /verify` at the leader reports that all nodes have the same state hash.
     #[track_caller]
     pub(crate) fn wait_same(&self) {
         eventually("equal states", || {
-            let leader = self.leader(); // which may be another one by now
+            let leader = self.leader(); // the leader may change between attempts
             let verdict = self.ask(leader, "POST", "/verify", "");
             let said = verdict.json();
             let is_same = verdict.status == 200 && said["same"] == true && said["silent"] == json!([]);
@@ -226,7 +226,7 @@ impl Replicas {
         });
     }
 
-    /// Waits until a node has this under that key; None: nothing.
+    /// Waits until `key` has `value` at node `number`. If `value` is `None`, waits until the key is absent.
     #[track_caller]
     pub(crate) fn wait_for(&self, number: usize, key: &str, value: Option<&str>) {
         eventually(&format!("{key} at node {number}"), || {
@@ -241,7 +241,7 @@ impl Replicas {
     }
 }
 
-/// The body of `/status`.
+/// Returns the JSON body of `GET /status`.
 pub(crate) fn status(addr: SocketAddr) -> io::Result<Value> {
     let mut connection = Http::connect_with(addr, Duration::from_secs(2))?;
     let answer = connection.ask("GET", "/status", &["connection: close"], b"")?;

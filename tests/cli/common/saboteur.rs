@@ -1,14 +1,14 @@
-//! System calls that fail or take long, by strace.
+//! Uses strace to make system calls fail or to delay them.
 
 use std::process::{Command, Stdio};
 
 use super::{Node, Process};
 
-/// Tampers with the system calls of a node from now on, as long as it is there: `what` is an injection of strace.
+/// An strace process that injects faults into the system calls of a node until this value is dropped.
 pub(crate) struct Saboteur(pub(crate) Process);
 
 impl Saboteur {
-    /// Attaches to every thread of the node; nothing where that cannot be done.
+    /// Attaches strace to every thread of the node, with `-e inject=<injection>`. Returns `None` if strace is missing or cannot attach.
     pub(crate) fn attach(node: &Node, what: &str) -> Option<Self> {
         if !Command::new("strace").arg("--version").stdout(Stdio::null()).status().is_ok_and(|status| status.success())
         {
