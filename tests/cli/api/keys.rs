@@ -1,4 +1,4 @@
-//! Keys: written, read, listed, deleted, under conditions and once.
+//! Tests of the `/kv` endpoints, including conditional writes and idempotency keys.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use super::{alone, ask, post};
 use crate::common::http::encoded;
 
 #[test]
-fn a_key_is_written_read_and_deleted() {
+fn key_can_be_written_read_and_deleted() {
     let (node, _dir) = alone();
     let written = post(&node, &json!({ "key": "a", "value": "1" })).expect(200);
     assert_eq!(written.json(), json!({ "key": "a", "value": "1", "version": 1 }));
@@ -21,7 +21,7 @@ fn a_key_is_written_read_and_deleted() {
 }
 
 #[test]
-fn a_listing_is_in_order_and_in_pages() {
+fn listing_is_sorted_and_paginated() {
     let (node, _dir) = alone();
     for key in ["b/2", "a", "b/1", "c", "b/3"] {
         node.set(key, "v");
@@ -42,7 +42,7 @@ fn a_listing_is_in_order_and_in_pages() {
 }
 
 #[test]
-fn a_write_with_if_value_happens_only_while_the_value_is_that() {
+fn write_with_if_value_requires_matching_value() {
     let (node, _dir) = alone();
     let absent = json!({ "key": "a", "value": "1", "if_value": null });
     post(&node, &absent).expect(200);
@@ -56,7 +56,7 @@ fn a_write_with_if_value_happens_only_while_the_value_is_that() {
 }
 
 #[test]
-fn if_match_and_if_none_match_hold_for_writes_and_deletes() {
+fn if_match_and_if_none_match_apply_to_writes_and_deletes() {
     let (node, _dir) = alone();
     let body = json!({ "key": "a", "value": "v" });
     ask(&node, "POST", "/kv", &["if-none-match: *"], &body).expect(200);
@@ -76,7 +76,7 @@ fn if_match_and_if_none_match_hold_for_writes_and_deletes() {
 }
 
 #[test]
-fn a_request_with_an_idempotency_key_is_carried_out_once() {
+fn request_with_idempotency_key_is_applied_once() {
     let (node, _dir) = alone();
     let set = |name: &str, value: &str| {
         let name = format!("Idempotency-Key: {name}");
@@ -102,7 +102,7 @@ fn a_request_with_an_idempotency_key_is_carried_out_once() {
 }
 
 #[test]
-fn a_condition_that_failed_stays_failed_for_the_same_idempotency_key() {
+fn failed_condition_fails_again_with_same_idempotency_key() {
     let (node, _dir) = alone();
     let only_if_red = || {
         let body = json!({ "key": "a", "value": "blue", "if_value": "red" });
@@ -117,7 +117,7 @@ fn a_condition_that_failed_stays_failed_for_the_same_idempotency_key() {
 }
 
 #[test]
-fn an_idempotency_key_that_is_none_is_400_and_says_what_one_is() {
+fn malformed_idempotency_key_gets_400_with_expected_format() {
     let (node, _dir) = alone();
     let long = format!("{}:1", "c".repeat(129));
     for name in ["", "c", "c:", ":1", "c:one", "c:-1", "c:18446744073709551616", "\u{e4}:1", &long] {
@@ -130,7 +130,7 @@ fn an_idempotency_key_that_is_none_is_400_and_says_what_one_is() {
 }
 
 #[test]
-fn keys_of_any_characters_have_a_path() {
+fn keys_with_special_characters_work_in_urls() {
     let (node, _dir) = alone();
     for key in ["a/b", "a b", "%", "%41", "?", "#", "ü", "日本語", "\u{0}", "..", "a+b", "\"", "\\"] {
         node.set(key, "v");

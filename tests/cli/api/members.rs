@@ -1,4 +1,4 @@
-//! Members that come and go.
+//! Tests of the endpoints that list, add and remove members.
 
 use serde_json::json;
 
@@ -6,7 +6,7 @@ use super::{alone, without_leader};
 use crate::common::{Node, node_in};
 
 #[test]
-fn a_cluster_of_one_tells_its_only_member_and_cannot_lose_it() {
+fn only_member_is_listed_and_cannot_be_removed() {
     let (node, _dir) = alone();
     let members = node.get("/members").expect(200).json();
     let member = &members["members"][0];
@@ -23,7 +23,7 @@ fn a_cluster_of_one_tells_its_only_member_and_cannot_lose_it() {
 }
 
 #[test]
-fn without_a_leader_the_members_are_told_only_as_the_node_remembers_them() {
+fn leaderless_node_lists_members_only_for_stale_reads() {
     let (node, _dir) = without_leader();
     assert_eq!(node.get("/members?timeout=300ms").expect(503).error(), "no leader");
     let members = node.get("/members?consistency=stale").expect(200).json();
@@ -33,7 +33,7 @@ fn without_a_leader_the_members_are_told_only_as_the_node_remembers_them() {
 }
 
 #[test]
-fn a_node_in_no_cluster_says_so_at_once_to_who_asks_for_its_members() {
+fn node_outside_cluster_rejects_member_requests_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n4");
     command.args(["--join", "127.0.0.1:1"]);
@@ -53,7 +53,7 @@ fn a_node_in_no_cluster_says_so_at_once_to_who_asks_for_its_members() {
 }
 
 #[test]
-fn nobody_is_added_where_another_member_is_and_a_member_that_is_there_is_not_moved() {
+fn add_member_rejects_used_address_and_moving_live_member() {
     let (node, _dir) = alone();
     let own = node.addr.to_string();
     let add = |id: &str, addr: &str| node.ask("POST", "/members", &json!({ "id": id, "addr": addr }).to_string());
@@ -65,7 +65,7 @@ fn nobody_is_added_where_another_member_is_and_a_member_that_is_there_is_not_mov
     add("n2", "127.0.0.1:1").expect(201);
     add("n2", "127.0.0.1:1").expect(200);
     refused("n3", "127.0.0.1:1", ["the address of n2", "raft-ctl members remove n2"]);
-    add("n2", "127.0.0.1:2").expect(200); // it does not run: the address may have been wrong
+    add("n2", "127.0.0.1:2").expect(200); // n2 is not running, so its address may be corrected
     add("n3", "127.0.0.1:1").expect(201);
     refused("n1", "127.0.0.1:3", ["n1 is a member, and connected at", "another name"]);
     let members = node.get("/members").expect(200).json();
@@ -74,7 +74,7 @@ fn nobody_is_added_where_another_member_is_and_a_member_that_is_there_is_not_mov
 }
 
 #[test]
-fn a_bad_request_for_a_member_is_refused_and_changes_nothing() {
+fn invalid_member_request_is_rejected_and_changes_nothing() {
     let (node, _dir) = alone();
     for (body, why) in [
         ("", "bad JSON"),

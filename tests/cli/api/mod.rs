@@ -1,4 +1,4 @@
-//! The HTTP API, row by row, as its page promises it.
+//! Tests that the HTTP API of `raft-node` behaves as documented.
 
 mod keys;
 mod members;
@@ -19,7 +19,7 @@ fn alone() -> (Node, TempDir) {
     (Node::alone(dir.path()), dir)
 }
 
-/// A member of two whose other one does not run.
+/// Starts one node of a two-node cluster. The other node never runs, so no leader is elected.
 fn without_leader() -> (Node, TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
@@ -27,7 +27,7 @@ fn without_leader() -> (Node, TempDir) {
     (Node::start(command), dir)
 }
 
-/// A request with headers on a connection of its own.
+/// Sends a request with `headers` on a new connection.
 fn ask(node: &Node, method: &str, path: &str, headers: &[&str], body: &Value) -> Answer {
     let body = if body.is_null() { String::new() } else { body.to_string() };
     Http::connect(node.addr).unwrap().ask(method, path, headers, body.as_bytes()).unwrap()

@@ -1,4 +1,4 @@
-//! What is refused, and the limits that are told.
+//! Tests of invalid requests, size limits and their error messages.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use super::{MIB, alone, ask, post};
 use crate::common::http::{Http, set_body};
 
 #[test]
-fn an_unknown_path_is_404_and_a_wrong_method_405_with_those_allowed() {
+fn unknown_path_gets_404_and_wrong_method_gets_405() {
     let (node, _dir) = alone();
     for path in ["/", "/kvs", "/status/", "/KV", "/favicon.ico", "/kv%2Fa"] {
         assert_eq!(node.get(path).expect(404).error(), "not found", "{path}");
@@ -44,7 +44,7 @@ fn an_unknown_path_is_404_and_a_wrong_method_405_with_those_allowed() {
 }
 
 #[test]
-fn a_bad_body_is_400_and_says_what_is_wrong_with_it() {
+fn invalid_body_gets_400_with_reason() {
     let (node, _dir) = alone();
     let rows = [
         ("", "bad JSON"),
@@ -75,7 +75,7 @@ fn a_bad_body_is_400_and_says_what_is_wrong_with_it() {
 }
 
 #[test]
-fn keys_are_limited_and_the_limit_is_told() {
+fn key_of_invalid_length_gets_400_with_limit() {
     let (node, _dir) = alone();
     let (longest, too_long) = ("k".repeat(1024), "k".repeat(1025));
     node.set(&longest, "v");
@@ -95,7 +95,7 @@ fn keys_are_limited_and_the_limit_is_told() {
 }
 
 #[test]
-fn a_percent_sign_that_encodes_no_byte_is_400_and_no_part_of_a_key() {
+fn invalid_percent_encoding_gets_400() {
     let (node, _dir) = alone();
     node.set("%zz", "v");
     node.get("/kv/%25zz").expect(200);
@@ -110,7 +110,7 @@ fn a_percent_sign_that_encodes_no_byte_is_400_and_no_part_of_a_key() {
 }
 
 #[test]
-fn what_is_said_twice_is_400_and_nothing_is_done() {
+fn duplicate_parameter_or_header_gets_400() {
     let (node, _dir) = alone();
     for path in ["/kv?limit=1&limit=2", "/kv?prefix=a&prefix=a", "/kv/a?timeout=1s&timeout=1s"] {
         assert!(node.get(path).expect(400).error().contains("there twice"), "{path}");
@@ -131,7 +131,7 @@ fn what_is_said_twice_is_400_and_nothing_is_done() {
 }
 
 #[test]
-fn an_array_is_no_body_of_any_request() {
+fn json_array_as_body_gets_400() {
     let (node, _dir) = alone();
     for (path, body) in
         [("/kv", r#"["a","1"]"#), ("/members", r#"["n2","127.0.0.1:1",null]"#), ("/leader", r#"["n1"]"#)]
@@ -142,12 +142,12 @@ fn an_array_is_no_body_of_any_request() {
 }
 
 #[test]
-fn values_are_limited_to_a_mebibyte_and_the_limit_is_told() {
+fn value_above_one_mib_gets_413_with_limit() {
     let (node, _dir) = alone();
     let largest = "v".repeat(MIB);
     node.set("large", &largest);
     assert!(node.value("large").as_deref() == Some(&largest));
-    // The largest body there is: every character escaped.
+    // This is the largest possible body, because every character of the value is escaped.
     let escaped = format!(r#"{{"key":"escaped","value":"{}"}}"#, "\\u0000".repeat(MIB));
     node.ask("POST", "/kv", &escaped).expect(200);
     assert_eq!(node.value("escaped").map(|value| value.len()), Some(MIB));
@@ -161,7 +161,7 @@ fn values_are_limited_to_a_mebibyte_and_the_limit_is_told() {
 }
 
 #[test]
-fn a_body_that_is_announced_as_huge_is_refused_before_it_is_sent() {
+fn huge_body_is_rejected_before_it_is_fully_sent() {
     let (node, _dir) = alone();
     let announce = |length: &str| {
         let mut connection = Http::connect(node.addr).unwrap();
@@ -174,12 +174,12 @@ fn a_body_that_is_announced_as_huge_is_refused_before_it_is_sent() {
         assert!(error.contains(&format!("has {length} bytes")) && error.contains("at most 6298624"), "{error}");
     }
     for length in ["18446744073709551615", "18446744073709551616", "-1", "1x", "1, 2"] {
-        let status = announce(length).status; // hyper's own: 431 for what it cannot count, 400 for no number
+        let status = announce(length).status; // hyper responds: 431 if the number is too large, 400 if it is not a number
         assert!(matches!(status, 400 | 431), "{length}: {status}");
     }
     let mut endless = Http::connect(node.addr).unwrap();
     endless.send("POST /kv HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n\r\n").unwrap();
-    // The node may hang up while there is still something to send.
+    // The node may close the connection before all chunks are sent.
     let chunk = [b"100000\r\n".as_slice(), &vec![b' '; MIB], b"\r\n"].concat();
     let sent = (0..64).take_while(|_| endless.send(&chunk).is_ok()).count();
     if let Ok(answer) = endless.answer(false) {
@@ -190,7 +190,7 @@ fn a_body_that_is_announced_as_huge_is_refused_before_it_is_sent() {
 }
 
 #[test]
-fn bad_parameters_are_400_and_name_the_good_ones() {
+fn invalid_parameter_gets_400_with_valid_values() {
     let (node, _dir) = alone();
     let rows = [
         ("/kv?limit=0", "from 1 to 1000"),

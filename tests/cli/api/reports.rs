@@ -1,4 +1,4 @@
-//! What a node tells of itself, and a node without a leader.
+//! Tests of the status, health and metrics endpoints, and of requests to a node without a leader.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use crate::common::eventually;
 use crate::common::http::{Http, request, set_body};
 
 #[test]
-fn the_status_tells_everything_that_is_promised() {
+fn status_contains_all_documented_fields() {
     let (node, _dir) = alone();
     node.set("a", "1");
     node.set("b", "2");
@@ -33,7 +33,7 @@ fn the_status_tells_everything_that_is_promised() {
     let term = status.as_object_mut().unwrap().remove("term").and_then(|term| term.as_u64());
     assert!(term.is_some_and(|term| term >= 1));
     assert_eq!(status.as_object_mut().unwrap().remove("lastTerm").and_then(|term| term.as_u64()), term);
-    // The leader's first entry, the cluster's id, two writes.
+    // The log has four entries: the leader's first entry, the cluster ID and two writes.
     let expected = json!({
         "nodeId": "n1", "state": "leader", "leaderId": "n1", "votedFor": "n1", "logLength": 4, "firstIndex": 1,
         "lastIndex": 4, "commitIndex": 4, "lastApplied": 4, "snapshotIndex": 0, "members": members, "health": "ok",
@@ -46,7 +46,7 @@ fn the_status_tells_everything_that_is_promised() {
 }
 
 #[test]
-fn a_node_without_a_leader_is_alive_and_not_ready_and_warns_of_who_is_away() {
+fn leaderless_node_is_live_but_not_ready_and_warns() {
     let (node, _dir) = without_leader();
     assert_eq!(node.get("/livez").expect(200).json(), json!({ "status": "ok" }), "a restart would not help");
     assert_eq!(node.get("/readyz").expect(503).json(), json!({ "status": "no leader" }));
@@ -55,7 +55,7 @@ fn a_node_without_a_leader_is_alive_and_not_ready_and_warns_of_who_is_away() {
 }
 
 #[test]
-fn a_member_that_is_refused_is_a_warning_on_both_sides_until_it_is_let_in() {
+fn rejected_member_causes_warnings_until_it_is_accepted() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::of_three();
     let (leader, victim) = (cluster.leader(), (cluster.leader() + 1) % 3);
@@ -95,7 +95,7 @@ fn a_member_that_is_refused_is_a_warning_on_both_sides_until_it_is_let_in() {
 }
 
 #[test]
-fn the_metrics_are_prometheus_text() {
+fn metrics_use_prometheus_text_format() {
     let (node, _dir) = alone();
     node.set("a", "1");
     node.value("a");
@@ -128,7 +128,7 @@ fn the_metrics_are_prometheus_text() {
 }
 
 #[test]
-fn without_a_leader_requests_end_in_503_in_their_time_and_reports_go_on() {
+fn leaderless_node_returns_503_but_still_serves_status() {
     let (node, _dir) = without_leader();
     let body = set_body("a", "1");
     for answer in [
@@ -154,7 +154,7 @@ fn without_a_leader_requests_end_in_503_in_their_time_and_reports_go_on() {
 }
 
 #[test]
-fn a_short_timeout_is_kept_behind_a_long_one() {
+fn short_timeout_expires_while_longer_request_is_pending() {
     let (node, _dir) = without_leader();
     let mut patient = Http::connect(node.addr).unwrap();
     patient.send(request("GET", "/kv/a?timeout=60s", &[], b"")).unwrap();
@@ -162,8 +162,6 @@ fn a_short_timeout_is_kept_behind_a_long_one() {
         let metrics = node.get("/metrics").text();
         if metrics.contains("netbelt_raft_requests_in_hand 1") { Ok(()) } else { Err(metrics) }
     });
-    // The connection itself is patient for 20 s only: far less than 60 s, far more than 300 ms.
+    // This request must time out without waiting for the pending request with the 60 s timeout.
     node.get("/kv/b?timeout=300ms").expect(503);
 }
-
-// Members

@@ -1,10 +1,10 @@
-//! Requests as HTTP has them, whatever they ask for.
+//! Tests of HTTP protocol handling that applies to all endpoints.
 
 use super::alone;
 use crate::common::http::{Http, request, set_body};
 
 #[test]
-fn head_answers_as_get_does_without_the_body() {
+fn head_response_matches_get_without_body() {
     let (node, _dir) = alone();
     node.set("a", "1");
     let mut connection = Http::connect(node.addr).unwrap();
@@ -18,7 +18,7 @@ fn head_answers_as_get_does_without_the_body() {
 }
 
 #[test]
-fn requests_in_one_packet_are_answered_in_order() {
+fn pipelined_requests_are_answered_in_order() {
     let (node, _dir) = alone();
     let mut connection = Http::connect(node.addr).unwrap();
     let requests = [
@@ -36,7 +36,7 @@ fn requests_in_one_packet_are_answered_in_order() {
 }
 
 #[test]
-fn a_body_in_chunks_is_as_good_as_a_whole_one() {
+fn chunked_request_body_is_accepted() {
     let (node, _dir) = alone();
     let mut connection = Http::connect(node.addr).unwrap();
     connection.send("POST /kv HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n\r\n").unwrap();
@@ -49,7 +49,7 @@ fn a_body_in_chunks_is_as_good_as_a_whole_one() {
 }
 
 #[test]
-fn a_client_that_asks_whether_to_go_on_is_told_to() {
+fn request_with_expect_100_continue_succeeds() {
     let (node, _dir) = alone();
     let body = set_body("a", "1");
     let mut connection = Http::connect(node.addr).unwrap();
@@ -63,7 +63,7 @@ fn a_client_that_asks_whether_to_go_on_is_told_to() {
 }
 
 #[test]
-fn http_1_0_is_answered_and_hung_up_on() {
+fn http_1_0_connection_is_closed_after_response() {
     let (node, _dir) = alone();
     let mut connection = Http::connect(node.addr).unwrap();
     connection.send("GET /health HTTP/1.0\r\n\r\n").unwrap();
@@ -72,7 +72,7 @@ fn http_1_0_is_answered_and_hung_up_on() {
 }
 
 #[test]
-fn a_client_that_has_sent_all_it_had_still_gets_its_answer() {
+fn half_closed_connection_still_gets_response() {
     let (node, _dir) = alone();
     let mut connection = Http::connect(node.addr).unwrap();
     connection.send(request("POST", "/kv", &[], set_body("a", "1").as_bytes())).unwrap();
