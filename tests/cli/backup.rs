@@ -1,4 +1,4 @@
-//! `GET /snapshot`, `raft-ctl snapshot` and `raft-ctl restore`.
+//! Tests of `GET /snapshot`, `raft-ctl snapshot` and `raft-ctl restore`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -30,7 +30,7 @@ fn values(node: &Node) -> BTreeMap<String, String> {
     listing(node.addr, "").unwrap().into_iter().map(|(key, (value, _))| (key, value)).collect()
 }
 
-/// A node with `count` keys, and a backup of it.
+/// Starts a node with `count` keys and backs it up. Returns the node, its directory and the path of the backup.
 fn backed_up(count: usize) -> (Node, tempfile::TempDir, String) {
     let (node, dir) = alone();
     let mut connection = Http::connect(node.addr).unwrap();
@@ -45,7 +45,7 @@ fn backed_up(count: usize) -> (Node, tempfile::TempDir, String) {
 }
 
 #[test]
-fn what_was_backed_up_comes_back_in_an_empty_cluster() {
+fn backup_is_restored_into_empty_cluster() {
     let (node, _dir, file) = backed_up(1500);
     let (other, _other_dir) = alone();
     let said = ctl(&other, &["restore", &file]).expect(0);
@@ -56,7 +56,7 @@ fn what_was_backed_up_comes_back_in_an_empty_cluster() {
 }
 
 #[test]
-fn backup_without_keys_replaces_one_with_keys_only_by_force() {
+fn empty_backup_overwrites_non_empty_one_only_with_force() {
     let (_node, _dir, file) = backed_up(3);
     let (empty, _empty_dir) = alone();
     let kept = fs::read(&file).unwrap();
@@ -71,7 +71,7 @@ fn backup_without_keys_replaces_one_with_keys_only_by_force() {
 }
 
 #[test]
-fn a_backup_may_come_through_a_pipe() {
+fn restore_reads_backup_from_pipe() {
     let (node, dir, file) = backed_up(300);
     let (other, _other_dir) = alone();
     let bytes = fs::read(&file).unwrap();
@@ -95,7 +95,7 @@ fn a_backup_may_come_through_a_pipe() {
 }
 
 #[test]
-fn a_backup_does_not_come_from_a_terminal_and_one_that_does_not_come_can_be_given_up() {
+fn restore_from_stdin_rejects_terminal_and_stops_on_sigint() {
     let (node, _dir) = alone();
     let terminal = fs::File::options().read(true).write(true).open("/dev/ptmx").unwrap();
     let said = command(&node, &["restore", "-"]).stdin(terminal).output().unwrap();
@@ -108,7 +108,7 @@ fn a_backup_does_not_come_from_a_terminal_and_one_that_does_not_come_can_be_give
 }
 
 #[test]
-fn for_programs_a_backup_ends_with_a_summary_interrupted_or_not() {
+fn backup_prints_json_summary_even_if_interrupted() {
     let (node, dir, file) = backed_up(7);
     let summary = ctl(&node, &["snapshot", "--json", "--out", &file]).expect(0).json();
     let cluster = node.get("/status").json()["clusterId"].clone();
@@ -134,7 +134,7 @@ fn for_programs_a_backup_ends_with_a_summary_interrupted_or_not() {
 }
 
 #[test]
-fn force_makes_the_cluster_what_the_backup_was() {
+fn forced_restore_replaces_all_data_with_backup() {
     let (node, _dir, file) = backed_up(30);
     let before = values(&node);
     node.set("key/7", "changed");
@@ -149,7 +149,7 @@ fn force_makes_the_cluster_what_the_backup_was() {
 }
 
 #[test]
-fn a_backup_that_is_cut_or_damaged_or_newer_is_refused_before_anything_is_written() {
+fn restore_rejects_invalid_backup_before_writing() {
     let (_, dir, file) = backed_up(20);
     let (other, _other_dir) = alone();
     let whole = fs::read(&file).unwrap();
@@ -175,7 +175,7 @@ fn a_backup_that_is_cut_or_damaged_or_newer_is_refused_before_anything_is_writte
 }
 
 #[test]
-fn a_backup_is_whole_under_its_name_or_not_there() {
+fn backup_file_is_written_atomically() {
     let (mut node, dir, file) = backed_up(3);
     let piped = command(&node, &["snapshot", "--out", "-"]).output().unwrap();
     assert!(piped.status.success() && piped.stdout == fs::read(&file).unwrap());
@@ -193,9 +193,9 @@ fn a_backup_is_whole_under_its_name_or_not_there() {
 }
 
 #[test]
-fn a_backup_is_of_one_moment_while_writes_go_on() {
+fn backup_is_consistent_during_concurrent_writes() {
     let (node, dir) = alone();
-    // Each write changes both keys' common number, one after the other: at any moment they differ by at most one.
+    // The writer increments `a` and then `z`, so in a consistent backup the two values differ by at most one.
     let addr = node.addr;
     let stop = std::sync::atomic::AtomicBool::new(false);
     let set = |connection: &mut Http, key: &str, value: &str| {
@@ -204,7 +204,7 @@ fn a_backup_is_of_one_moment_while_writes_go_on() {
     let filler = "x".repeat(20_000);
     let mut connection = Http::connect(addr).unwrap();
     for number in 0..100 {
-        set(&mut connection, &format!("m/{number}"), &filler); // some chunks between the two keys
+        set(&mut connection, &format!("m/{number}"), &filler); // puts `a` and `z` in different chunks
     }
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| {
@@ -228,7 +228,7 @@ fn a_backup_is_of_one_moment_while_writes_go_on() {
     });
 }
 
-/// The values of `a` and `z` in a backup.
+/// Returns the values of the keys `a` and `z` in a backup.
 fn numbers_in(file: &Path) -> (u64, u64) {
     let (other, _dir) = alone();
     ctl(&other, &["restore", file.to_str().unwrap()]).expect(0);
@@ -236,9 +236,8 @@ fn numbers_in(file: &Path) -> (u64, u64) {
     (number("a"), number("z"))
 }
 
-/// `--out` took the place of whatever was there.
 #[test]
-fn a_backup_takes_the_place_of_an_older_one_and_of_nothing_else() {
+fn backup_overwrites_old_backup_but_not_unrelated_file() {
     let (node, dir) = alone();
     node.set("k", "v");
     let file = dir.path().join("file");
@@ -253,7 +252,7 @@ fn a_backup_takes_the_place_of_an_older_one_and_of_nothing_else() {
 }
 
 #[test]
-fn an_interrupted_restore_says_how_far_it_came_and_can_be_run_again() {
+fn interrupted_restore_reports_progress_and_can_be_rerun() {
     let (node, dir) = alone();
     let value = "v".repeat(30_000);
     for number in 0..300 {
@@ -263,7 +262,7 @@ fn an_interrupted_restore_says_how_far_it_came_and_can_be_run_again() {
     ctl(&node, &["snapshot", "--out", &file]).expect(0);
     let (other, _other_dir) = alone();
     let mut restore = Process::start(command(&other, &["restore", &file, "--timeout", "20s"]));
-    // With more keys there than writes may be on their way, one at least has been answered and counted.
+    // At most `RESTORE_WRITERS` writes are in flight. If the node has more keys than that, `raft-ctl` has counted at least one write.
     crate::common::eventually("an answered write", || match other.get("/status").json()["keys"].as_u64() {
         Some(keys) if keys > RESTORE_WRITERS as u64 => Ok(()),
         keys => Err(format!("{keys:?} keys")),
@@ -281,7 +280,7 @@ fn an_interrupted_restore_says_how_far_it_came_and_can_be_run_again() {
 }
 
 #[test]
-fn a_node_that_is_told_to_writes_a_snapshot_and_starts_from_it() {
+fn node_writes_snapshot_on_request_and_restarts_from_it() {
     let (mut node, dir) = alone();
     for number in 0..50 {
         node.set("k", &number.to_string());
@@ -304,9 +303,9 @@ fn dump(arguments: &[&str], data_dir: &Path) -> Command {
 }
 
 #[test]
-fn a_directory_without_its_node_makes_the_backup_that_the_node_would_make() {
+fn offline_dump_equals_backup_from_running_node() {
     let (mut node, dir, file) = backed_up(299);
-    node.ask("POST", "/snapshot", "").expect(200); // the log begins with that
+    node.ask("POST", "/snapshot", "").expect(200); // the log starts with this snapshot
     node.set("later", "than the snapshot");
     ctl(&node, &["snapshot", "--out", &file]).expect(0);
     node.process.kill();
@@ -319,7 +318,7 @@ fn a_directory_without_its_node_makes_the_backup_that_the_node_would_make() {
     let piped = dump(&[], &data).output().unwrap();
     assert_eq!(piped.stdout, fs::read(&file).unwrap());
 
-    // A copy does as well, and one that cannot be locked.
+    // `dump` also works on a copy of the directory that has no lock file.
     let copy = dir.path().join("copy");
     assert!(Command::new("cp").args(["-r"]).arg(&data).arg(&copy).status().unwrap().success());
     fs::remove_file(copy.join("LOCK")).unwrap();
@@ -337,7 +336,7 @@ fn a_directory_without_its_node_makes_the_backup_that_the_node_would_make() {
 }
 
 #[test]
-fn a_dump_is_called_beside_the_variables_of_a_node_and_not_beside_its_options() {
+fn dump_ignores_node_env_vars_but_rejects_node_options() {
     let (mut node, _dir, _) = backed_up(1);
     node.process.kill();
     let data = _dir.path().join("n1");
@@ -350,7 +349,7 @@ fn a_dump_is_called_beside_the_variables_of_a_node_and_not_beside_its_options() 
 }
 
 #[test]
-fn a_new_cluster_is_not_forced_where_that_makes_no_sense() {
+fn force_new_cluster_rejects_invalid_uses() {
     let dir = tempfile::tempdir().unwrap();
     let force = |id: &str, more: &[&str]| {
         let mut command = node_in(dir.path(), id);

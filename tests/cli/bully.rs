@@ -1,4 +1,4 @@
-//! bully-elect as people and scripts use it: its command line, its port, its directory, and one node of it.
+//! Tests of the command line, HTTP API and data directory of `bully-elect`.
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
@@ -17,7 +17,7 @@ fn elect(arguments: &[&str]) -> Ended {
     run(command)
 }
 
-/// One that knows no other, with its data in `dir`.
+/// Returns the command for an elector without peers, with its data in `dir`.
 fn alone_in(dir: &Path, flags: &[&str]) -> Command {
     let mut command = bully_elect();
     command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json"]).args(TIMES).args(flags).current_dir(dir);
@@ -36,7 +36,7 @@ fn ask(addr: SocketAddr, method: &str, path: &str, headers: &[&str]) -> Answer {
     Http::connect(addr).unwrap().ask(method, path, headers, b"").unwrap()
 }
 
-/// Asks under that name.
+/// Sends a GET request with the given `Host` header.
 fn as_host(addr: SocketAddr, path: &str, host: &str) -> Answer {
     let mut connection = Http::connect(addr).unwrap();
     connection.send(format!("GET {path} HTTP/1.1\r\nhost: {host}\r\n\r\n")).unwrap();
@@ -44,7 +44,7 @@ fn as_host(addr: SocketAddr, path: &str, host: &str) -> Answer {
 }
 
 #[test]
-fn what_cannot_work_is_refused_with_what_to_do() {
+fn invalid_options_are_rejected_with_advice() {
     for bad in ["x", "-1", "1.5", "18446744073709551616", ""] {
         elect(&["--id", bad]).expect(2).says(&["--id", &format!("'{bad}' is not an ID"), "such as 3"]);
     }
@@ -73,7 +73,7 @@ fn what_cannot_work_is_refused_with_what_to_do() {
 }
 
 #[test]
-fn variables_stand_for_options_and_are_named_in_errors() {
+fn env_vars_set_options_and_are_named_in_errors() {
     let mut command = bully_elect();
     command.env("NODE_ID", "x");
     run(command).expect(2).says(&["NODE_ID", "'x' is not an ID"]);
@@ -92,14 +92,14 @@ fn variables_stand_for_options_and_are_named_in_errors() {
 }
 
 #[test]
-fn a_port_that_is_taken_is_named() {
+fn port_in_use_is_named_in_error() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
     elect(&["--id", "1", "--listen", &addr]).expect(6).says(&["cannot listen on", &addr, "--listen"]);
 }
 
 #[test]
-fn a_directory_of_somebody_else_is_left_as_it_is() {
+fn foreign_data_directory_is_rejected_and_left_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let start = |flags: &[&str]| run(alone_in(dir.path(), &[&["--quorum"][..], flags].concat()));
     let thesis = dir.path().join("thesis");
@@ -107,17 +107,17 @@ fn a_directory_of_somebody_else_is_left_as_it_is() {
     fs::write(thesis.join("thesis.tex"), "x").unwrap();
     start(&["--data-dir", "thesis"]).expect(6).says(&["thesis", "Choose an empty --data-dir"]);
     assert_eq!(fs::read_dir(&thesis).unwrap().count(), 1);
-    // Another tool's.
+    // The directory belongs to another tool.
     drop(Server::start(node_in(dir.path(), "n1")));
     start(&["--data-dir", "n1"]).expect(6).says(&["raft-node"]);
-    // Another node's.
+    // The directory belongs to another node.
     let server = Server::start(alone_in(dir.path(), &["--quorum"]));
     server.process.out.event("leader");
     drop(server);
     let mut other = bully_elect();
     other.args(["--id", "8", "--quorum", "--data-dir", "7.bully", "--listen", "127.0.0.1:0"]).current_dir(dir.path());
     run(other).expect(6).says(&["7", "--data-dir"]);
-    // Of another set of nodes: a majority of that may share no node with one of these.
+    // The directory was created for a different set of nodes. A majority of the old set may not overlap a majority of the new set.
     start(&["--peer", "1=127.0.0.1:1"]).expect(6).says(&[
         "belongs to the nodes 7",
         "name 1, 7",
@@ -125,18 +125,18 @@ fn a_directory_of_somebody_else_is_left_as_it_is() {
         "terms above 1",
         "docs/bully-elect.md",
     ]);
-    // A copy.
+    // The directory is a copy.
     let copied = Command::new("cp").args(["-r", "7.bully", "copy"]).current_dir(dir.path()).status().unwrap();
     assert!(copied.success());
     start(&["--data-dir", "copy"]).expect(6).says(&["--moved"]);
-    // In use.
+    // The directory is in use by another process.
     let server = Server::start(alone_in(dir.path(), &["--quorum"]));
     start(&[]).expect(6).says(&["7.bully"]);
     drop(server);
 }
 
 #[test]
-fn terms_of_one_node_with_a_quorum_grow_over_restarts() {
+fn term_increases_across_restarts_with_quorum() {
     let dir = tempfile::tempdir().unwrap();
     let mut last = 0;
     for _ in 0..3 {
@@ -149,9 +149,9 @@ fn terms_of_one_node_with_a_quorum_grow_over_restarts() {
 }
 
 #[test]
-fn terms_begin_above_the_one_that_is_given_and_are_not_put_back_by_it() {
+fn first_term_option_raises_term_but_never_lowers_it() {
     let dir = tempfile::tempdir().unwrap();
-    // One that was ended before it had held an election: it begins only when 1 says that it is as new.
+    // Stop a new node before its first election. The node keeps waiting, because peer 1 never confirms that it is new too.
     let elsewhere = tempfile::tempdir().unwrap();
     let peer = format!("1=127.0.0.1:{}", crate::common::cluster::reserve_port());
     let lonely = |flags: &[&str]| {
@@ -173,7 +173,7 @@ fn terms_begin_above_the_one_that_is_given_and_are_not_put_back_by_it() {
 }
 
 #[test]
-fn requests_are_answered_as_promised() {
+fn http_endpoints_respond_as_documented() {
     let (node, _dir) = alone();
     let status = ask(node.addr, "GET", "/status", &[]).expect(200).json();
     let shown = ["nodeId", "role", "term", "leaderId", "peers", "health"].map(|name| status[name].clone());
@@ -189,22 +189,22 @@ fn requests_are_answered_as_promised() {
         assert!(metrics.text().lines().any(|found| found == line), "{line}: {}", metrics.text());
     }
     ask(node.addr, "GET", "/nothing", &[]).expect(404);
-    ask(node.addr, "POST", "/cut", &[]).expect(404); // it was not started with --cut
+    ask(node.addr, "POST", "/cut", &[]).expect(404); // the node was started without --cut
     for path in ["/status", "/leader", "/health", "/livez", "/readyz", "/metrics", "/peer"] {
         let refused = ask(node.addr, "DELETE", path, &[]).expect(405);
         assert_eq!(refused.header("allow"), Some("GET, HEAD"));
     }
-    // No page of a browser gets anything, and no strange name on loopback.
+    // The node rejects cross-origin requests from browsers and, on loopback, unknown host names.
     for path in ["/status", "/leader", "/nothing"] {
         ask(node.addr, "GET", path, &["sec-fetch-site: cross-site"]).expect(403);
         ask(node.addr, "GET", path, &["origin: http://evil.example"]).expect(403);
         as_host(node.addr, path, "evil.example").expect(421);
     }
-    as_host(node.addr, "/status", "7").expect(200); // its own name
+    as_host(node.addr, "/status", "7").expect(200); // the node's own ID is a valid host name
 }
 
 #[test]
-fn a_peer_of_another_protocol_or_version_or_without_manners_is_told_so() {
+fn incompatible_peer_handshake_is_rejected_with_reason() {
     let electors = Electors::of(2, &TIMES).started();
     electors.wait_for(2);
     let addr = electors.addr(1);
@@ -224,7 +224,7 @@ fn a_peer_of_another_protocol_or_version_or_without_manners_is_told_so() {
     assert!(strange.error().contains("02 is none of the peers of 1"), "{strange:?}");
     let differs = dial(&[&who[..], &["netbelt-from: 2", "netbelt-settings: nodes=1,2"]].concat()).expect(409);
     assert!(differs.error().contains("rule is highest here and unknown there"), "{differs:?}");
-    // A raft-node that takes one of them for a peer says what it was told, and the two go on.
+    // A raft-node that connects to an elector logs the rejection, and the electors keep their leader.
     let dir = tempfile::tempdir().unwrap();
     let mut raft = node_in(dir.path(), "2");
     raft.args(["--peer", &format!("1={addr}")]);
@@ -234,7 +234,7 @@ fn a_peer_of_another_protocol_or_version_or_without_manners_is_told_so() {
 }
 
 #[test]
-fn status_is_a_table_and_a_line_of_json_a_node_and_fails_when_none_answers() {
+fn status_prints_table_or_json_and_fails_if_no_node_responds() {
     let (node, _dir) = alone();
     let (addr, nobody) = (node.addr.to_string(), "127.0.0.1:1");
     let table = elect(&["status", nobody, &addr]).expect(0).stdout;
@@ -266,7 +266,7 @@ fn status_is_a_table_and_a_line_of_json_a_node_and_fails_when_none_answers() {
 }
 
 #[test]
-fn wait_ends_with_the_leader_or_with_124() {
+fn wait_prints_leader_or_exits_124_on_timeout() {
     let (node, _dir) = alone();
     let addr = node.addr.to_string();
     assert_eq!(elect(&["wait", &addr, "--leader", "7"]).expect(0).stdout, "7\n");
@@ -278,8 +278,8 @@ fn wait_ends_with_the_leader_or_with_124() {
 }
 
 #[test]
-fn who_loses_every_message_or_hears_them_too_late_leads_alone() {
-    // A delay beyond the time-out: each is dead to the other before it is heard.
+fn both_nodes_become_leader_if_messages_are_lost_or_late() {
+    // The delay exceeds the timeout, so each node considers the other dead before a message arrives.
     for trouble in [["--loss", "1"], ["--delay", "8s"]] {
         let electors = Electors::of(2, &[&TIMES[..], &trouble].concat()).started();
         for id in electors.ids() {
@@ -295,7 +295,7 @@ fn who_loses_every_message_or_hears_them_too_late_leads_alone() {
 }
 
 #[test]
-fn with_losses_and_delays_a_leader_is_found_all_the_same() {
+fn leader_is_elected_despite_loss_and_delay() {
     let electors = Electors::of(3, &[&TIMES[..], &["--loss", "0.2", "--delay", "20ms", "--quorum"]].concat()).started();
     eventually("3 to lead for a moment", || {
         let status = electors.status(1).map_err(|error| error.to_string())?;
@@ -304,7 +304,7 @@ fn with_losses_and_delays_a_leader_is_found_all_the_same() {
 }
 
 #[test]
-fn a_signal_ends_it_well_and_ready_is_written_to_a_file_too() {
+fn elector_writes_ready_file_and_exits_0_on_sigterm() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("ready");
     let mut server = Server::start(alone_in(dir.path(), &["--ready-file", file.to_str().unwrap()]));

@@ -1,4 +1,4 @@
-//! A test program that is killed leaves no process behind.
+//! Tests that a killed test program leaves no child processes running.
 
 use std::process::Command;
 

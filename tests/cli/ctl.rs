@@ -1,4 +1,4 @@
-//! `raft-ctl` against a cluster of one.
+//! Tests of `raft-ctl`, mostly against a single-node cluster.
 
 #![expect(clippy::disallowed_methods, reason = "a test of time-outs needs a real clock")]
 
@@ -11,7 +11,7 @@ use crate::common::cluster::Cluster;
 use crate::common::http::{self, Http};
 use crate::common::{Ended, Node, Process, Reader, eventually, node_in, raft_ctl, run, run_with};
 
-/// A node, and `raft-ctl` told where it is.
+/// A single-node cluster, with helpers that run `raft-ctl` against it.
 struct Scene {
     node: Node,
     dir: tempfile::TempDir,
@@ -34,7 +34,7 @@ impl Scene {
         run(self.command(arguments))
     }
 
-    /// What it prints when all goes well; nothing on stderr.
+    /// Runs `raft-ctl`, asserts that it succeeds with an empty stderr, and returns its stdout.
     #[track_caller]
     fn prints(&self, arguments: &[&str]) -> String {
         let ended = self.ctl(arguments).expect(0);
@@ -43,13 +43,12 @@ impl Scene {
     }
 }
 
-/// Waits for something to be so.
 #[track_caller]
 fn wait_until(is_so: impl Fn() -> bool) {
     eventually("it", || if is_so() { Ok(()) } else { Err("not yet") });
 }
 
-/// Sets keys quickly, several at a time.
+/// Sets all `keys` to `value`, using parallel connections for speed.
 fn set_many(node: &Node, keys: impl IntoIterator<Item = String>, value: &str) {
     let keys: Vec<_> = keys.into_iter().collect();
     std::thread::scope(|scope| {
@@ -66,7 +65,7 @@ fn set_many(node: &Node, keys: impl IntoIterator<Item = String>, value: &str) {
 }
 
 #[test]
-fn what_is_set_can_be_read_changed_and_deleted() {
+fn key_can_be_set_read_changed_and_deleted() {
     let scene = Scene::new();
     assert_eq!(scene.prints(&["set", "colour", "green"]), "ok, version 1\n");
     assert_eq!(scene.prints(&["get", "colour"]), "green\n");
@@ -82,7 +81,7 @@ fn what_is_set_can_be_read_changed_and_deleted() {
 }
 
 #[test]
-fn an_absent_key_is_a_no() {
+fn missing_key_exits_1() {
     let scene = Scene::new();
     for arguments in [&["get", "k"][..], &["get", "k", "--stale"], &["del", "k"]] {
         let ended = scene.ctl(arguments).expect(1).says(&["key not found: k"]);
@@ -93,7 +92,7 @@ fn an_absent_key_is_a_no() {
 }
 
 #[test]
-fn a_failed_condition_is_a_no_that_tells_the_current_value() {
+fn failed_condition_exits_1_and_prints_current_value() {
     let scene = Scene::new();
     scene.ctl(&["cas", "k", "old", "new"]).expect(1).says(&["k does not exist"]);
     scene.ctl(&["set", "k", "v", "--if-version", "1"]).expect(1).says(&["k does not exist"]);
@@ -110,7 +109,7 @@ fn a_failed_condition_is_a_no_that_tells_the_current_value() {
 }
 
 #[test]
-fn json_results_are_one_object_a_line() {
+fn json_output_has_one_object_per_line() {
     let scene = Scene::new();
     let json = |arguments: &[&str]| scene.ctl(&[&["--json"], arguments].concat()).expect(0).json();
     assert_eq!(json(&["set", "k", "v"]), json!({ "key": "k", "value": "v", "version": 1 }));
@@ -127,7 +126,7 @@ fn json_results_are_one_object_a_line() {
 }
 
 #[test]
-fn the_leader_is_a_bare_name_and_the_status_a_table() {
+fn leader_prints_node_id_and_status_prints_table() {
     let scene = Scene::new();
     assert_eq!(scene.prints(&["leader"]), "n1\n");
     let table = scene.prints(&["status"]);
@@ -138,7 +137,7 @@ fn the_leader_is_a_bare_name_and_the_status_a_table() {
 }
 
 #[test]
-fn a_listing_joins_its_pages() {
+fn list_fetches_all_pages() {
     let scene = Scene::new();
     let key = |number: usize| format!("page/{number:04}");
     set_many(&scene.node, (0..1234).map(key), "v");
@@ -155,9 +154,9 @@ fn a_listing_joins_its_pages() {
 }
 
 #[test]
-fn a_reader_who_leaves_early_ends_a_listing_quietly() {
+fn list_exits_quietly_when_stdout_is_closed() {
     let scene = Scene::new();
-    // More than a pipe holds, so that the listing does run into the closed end.
+    // The listing must exceed the pipe's capacity, so that `raft-ctl` writes to the closed pipe.
     set_many(&scene.node, (0..500).map(|number| format!("key/{number}")), &"x".repeat(1000));
     for arguments in [&["list"][..], &["--json", "list"]] {
         let mut process = Process::start_read_by(scene.command(arguments), Reader::OneLine);
@@ -167,7 +166,7 @@ fn a_reader_who_leaves_early_ends_a_listing_quietly() {
 }
 
 #[test]
-fn keys_of_any_characters_come_back_as_they_were() {
+fn keys_with_special_characters_round_trip() {
     let scene = Scene::new();
     let keys = [
         "a/b/c",
@@ -201,7 +200,7 @@ fn keys_of_any_characters_come_back_as_they_were() {
 }
 
 #[test]
-fn a_value_may_come_from_stdin_byte_for_byte() {
+fn value_from_stdin_is_stored_unchanged() {
     let scene = Scene::new();
     let text = "two\nlines, 日本 and no newline at the end";
     run_with(scene.command(&["set", "k", "-"]), text).expect(0);
@@ -217,21 +216,21 @@ fn a_value_may_come_from_stdin_byte_for_byte() {
 }
 
 #[test]
-fn a_key_outside_the_limits_is_a_mistake_of_the_command_line() {
+fn key_of_invalid_length_is_usage_error() {
     let scene = Scene::new();
     scene.ctl(&["set", "", "v"]).expect(2).says(&["1 to 1024 bytes"]);
     scene.ctl(&["get", &"k".repeat(1025)]).expect(2).says(&["1 to 1024 bytes"]);
 }
 
 #[test]
-fn a_negative_number_is_a_value_and_no_flag() {
+fn negative_number_is_parsed_as_value_not_flag() {
     let scene = Scene::new();
     scene.prints(&["set", "temperature", "-5"]);
     assert_eq!(scene.prints(&["get", "temperature"]), "-5\n");
 }
 
 #[test]
-fn nobody_there_is_told_apart_from_nobody_leading() {
+fn unreachable_and_no_leader_are_distinct_errors() {
     for arguments in
         [&["get", "k"][..], &["set", "k", "v"], &["del", "k"], &["list"], &["status"], &["leader"], &["bench"]]
     {
@@ -258,7 +257,7 @@ fn nobody_there_is_told_apart_from_nobody_leading() {
 }
 
 #[test]
-fn nobody_there_comes_with_a_remedy() {
+fn unreachable_error_suggests_nodes_option() {
     for arguments in [&["get", "k"][..], &["set", "k", "v"], &["list"], &["status"], &["leader"], &["bench"]] {
         let mut command = raft_ctl();
         command.args(["--nodes", "127.0.0.1:1"]).args(arguments);
@@ -267,7 +266,7 @@ fn nobody_there_comes_with_a_remedy() {
 }
 
 #[test]
-fn the_members_are_asked_of_a_node_that_is_one() {
+fn members_command_skips_node_outside_cluster() {
     let scene = Scene::new();
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n4");
@@ -286,7 +285,7 @@ fn the_members_are_asked_of_a_node_that_is_one() {
 }
 
 #[test]
-fn who_adds_a_member_is_told_how_to_start_it() {
+fn members_add_prints_command_to_start_new_node() {
     let scene = Scene::new();
     let at = scene.node.addr.to_string();
     let start = format!("raft-node --id n2 --listen 127.0.0.1:1 --join {at}");
@@ -301,7 +300,7 @@ fn who_adds_a_member_is_told_how_to_start_it() {
 }
 
 #[test]
-fn a_node_that_is_down_is_passed_over() {
+fn unreachable_node_is_skipped() {
     let scene = Scene::new();
     let nodes = format!("127.0.0.1:1,{}", scene.node.addr);
     scene.prints(&["--nodes", &nodes, "set", "k", "v"]);
@@ -309,7 +308,7 @@ fn a_node_that_is_down_is_passed_over() {
     assert_eq!(scene.prints(&["--nodes", &nodes, "leader"]), "n1\n");
 }
 
-/// Takes one request and hangs up without an answer.
+/// Starts a server that reads one request and disconnects without responding. The thread returns the request in lower case.
 fn hangs_up_once() -> (std::net::SocketAddr, std::thread::JoinHandle<String>) {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
@@ -328,9 +327,9 @@ fn hangs_up_once() -> (std::net::SocketAddr, std::thread::JoinHandle<String>) {
 }
 
 #[test]
-fn a_write_whose_connection_is_lost_goes_to_the_next_node_under_the_same_name() {
+fn write_is_retried_on_next_node_with_idempotency_key() {
     let scene = Scene::new();
-    scene.prints(&["set", "before", "0"]); // it has a name from now on
+    scene.prints(&["set", "before", "0"]); // the first write creates the client name for idempotency keys
     let (addr, thread) = hangs_up_once();
     let nodes = format!("{addr},{}", scene.node.addr);
     assert_eq!(scene.prints(&["--nodes", &nodes, "set", "a", "1"]), "ok, version 2\n");
@@ -340,10 +339,10 @@ fn a_write_whose_connection_is_lost_goes_to_the_next_node_under_the_same_name() 
     assert!(ended.stderr.contains("may or may not"), "{ended:?}");
     let (addr, _) = hangs_up_once();
     let dead = format!("{addr},127.0.0.1:1");
-    scene.ctl(&["--nodes", &dead, "set", "a", "1"]).expect(124); // the first may have done it
+    scene.ctl(&["--nodes", &dead, "set", "a", "1"]).expect(124); // the first node may have applied the write
 }
 
-/// Hangs up on the first request that changes something, and refuses all others; it has no keys.
+/// Starts a fake node with no keys. The node disconnects on the first write request, and rejects all later writes with 503.
 fn loses_one_change_and_refuses_the_others() -> std::net::SocketAddr {
     use std::io::{Read, Write};
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -374,7 +373,7 @@ fn loses_one_change_and_refuses_the_others() -> std::net::SocketAddr {
 }
 
 #[test]
-fn a_change_that_one_node_may_have_made_is_not_denied_because_the_next_one_refuses() {
+fn lost_write_has_unknown_outcome_even_if_retry_is_rejected() {
     let scene = Scene::new();
     scene.prints(&["set", "k", "v"]);
     let backup = scene.dir.path().join("a.backup").to_str().unwrap().to_owned();
@@ -391,7 +390,7 @@ fn a_change_that_one_node_may_have_made_is_not_denied_because_the_next_one_refus
     ];
     for row in rows {
         let addr = loses_one_change_and_refuses_the_others().to_string();
-        // The same one twice: a node that was restarted, or lost its leader.
+        // List the address twice, to simulate a node that restarted or lost its leader between two attempts.
         let nodes = format!("{addr},{addr}");
         let ended = scene.ctl(&[&["--nodes", nodes.as_str(), "--timeout", "2s"][..], row].concat()).expect(124);
         assert!(ended.stderr.contains("may or may not"), "{row:?}: {ended:?}");
@@ -400,7 +399,7 @@ fn a_change_that_one_node_may_have_made_is_not_denied_because_the_next_one_refus
 }
 
 #[test]
-fn what_no_node_began_with_is_said_not_to_be_done() {
+fn write_without_leader_reports_that_nothing_was_done() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1"]);
@@ -413,7 +412,7 @@ fn what_no_node_began_with_is_said_not_to_be_done() {
 }
 
 #[test]
-fn calls_one_after_another_use_one_name_and_calls_side_by_side_one_each() {
+fn only_sequential_calls_share_a_client_session() {
     let scene = Scene::new();
     let names = || {
         let metrics = scene.node.get("/metrics").text();
@@ -422,17 +421,17 @@ fn calls_one_after_another_use_one_name_and_calls_side_by_side_one_each() {
     };
     for value in ["1", "2", "3", "4"] {
         scene.prints(&["set", "k", value]);
-        scene.prints(&["set", "k", value]); // the same again is a write of its own
+        scene.prints(&["set", "k", value]); // an identical command counts as a separate write
     }
     assert_eq!((names(), scene.prints(&["--json", "get", "k"]).contains(r#""version":8"#)), (1, true));
-    // Somebody else uses that name.
+    // Lock the stored client name, as a concurrent `raft-ctl` would.
     let kept = std::fs::File::open(scene.dir.path().join("state/netbelt/raft-ctl/0")).unwrap();
     kept.lock().unwrap();
     scene.prints(&["set", "k", "5"]);
     scene.prints(&["del", "k"]);
     assert_eq!(names(), 2);
     drop(kept);
-    // Nothing can be kept, or what is kept is rubbish.
+    // `raft-ctl` uses a new client name if the state directory is not writable or the stored state is corrupt.
     for state in ["/dev/null/state", "/proc/self"] {
         let mut command = scene.command(&["set", "k", "6"]);
         command.env("XDG_STATE_HOME", state);
@@ -448,7 +447,7 @@ fn calls_one_after_another_use_one_name_and_calls_side_by_side_one_each() {
 }
 
 #[test]
-fn a_retry_under_a_name_that_was_forgotten_is_refused_and_does_not_run_over_a_newer_value() {
+fn retry_in_evicted_session_does_not_overwrite_newer_value() {
     let scene = Scene::new();
     let named = |name: &str, body: &str| {
         let mut connection = Http::connect(scene.node.addr).unwrap();
@@ -476,17 +475,17 @@ fn a_retry_under_a_name_that_was_forgotten_is_refused_and_does_not_run_over_a_ne
         "{refused}"
     );
     assert_eq!(scene.prints(&["get", "k"]), "new\n");
-    // The name that raft-ctl keeps was forgotten, too. It takes another one.
+    // The session of `raft-ctl` was evicted too, so `raft-ctl` switches to a new client name.
     scene.prints(&["set", "k", "newer"]);
     assert_eq!(scene.prints(&["get", "k"]), "newer\n");
-    // A name that the cluster has never heard of, and cannot tell from one that it has forgotten.
+    // The cluster rejects a new client name with an old `since`, because that name could belong to an evicted session.
     named("never heard of;since=1:1", &old).expect(409);
     assert_eq!(scene.prints(&["get", "k"]), "newer\n");
     let version = scene.node.get("/status").json()["version"].clone();
     named(&format!("since now;since={version}:1"), &http::set_body("k", "newest")).expect(200);
 }
 
-/// On a terminal, as `script` makes one.
+/// Returns a command that runs `raft-ctl` on a pseudo-terminal, using `script`.
 fn on_a_terminal(scene: &Scene, arguments: &[&str]) -> Command {
     let words = arguments.iter().map(|word| format!("'{word}'")).collect::<Vec<_>>().join(" ");
     let mut command = Command::new("script");
@@ -497,7 +496,7 @@ fn on_a_terminal(scene: &Scene, arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn controls_in_keys_values_and_errors_are_shown_and_not_obeyed() {
+fn control_characters_are_escaped_in_output() {
     let scene = Scene::new();
     let (key, value) = ("user/\x1b[2J\n7", "two\nlines\t\x1b]0;title\x07\\ \u{9b}é");
     let (shown_key, shown) = (r"user/\x1b[2J\n7", r"two\nlines\t\x1b]0;title\x07\\ \u{9b}é");
@@ -520,7 +519,7 @@ fn controls_in_keys_values_and_errors_are_shown_and_not_obeyed() {
 }
 
 #[test]
-fn a_watched_status_is_lines_that_go_on_when_the_node_is_gone_and_end_with_a_summary() {
+fn status_watch_survives_node_crash_and_ends_with_summary() {
     let mut scene = Scene::new();
     let mut text = Process::start(scene.command(&["status", "--watch", "--interval", "20ms"]));
     let mut json = Process::start(scene.command(&["--json", "status", "--watch", "--interval", "20ms"]));
@@ -547,7 +546,7 @@ fn a_watched_status_is_lines_that_go_on_when_the_node_is_gone_and_end_with_a_sum
 }
 
 #[test]
-fn a_watched_status_is_drawn_in_place_on_a_terminal() {
+fn status_watch_redraws_in_place_on_terminal() {
     let scene = Scene::new();
     let screen = Process::start(on_a_terminal(&scene, &["status", "--watch", "--interval", "20ms"]));
     eventually("three drawings", || {
@@ -558,13 +557,13 @@ fn a_watched_status_is_drawn_in_place_on_a_terminal() {
 }
 
 #[test]
-fn a_paused_node_is_said_not_to_answer_soon_and_holds_nobody_up() {
+fn status_times_out_quickly_on_paused_node() {
     let cluster = Cluster::of_three();
     let paused = (cluster.leader() + 1) % 3;
     let stopped = Paused::new(cluster.node(paused));
     let addr = cluster.addr(paused).to_string();
     for nodes in [addr.clone(), format!("{addr},{}", cluster.addr((paused + 1) % 3))] {
-        // It takes a second. A busy machine may delay one run, but not each.
+        // `status` normally takes one second. Retry, because a busy machine may delay a single run.
         let ended = eventually("a status within four seconds", || {
             let mut command = raft_ctl();
             command.args(["status", "--nodes", &nodes]);
@@ -586,7 +585,7 @@ fn a_paused_node_is_said_not_to_answer_soon_and_holds_nobody_up() {
     drop(stopped);
 }
 
-/// A node that is paused, until this is dropped.
+/// Pauses a node with SIGSTOP, and resumes the node on drop.
 struct Paused(u32);
 
 impl Paused {
@@ -603,7 +602,7 @@ impl Drop for Paused {
 }
 
 #[test]
-fn a_member_that_is_away_is_a_warning_below_the_table() {
+fn status_warns_about_disconnected_member() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1"]);
@@ -615,7 +614,7 @@ fn a_member_that_is_away_is_a_warning_below_the_table() {
 }
 
 #[test]
-fn an_answer_that_is_not_a_nodes_is_the_peers_fault() {
+fn response_from_non_raft_server_exits_5() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap().to_string();
     let greeter = std::thread::spawn(move || {
@@ -631,7 +630,7 @@ fn an_answer_that_is_not_a_nodes_is_the_peers_fault() {
 }
 
 #[test]
-fn a_benchmark_ends_with_exactly_one_summary() {
+fn bench_prints_exactly_one_summary() {
     let scene = Scene::new();
     let load =
         ["bench", "--clients", "4", "--duration", "300ms", "--warm-up", "100ms", "--value", "64", "--keys", "50"];
@@ -643,7 +642,7 @@ fn a_benchmark_ends_with_exactly_one_summary() {
     for kind in ["write", "read"] {
         let quantiles = ["p50", "p90", "p99", "p999", "max"].map(|name| summary[format!("{kind}_{name}_us")].as_f64());
         assert!(quantiles.is_sorted() && quantiles[0] > Some(0.0), "{summary}");
-        // As many pauses as answers, and one at the end, make up the whole time.
+        // N responses divide the run into N + 1 gaps. The longest gap is at least the average gap and at most the whole run.
         let (pause, answers) = (count(&format!("{kind}_pause_us")), count(&format!("{kind}s")));
         let time = (summary["seconds"].as_f64().unwrap() * 1e6) as u64;
         assert!((time / (answers + 1)..time + 10_000).contains(&pause), "{summary}");
@@ -654,7 +653,7 @@ fn a_benchmark_ends_with_exactly_one_summary() {
 }
 
 #[test]
-fn an_interrupted_benchmark_still_prints_its_summary() {
+fn interrupted_bench_still_prints_summary() {
     let scene = Scene::new();
     let command = scene.command(&["--json", "bench", "--clients", "2", "--duration", "60s", "--warm-up", "0s"]);
     let mut process = Process::start(command);
@@ -669,7 +668,7 @@ fn an_interrupted_benchmark_still_prints_its_summary() {
 }
 
 #[test]
-fn usr1_prints_an_interval_of_a_running_benchmark() {
+fn bench_prints_interval_report_on_sigusr1() {
     let scene = Scene::new();
     let mut process =
         Process::start(scene.command(&["--json", "bench", "--clients", "2", "--duration", "60s", "--warm-up", "0s"]));
@@ -681,7 +680,7 @@ fn usr1_prints_an_interval_of_a_running_benchmark() {
 }
 
 #[test]
-fn a_command_that_waits_can_be_interrupted() {
+fn waiting_command_exits_on_sigint() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);

@@ -1,4 +1,4 @@
-//! Disks that fail and disks that are full. These need root and their tools; without them they say so and pass.
+//! Tests with failing and full disks. They need root and tools such as strace, and are skipped with a message otherwise.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -16,7 +16,7 @@ use crate::common::http::{Answer, Http, listing, set_body};
 use crate::common::saboteur::Saboteur;
 use crate::common::{Node, eventually, node_in};
 
-/// Writes until something is not acknowledged; gives how many were.
+/// Writes keys until a write fails. Returns the number of acknowledged writes.
 fn write_until_refused(node: &Node) -> usize {
     let mut connection = Http::connect(node.addr).unwrap();
     for number in 0..1000 {
@@ -33,7 +33,7 @@ fn write_until_refused(node: &Node) -> usize {
     panic!("a thousand writes went well on a disk that fails");
 }
 
-/// Sends a request, and gives its answer and how long it took.
+/// Sends a request and returns the response and the elapsed time.
 #[expect(clippy::disallowed_methods, reason = "how long it took is what the test is about")]
 fn timed(node: &Node, method: &str, path: &str, body: &str) -> (Answer, Duration) {
     let began = Instant::now();
@@ -41,16 +41,16 @@ fn timed(node: &Node, method: &str, path: &str, body: &str) -> (Answer, Duration
     (answer, began.elapsed())
 }
 
-/// None of 800 requests was answered, `/health` was ok, and SIGTERM waited as long as the disk.
+/// While the disk stalls, requests must time out, `/health` must report the stall, and SIGTERM must stop the node.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "how long it took is what the test is about")]
-fn a_disk_that_stands_still_keeps_nobody_waiting_longer_than_he_asked() {
+fn stalled_disk_does_not_delay_requests_beyond_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = Node::alone(dir.path());
     node.set("before", "1");
     node.get("/health").expect(200);
     let Some(saboteur) = Saboteur::attach(&node, "fdatasync:delay_enter=600000000") else { return };
-    let soon = REQUEST_TIMEOUT; // a request that ignored its own time-out would take at least this long
+    let soon = REQUEST_TIMEOUT; // a request that ignored its own timeout would take at least this long
 
     let (answer, took) = timed(&node, "POST", "/kv?timeout=300ms", &set_body("stuck", "2"));
     assert!(answer.clone().expect(504).error().starts_with("outcome unknown"), "{answer:?}");
@@ -60,7 +60,7 @@ fn a_disk_that_stands_still_keeps_nobody_waiting_longer_than_he_asked() {
             timed(&node, "GET", &format!("{path}{}consistency=stale", if path.contains('?') { '&' } else { '?' }), "");
         assert!(answer.expect(200).text().contains(r#""before","value":"1""#) && took < soon, "{took:?}");
     }
-    // What is not durable is not shown, to those who ask for stale values either.
+    // Reads never return data that is not yet durable, even with `consistency=stale`.
     for path in ["/kv/stuck?consistency=stale&timeout=200ms", "/kv/before?timeout=200ms", "/kv?timeout=200ms"] {
         let (answer, took) = timed(&node, "GET", path, "");
         assert!(answer.clone().expect(503).error().contains("no answer in time"), "{answer:?}");
@@ -81,7 +81,7 @@ fn a_disk_that_stands_still_keeps_nobody_waiting_longer_than_he_asked() {
     node.process.signal("TERM");
     node.process.err.line_with("so the node stops without waiting for it");
     assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
-    drop(saboteur); // which keeps the thread it delays from ending
+    drop(saboteur); // the delayed disk thread cannot exit while strace is attached
     assert_eq!(node.process.ended().code(), Some(6), "{}", node.process.err.text());
     let node = Node::start(node_in(dir.path(), "n1"));
     node.wait_healthy();
@@ -89,10 +89,10 @@ fn a_disk_that_stands_still_keeps_nobody_waiting_longer_than_he_asked() {
 }
 
 #[test]
-fn a_node_whose_disk_fails_ends_without_acknowledging_what_it_could_not_keep() {
-    // The disk thread is seen from its third call on, say: its count begins when strace attaches.
+fn disk_error_stops_node_without_acknowledging_failed_write() {
+    // `at` is the number of the system call that fails, counted from when strace attaches.
     for (call, error, at) in [("fdatasync", "EIO", 3), ("fdatasync", "EIO", 1), ("pwrite64", "EIO", 5)] {
-        // On a busy machine, the node also notes what is committed. Such a note counts as a call, and no write belongs to it.
+        // On a busy machine, the node may also record its commit index. That extra system call makes the fault occur early, so retry.
         eventually("a round without notes", || match acknowledged_with_failing_disk(call, error, at) {
             Some(acknowledged) if acknowledged < at - 1 => Err(format!("{acknowledged} of {} writes", at - 1)),
             Some(acknowledged) => {
@@ -104,8 +104,8 @@ fn a_node_whose_disk_fails_ends_without_acknowledging_what_it_could_not_keep() {
     }
 }
 
-/// Writes until the disk fails at this call, checks what the node says and keeps, and returns how many writes were acknowledged.
-/// None without strace.
+/// Writes until the `at`-th `call` fails with `error`, then checks the node's error message and its data after a restart. Returns the
+/// number of acknowledged writes, or `None` if strace is unavailable.
 fn acknowledged_with_failing_disk(call: &str, error: &str, at: usize) -> Option<usize> {
     let dir = tempfile::tempdir().unwrap();
     let mut node = Node::alone(dir.path());
@@ -129,7 +129,7 @@ fn acknowledged_with_failing_disk(call: &str, error: &str, at: usize) -> Option<
     Some(acknowledged)
 }
 
-/// A file system of a given size, unmounted when dropped.
+/// A mounted file system, which is unmounted on drop.
 pub(crate) struct Mount(pub(crate) PathBuf);
 
 impl Mount {
@@ -138,22 +138,22 @@ impl Mount {
         Self::made(path, Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={size}"), "tmpfs"]))
     }
 
-    /// One directory seen at the path of another one.
+    /// Bind-mounts the directory `from` at `path`.
     pub(crate) fn bind(from: &Path, path: &Path) -> Option<Self> {
         Self::made(path, Command::new("mount").arg("--bind").arg(from))
     }
 
-    /// A file system that ignores case.
+    /// Mounts an exFAT file system, which is case-insensitive.
     pub(crate) fn exfat(path: &Path) -> Option<Self> {
         Self::image(path, 32 << 20, "mkfs.exfat", "exfat-fuse")
     }
 
-    /// A file system on which files can share blocks.
+    /// Mounts an XFS file system, on which files can share blocks.
     pub(crate) fn xfs(path: &Path) -> Option<Self> {
         Self::image(path, 320 << 20, "mkfs.xfs", "xfs")
     }
 
-    /// A new file system in an image, which gets the name of the directory and `.img`.
+    /// Creates a file system in the image file `<path>.img` and mounts it at `path`.
     fn image(path: &Path, bytes: u64, mkfs: &str, kind: &str) -> Option<Self> {
         fs::create_dir_all(path).unwrap();
         let image = path.with_extension("img");
@@ -195,9 +195,9 @@ impl Drop for Mount {
 }
 
 #[test]
-fn a_node_on_a_full_disk_acknowledges_nothing_more_says_why_and_recovers() {
+fn node_on_full_disk_rejects_writes_and_recovers() {
     let dir = tempfile::tempdir().unwrap();
-    // Segments have 16 MiB: the first one fits, the second one does not.
+    // A log segment is 16 MiB, so only one segment fits on the disk.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "24m") else { return };
     let mut node = Node::alone(&mount.0);
     let value = "x".repeat(900 << 10);
@@ -216,7 +216,7 @@ fn a_node_on_a_full_disk_acknowledges_nothing_more_says_why_and_recovers() {
     assert!(matches!(refused.status, 503 | 504), "{refused:?}");
     assert!(refused.error().contains("no space left"), "{refused:?}");
 
-    // It stays up to say what is wrong, and refuses everything else.
+    // The node keeps running to report the problem, but rejects all reads and writes.
     let health = node.get("/health").expect(503).json()["status"].clone();
     let status = node.get("/status").expect(200).json();
     assert_eq!((&status["state"], &status["leaderId"], &status["health"]), (&json!("halted"), &json!(null), &health));
@@ -231,7 +231,7 @@ fn a_node_on_a_full_disk_acknowledges_nothing_more_says_why_and_recovers() {
     node.get("/metrics").expect(200);
     node.process.err.line_with("no space left");
 
-    // It starts on the full disk, has everything, and goes on when there is space.
+    // The node can start on a full disk. After the disk grows, the node has all its data and accepts writes again.
     assert_eq!(node.stop().code(), Some(0), "a node that stands still can be stopped");
     let filler = mount.0.join("filler");
     let mut rest = File::create(&filler).unwrap();
@@ -253,7 +253,7 @@ fn a_node_on_a_full_disk_acknowledges_nothing_more_says_why_and_recovers() {
     assert_all_there(&node);
 }
 
-/// The records of a node's log, by what they are to its snapshots: `{` begins one, `.` is a part of it, `}` ends it.
+/// Summarises the snapshot records in a log: `{` for a begin record, `.` for a chunk and `}` for an end record.
 fn snapshots_in(log: &Path) -> String {
     let records = Log::open(log, Options::new(1)).unwrap();
     let signs = records.map(|record| match Record::decode(record.unwrap()).unwrap() {
@@ -266,9 +266,9 @@ fn snapshots_in(log: &Path) -> String {
 }
 
 #[test]
-fn a_disk_that_fills_up_in_the_middle_of_a_snapshot_costs_no_acknowledged_write() {
+fn full_disk_during_snapshot_loses_no_acknowledged_write() {
     let dir = tempfile::tempdir().unwrap();
-    // 25 MiB of state are a segment of 16 MiB and two thirds; a snapshot of it needs one more than there is room for.
+    // 25 MiB of data need two segments of 16 MiB. A snapshot needs two more segments, but the disk holds only three.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "56m") else { return };
     let mut node = Node::alone(&mount.0);
     let value = "x".repeat(1 << 20);
@@ -315,12 +315,12 @@ fn a_disk_that_fills_up_in_the_middle_of_a_snapshot_costs_no_acknowledged_write(
 }
 
 #[test]
-fn a_node_whose_disk_is_full_shortens_its_log_with_what_was_kept_back_for_that() {
+fn node_on_full_disk_uses_reserve_to_compact_log() {
     let dir = tempfile::tempdir().unwrap();
-    // Room for three segments of 16 MiB and for one that is kept back.
+    // The disk has space for three segments of 16 MiB and for the reserve, which is the size of one segment.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "68m") else { return };
     let mut command = node_in(&mount.0, "n1");
-    command.args(["--snapshot-every", "1GiB"]); // of itself it writes none
+    command.args(["--snapshot-every", "1GiB"]); // prevents periodic snapshots
     let mut node = Node::start(command);
     node.wait_healthy();
     let reserve = mount.0.join("n1/log/reserve");
@@ -333,20 +333,20 @@ fn a_node_whose_disk_is_full_shortens_its_log_with_what_was_kept_back_for_that()
         let body = set_body(&format!("key/{}", number % 3), &format!("{number} {value}"));
         connection.ask("POST", "/kv", &[], body.as_bytes()).unwrap().expect(200);
     };
-    // Nearly twice the disk.
+    // Write nearly twice the size of the disk.
     (0..400).for_each(&mut write);
     node.process.err.line_with("the disk is full: used the reserve");
     node.process.err.line_with("the log begins with a new snapshot");
     let mut last = 400;
     eventually("space that is kept back again", || {
-        write(last); // old segments are on their way out, and nobody looks but who writes
+        write(last); // the node checks for freed space only when it writes
         last += 1;
         is_kept()
     });
     let metric = node.get("/metrics").text();
     assert!(metric.contains("netbelt_raft_reserve_bytes 16777216\n"), "{metric}");
 
-    // Somebody else takes what is left of the disk: the log becomes shorter once more.
+    // When another program fills the rest of the disk, the node compacts its log again.
     let filler = mount.0.join("filler");
     let mut rest = File::create(&filler).unwrap();
     while rest.write_all(&[1; 1 << 16]).is_ok() {}

@@ -1,4 +1,4 @@
-//! SIGHUP, which a program gets when its terminal is closed: it ends a server, unless the server was started with `nohup`.
+//! Tests that SIGHUP (sent when the terminal closes) stops a server, unless the server was started with `nohup`.
 
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
@@ -8,7 +8,7 @@ use crate::common::{
     Server, bully_elect, dht_node, inside, raft_node, replica_node, run, sync_peer, tcp_echo, udp_listen,
 };
 
-/// One command for each server, with its data in `dir`.
+/// Returns a command for each server tool, with its data in `dir`.
 fn servers(dir: &Path) -> Vec<Command> {
     let mut init = sync_peer();
     init.args(["init", "folder"]).current_dir(dir);
@@ -39,9 +39,9 @@ fn server_under_nohup_survives_sighup() {
     }
 }
 
-/// Also shows that a program under test has default signals if the tests themselves run under `nohup`.
+/// Also checks that child processes get the default signal actions when the tests run under `nohup`.
 #[test]
-fn server_without_nohup_ends_on_sighup() {
+fn server_without_nohup_exits_on_sighup() {
     let dir = tempfile::tempdir().unwrap();
     for command in servers(dir.path()) {
         let shown = format!("{command:?}");

@@ -1,5 +1,5 @@
-//! What arrives on an open port: scanners, the wrong protocol, broken clients, false peers. The node answers or hangs up,
-//! and goes on serving.
+//! Tests with hostile input: port scanners, wrong protocols, broken clients and fake peers. The node must respond or disconnect, and must
+//! keep serving other clients.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -21,24 +21,24 @@ fn alone() -> (Node, TempDir) {
     (Node::alone(dir.path()), dir)
 }
 
-/// Sends bytes, then nothing more; gives what comes back until the node hangs up.
+/// Sends `bytes` and shuts down the write half. Returns all data received until the node closes the connection.
 fn shout(node: &Node, bytes: &[u8]) -> Vec<u8> {
     let mut connection = Http::connect(node.addr).unwrap();
-    // The node may hang up in the middle, so that the rest cannot be sent.
+    // Sending may fail, because the node may close the connection early.
     let _ = connection.send(bytes);
     let _ = connection.finish_sending();
     connection.until_closed().unwrap_or_else(|error| panic!("still open after {bytes:?}: {error}"))
 }
 
-/// A write and a read go well.
+/// Asserts that a write and a read succeed.
 #[track_caller]
 fn assert_serves(node: &Node) {
     node.set("still", "serving");
     assert_eq!(node.value("still").as_deref(), Some("serving"));
 }
 
-/// Sends bytes and a good request behind them, and stops sending only when no answer has come for a moment: a client that
-/// stops at once may get none.
+/// Sends `bytes` followed by a valid request, and returns all data received. Shuts down the write half only after a read times out, because
+/// a client that shuts down at once may get no response.
 fn shout_and_wait(node: &Node, bytes: &[u8]) -> Vec<u8> {
     let mut connection = Http::connect_with(node.addr, Duration::from_millis(30)).unwrap();
     let _ = connection.send([bytes, &request("GET", "/health", &["connection: close"], b"")].concat());
@@ -56,7 +56,7 @@ fn status_of(answer: &[u8]) -> Option<u16> {
 }
 
 #[test]
-fn what_is_not_http_is_refused_or_hung_up_on() {
+fn non_http_input_is_rejected_or_disconnected() {
     let (node, _dir) = alone();
     let client_hello = b"\x16\x03\x01\x00\xc8\x01\x00\x00\xc4\x03\x03RANDOMRANDOMRANDOMRANDOMRANDOM12\x20";
     let shouts: [&[u8]; 12] = [
@@ -82,7 +82,7 @@ fn what_is_not_http_is_refused_or_hung_up_on() {
 }
 
 #[test]
-fn a_malformed_request_is_answered_with_400_and_so_is_what_came_before_it() {
+fn malformed_request_gets_400_after_earlier_responses() {
     let (node, _dir) = alone();
     assert_eq!(status_of(&shout_and_wait(&node, b"GARBAGE\r\n\r\n")), Some(400));
     let mut connection = Http::connect(node.addr).unwrap();
@@ -96,7 +96,7 @@ fn a_malformed_request_is_answered_with_400_and_so_is_what_came_before_it() {
 }
 
 #[test]
-fn half_a_request_is_forgotten() {
+fn truncated_request_has_no_effect() {
     let (node, _dir) = alone();
     let whole = request("POST", "/kv", &[], set_body("half", "x").as_bytes());
     for end in 0..whole.len() {
@@ -109,7 +109,7 @@ fn half_a_request_is_forgotten() {
 }
 
 #[test]
-fn a_head_that_is_too_large_is_refused() {
+fn oversized_request_head_is_rejected() {
     let (node, _dir) = alone();
     let long = "x".repeat(200 << 10);
     let many = (0..500).map(|number| format!("x-{number}: y\r\n")).collect::<String>();
@@ -130,7 +130,7 @@ fn a_head_that_is_too_large_is_refused() {
 }
 
 #[test]
-fn connections_that_say_nothing_are_in_nobodys_way() {
+fn idle_connections_do_not_block_other_clients() {
     let (node, _dir) = alone();
     let silent: Vec<_> = (0..500).map(|_| Http::connect(node.addr).unwrap()).collect();
     assert_serves(&node);
@@ -139,7 +139,7 @@ fn connections_that_say_nothing_are_in_nobodys_way() {
 }
 
 #[test]
-fn more_connections_than_the_system_has_files_for_are_told_so() {
+fn connections_beyond_open_file_limit_get_503() {
     let dir = tempfile::tempdir().unwrap();
     let inner = node_in(dir.path(), "n1");
     let mut command = Command::new("sh");
@@ -153,7 +153,7 @@ fn more_connections_than_the_system_has_files_for_are_told_so() {
     late.read_to_string(&mut answer).unwrap();
     assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("too many connections"), "{answer}");
     drop(crowd);
-    // It hears a moment later that they are gone.
+    // The node needs a moment to notice the closed connections.
     eventually("room for others", || {
         let answer = http::ask(node.addr, "GET", "/status", "").map_err(|error| error.to_string())?;
         if answer.status == 200 { Ok(()) } else { Err(answer.status.to_string()) }
@@ -161,9 +161,9 @@ fn more_connections_than_the_system_has_files_for_are_told_so() {
     assert_serves(&node);
 }
 
-// Memory
+// Memory limits
 
-/// Whether the node has no memory for the large answer. Reads only the status, because the whole answer takes long.
+/// Returns true if the node lacks the memory to respond with the large value. Reads only the status code, because the body is slow to read.
 fn lacks_memory(addr: SocketAddr) -> io::Result<bool> {
     let mut status = [0; 12];
     let mut stream = TcpStream::connect(addr)?;
@@ -172,19 +172,19 @@ fn lacks_memory(addr: SocketAddr) -> io::Result<bool> {
     Ok(status.ends_with(b"503"))
 }
 
-/// Clients that read no answer, so that a node has no memory for further answers, until this is dropped.
+/// Clients that never read their responses, and so exhaust the node's memory for responses. They disconnect when this value is dropped.
 struct SlowReaders(Arc<AtomicBool>);
 
 impl SlowReaders {
     fn of(node: &Node) -> Self {
-        // The largest answer there is for one key: 6 MiB.
+        // This value produces the largest possible response for one key, 6 MiB.
         node.ask("POST", "/kv", &format!(r#"{{"key":"large","value":"{}"}}"#, "\\u0000".repeat(1 << 20))).expect(200);
         let (addr, stops) = (node.addr, Arc::new(AtomicBool::new(false)));
         let stopped = stops.clone();
         thread::spawn(move || {
             let mut readers = Vec::new();
             while !stopped.load(Ordering::Relaxed) {
-                // The node disconnects a client that reads nothing for 20 s: others take its place.
+                // The node disconnects a client that reads nothing for 20 s, so add new clients whenever memory is free again.
                 if lacks_memory(addr).is_ok_and(|lacks| !lacks) {
                     readers.extend((0..32).filter_map(|_| {
                         let mut reader = Http::connect(addr).ok()?;
@@ -211,18 +211,18 @@ impl Drop for SlowReaders {
 }
 
 #[test]
-fn a_write_is_never_answered_overloaded_once_it_is_done() {
+fn applied_write_is_never_reported_as_overloaded() {
     let (node, _dir) = alone();
     prefer(node.process.pid());
     let _readers = SlowReaders::of(&node);
-    // For a moment, the node may have memory again: then the next client takes it.
+    // Retry, because the node may briefly have free memory until the next slow reader connects.
     eventually("a read that is rejected", || match node.get("/kv/large") {
         answer if answer.status == 503 && answer.error() == "overloaded" => Ok(()),
         answer => Err(answer.status.to_string()),
     });
     let body = format!(r#"{{"key":"new","value":"{}","if_value":null}}"#, "\\u0000".repeat(1 << 20));
     assert_eq!(node.ask("POST", "/kv", &body).expect(200).json()["value"].as_str().map(str::len), Some(1 << 20));
-    // That it failed, and why, is told; what the key holds is too much.
+    // The response reports the failed condition, but omits the current value because memory is short.
     let version = eventually("an answer without the value", || {
         let again = node.ask("POST", "/kv", &body).expect(412).json();
         let version = again["version"].as_u64().expect("the key is there");
@@ -242,8 +242,8 @@ fn a_write_is_never_answered_overloaded_once_it_is_done() {
 }
 
 #[test]
-fn a_small_body_does_not_starve_behind_large_ones_that_never_end() {
-    // 93 of them take the 128 MiB that a node has for bodies, to the last few bytes.
+fn unfinished_large_bodies_do_not_starve_small_requests() {
+    // 93 bodies of this size fill the node's 128 MiB for request bodies almost exactly.
     const SENT: usize = (128 << 20) / 93;
     let (node, _dir) = alone();
     prefer(node.process.pid());
@@ -253,7 +253,7 @@ fn a_small_body_does_not_starve_behind_large_ones_that_never_end() {
     let mut unfinished: Vec<_> = (0..100)
         .map(|_| {
             let mut connection = Http::connect(node.addr).unwrap();
-            let _ = connection.send(&head).and_then(|()| connection.send(&body)); // it may be refused on the way
+            let _ = connection.send(&head).and_then(|()| connection.send(&body)); // the node may reject the request early
             connection
         })
         .collect();
@@ -261,7 +261,7 @@ fn a_small_body_does_not_starve_behind_large_ones_that_never_end() {
         node.set("size", &"v".repeat(size));
         assert_eq!(node.value("size").map(|value| value.len()), Some(size));
     }
-    // Those that are still there have lost nothing; the others were told.
+    // Requests that the node kept can still complete. The other requests were rejected as overloaded.
     let (mut finished, mut refused) = (0, 0);
     for connection in &mut unfinished {
         let _ = connection.send(end);
@@ -271,15 +271,15 @@ fn a_small_body_does_not_starve_behind_large_ones_that_never_end() {
                 assert!(answer.clone().expect(503).error().contains("overloaded"), "{answer:?}");
                 refused += 1;
             }
-            Err(_) => {} // it was hung up on while it was sending
+            Err(_) => {} // the node disconnected this client during the upload
         }
     }
     assert!(finished >= 85 && refused >= 1, "{finished} finished, {refused} refused");
 }
 
-/// Places were shared: a thousand idle clients, and a peer that lost its connection could not come back.
+/// Idle clients that use up all connection slots must not prevent a peer from reconnecting.
 #[test]
-fn clients_that_take_all_places_leave_some_for_peers_and_for_who_asks_how_the_node_is() {
+fn connection_limit_reserves_slots_for_peers_and_monitoring() {
     for files in [64, 128] {
         let dir = tempfile::tempdir().unwrap();
         let inner = node_in(dir.path(), "n1");
@@ -291,7 +291,7 @@ fn clients_that_take_all_places_leave_some_for_peers_and_for_who_asks_how_the_no
             "--peers-have-no-data",
         ]);
         let node = Node::start(command);
-        // More than there are places, on the doorstep, too; some of them say half of what a peer says.
+        // Open more connections than the node has slots for, including its spare slots. Half of them send an incomplete peer request.
         let crowd = (0..files).map(|number| {
             let mut connection = Http::connect(node.addr).unwrap();
             if number % 2 == 0 {
@@ -318,9 +318,9 @@ fn clients_that_take_all_places_leave_some_for_peers_and_for_who_asks_how_the_no
     }
 }
 
-// Peers
+// Peer connections
 
-/// A member whose only peer is `n2`, which does not run.
+/// Starts a node whose only peer, `n2`, is not running.
 fn member() -> (Node, TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
@@ -342,7 +342,7 @@ fn dial(node: &Node, headers: &[&str]) -> (Http, http::Answer) {
 }
 
 #[test]
-fn a_visitor_who_is_no_peer_is_told_why_not() {
+fn invalid_peer_handshake_is_rejected_with_reason() {
     let (node, _dir) = member();
     let rows: [(&[&str], u16, &str); 12] = [
         (&[], 426, "netbelt-raft/2"),
@@ -386,7 +386,7 @@ fn a_visitor_who_is_no_peer_is_told_why_not() {
 }
 
 #[test]
-fn a_peer_that_talks_nonsense_is_hung_up_on_and_costs_no_memory() {
+fn invalid_frame_disconnects_peer_without_memory_growth() {
     let (node, _dir) = member();
     let before = node.peak_memory();
     let frame = |content: &[u8]| [&(content.len() as u32).to_be_bytes(), content].concat();
@@ -408,7 +408,7 @@ fn a_peer_that_talks_nonsense_is_hung_up_on_and_costs_no_memory() {
         assert_eq!(connection.until_closed().expect("it hangs up"), b"", "{bytes:?}");
         node.get("/status").expect(200);
     }
-    // In the same packet as the request, and many times over.
+    // Repeatedly send an invalid frame in the same packet as the upgrade request.
     for _ in 0..100 {
         let headers = [UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n2", "netbelt-to: n1"];
         let mut connection = Http::connect(node.addr).unwrap();
@@ -422,7 +422,7 @@ fn a_peer_that_talks_nonsense_is_hung_up_on_and_costs_no_memory() {
 }
 
 #[test]
-fn a_peer_that_stops_in_the_middle_of_a_frame_does_no_harm() {
+fn node_survives_peers_that_stall_mid_frame() {
     let (node, _dir) = member();
     let headers = [UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n2", "netbelt-to: n1"];
     let mut open = Vec::new();
@@ -437,9 +437,9 @@ fn a_peer_that_stops_in_the_middle_of_a_frame_does_no_harm() {
     node.get("/status").expect(200);
 }
 
-// Chance
+// Fuzzing
 
-/// Well-formed requests that chance then damages.
+/// Returns the valid requests that the fuzz test mutates.
 fn templates() -> Vec<Vec<u8>> {
     let body = set_body("key", "value");
     vec![
@@ -458,7 +458,7 @@ fn templates() -> Vec<Vec<u8>> {
     ]
 }
 
-/// A few bytes changed, taken out, put in or doubled.
+/// Randomly changes, removes, inserts or duplicates a few bytes.
 fn damaged(mut bytes: Vec<u8>, rng: &mut ChaCha8Rng) -> Vec<u8> {
     const SPICES: [&[u8]; 10] = [
         b"\r\n",
@@ -488,7 +488,7 @@ fn damaged(mut bytes: Vec<u8>, rng: &mut ChaCha8Rng) -> Vec<u8> {
 }
 
 #[test]
-fn no_damaged_request_is_the_servers_fault() {
+fn mutated_requests_never_cause_5xx() {
     const SEED: u64 = 20_260_101;
     let (node, _dir) = alone();
     let mut rng = ChaCha8Rng::seed_from_u64(SEED);

@@ -1,4 +1,4 @@
-//! What a user installs: completions, man pages, and the script that puts them in place and removes them.
+//! Tests of shell completions, man pages and `scripts/install.sh`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use crate::common::{Ended, run, write_script};
 use crate::pool::terminal::Terminal;
 
-/// Every binary of this build. `src/bin` has a file for each.
+/// Returns the paths of all binaries of this build, one for each file in `src/bin`.
 fn tools() -> Vec<PathBuf> {
     let sources = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/bin")).unwrap();
     let names = sources.map(|source| source.unwrap().path().with_extension(""));
@@ -21,7 +21,7 @@ fn name(tool: &Path) -> &str {
     tool.file_name().unwrap().to_str().unwrap()
 }
 
-/// The completions and man pages of a tool.
+/// Generates the completions and man pages of a tool in a temporary directory.
 fn generated(tool: &Path) -> TempDir {
     let share = tempfile::tempdir().unwrap();
     let mut command = Command::new(tool);
@@ -30,14 +30,14 @@ fn generated(tool: &Path) -> TempDir {
     share
 }
 
-/// The whole help of a tool or of one of its subcommands.
+/// Returns the `--help` output of a tool or subcommand.
 fn help(tool: &Path, subcommand: &[String]) -> String {
     let mut command = Command::new(tool);
     command.args(subcommand).arg("--help").env("COLUMNS", "1000");
     run(command).expect(0).stdout
 }
 
-/// Each way to call a tool: no subcommand, and every subcommand that the help lists.
+/// Returns the subcommand path `call` and, recursively, the paths of all subcommands that its help lists.
 fn calls(tool: &Path, call: Vec<String>) -> Vec<Vec<String>> {
     let help = help(tool, &call);
     let listed = help.split("Commands:\n").nth(1).unwrap_or_default();
@@ -47,14 +47,14 @@ fn calls(tool: &Path, call: Vec<String>) -> Vec<Vec<String>> {
     [vec![call], deeper].concat()
 }
 
-/// The long options that a help lists.
+/// Returns the long options in a help text.
 fn options(help: &str) -> Vec<&str> {
     let lines = help.lines().map(str::trim_start).filter(|line| line.starts_with('-'));
     lines.filter_map(|line| line.split([' ', ',', '=', '[', '.']).find(|word| word.starts_with("--"))).collect()
 }
 
-/// Completes the last word as bash does when the user presses the tab key. The first line has the options that the function
-/// sets with `compopt`, which works only in a shell with a terminal.
+/// Bash script that completes its last argument, as the tab key would. It prints the options passed to `compopt` on the first line, and
+/// then the completions. The script replaces `compopt`, because the real one works only in a shell with a terminal.
 const COMPLETE: &str = r#"
     source "$1"; shift
     compopt() { options="$*"; }
@@ -64,7 +64,7 @@ const COMPLETE: &str = r#"
     printf '%s\n' "$options" "${COMPREPLY[@]}"
 "#;
 
-/// What bash offers for the last of these words, after the options of `compopt`.
+/// Returns the `compopt` options, followed by the bash completions for the last of `words`.
 fn completed(share: &Path, words: &[&str]) -> Vec<String> {
     let mut bash = Command::new("bash");
     bash.args(["--norc", "-c", COMPLETE, "bash"]).arg(share.join("bash-completion/completions").join(words[0]));
@@ -74,7 +74,7 @@ fn completed(share: &Path, words: &[&str]) -> Vec<String> {
     ended.stdout.lines().map(str::to_owned).collect()
 }
 
-/// Tells whether bash can be asked.
+/// Returns true if bash is installed.
 fn has_bash() -> bool {
     let found = Command::new("bash").arg("--version").output().is_ok();
     if !found {
@@ -117,12 +117,12 @@ fn bash_completes_the_values_of_options() {
         (&["replica-node", "--replication", "s"], &["", "semi-sync", "sync"]),
         (&["netsim", "replica", "--rule", "l"], &["", "lowest"]),
         (&["worker-pool", "--halt", ""], &["", "never", "soon", "now"]),
-        // A file may stand in a directory.
+        // File completion also offers directories, because the file may be inside one.
         (&["udp-listen", "--out", "no"], &["-o filenames", "notes", "notes.txt"]),
         (&["raft-node", "--data-dir", "no"], &["-o plusdirs"]),
-        // A port follows without a space.
+        // No space is added after a host name, because a port follows.
         (&["tcp-echo", "serve", "--listen", "e"], &["-o nospace", "echo.example:"]),
-        // There is nothing to complete in a duration.
+        // Durations have no completions.
         (&["tcp-echo", "bench", "--duration", "1"], &["-o nospace", "1"]),
     ];
     for (words, expected) in values {
@@ -169,13 +169,13 @@ fn tab_key_completes_words_files_and_hosts() {
     }
 }
 
-/// A line of a man page as people see it.
+/// Replaces the roff escapes in a line of a man page with plain characters.
 fn plain(line: &str) -> String {
     line.replace(r"\*(Aq", "'").replace(r"\-", "-").replace(r"\\", r"\")
 }
 
 #[test]
-fn man_pages_keep_the_lines_of_the_examples() {
+fn man_pages_keep_line_breaks_in_examples() {
     for tool in tools() {
         let share = generated(&tool);
         for call in calls(&tool, Vec::new()) {
@@ -194,7 +194,7 @@ fn man_pages_keep_the_lines_of_the_examples() {
 }
 
 #[test]
-fn man_pages_name_the_variables_that_options_read() {
+fn man_pages_list_environment_variables() {
     for tool in tools() {
         let share = generated(&tool);
         let page = fs::read_to_string(share.path().join(format!("man/man1/{}.1", name(&tool)))).unwrap();
@@ -207,14 +207,14 @@ fn man_pages_name_the_variables_that_options_read() {
     }
 }
 
-/// `scripts/install.sh`, which installs binaries of this build.
+/// Runs `scripts/install.sh`, which installs the binaries from the directory `binaries`.
 fn install(binaries: &Path, arguments: &[&str]) -> Ended {
     let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/install.sh"));
     script.args(arguments).env("NETBELT_BIN", binaries);
     run(script)
 }
 
-/// A directory with a small script in place of each tool, which runs the tool: copies of the tools would fill the disk.
+/// Creates a directory with a small wrapper script for each tool, because copies of the real binaries would fill the disk.
 fn small_binaries() -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     for tool in tools() {
@@ -224,7 +224,7 @@ fn small_binaries() -> TempDir {
     dir
 }
 
-/// Every file and directory below a directory.
+/// Lists all files and directories below `dir`, recursively.
 fn tree(dir: &Path) -> BTreeSet<PathBuf> {
     let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     entries
@@ -278,7 +278,7 @@ fn uninstall_removes_a_prefix_that_install_created() {
 }
 
 #[test]
-fn install_that_cannot_work_names_the_cause() {
+fn failed_install_reports_cause() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("file");
     fs::write(&file, "").unwrap();
@@ -293,7 +293,7 @@ fn install_that_cannot_work_names_the_cause() {
 }
 
 #[test]
-fn install_without_cargo_names_the_toolchain() {
+fn install_without_cargo_points_to_rustup() {
     let dir = tempfile::tempdir().unwrap();
     std::os::unix::fs::symlink("/usr/bin/dirname", dir.path().join("dirname")).unwrap();
     let mut script = Command::new("/bin/sh");

@@ -1,4 +1,4 @@
-//! What earlier builds wrote to disk: kept in `tests/data`, where `make.sh` made it.
+//! Tests that this build can read data from earlier builds. The data is in `tests/data` and was created by `make.sh`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -9,14 +9,14 @@ use serde_json::Value;
 use crate::common::http::{Http, listing};
 use crate::common::{Node, node_in, raft_ctl, raft_node, run};
 
-/// As long as a segment of the log is made.
+/// Preallocated size of a log segment.
 const SEGMENT_BYTES: u64 = 16 << 20;
 
 fn kept(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/before-rooms").join(name)
 }
 
-/// Every key with its value and version, as the earlier build listed them.
+/// Returns every key with its value and version, as listed by the earlier build.
 fn list() -> BTreeMap<String, (String, u64)> {
     let lines = fs::read_to_string(kept("list.jsonl")).unwrap();
     let text = |item: &Value, name: &str| item[name].as_str().unwrap().to_owned();
@@ -24,7 +24,7 @@ fn list() -> BTreeMap<String, (String, u64)> {
     items.map(|item| (text(&item, "key"), (text(&item, "value"), item["version"].as_u64().unwrap()))).collect()
 }
 
-/// Copies a data directory, with the zeros at the end of its segments that were not kept.
+/// Copies a data directory and pads each log segment to its full size, because the test data omits the trailing zeros.
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
@@ -41,7 +41,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn a_data_directory_from_before_the_rooms_moved_starts_and_has_everything() {
+fn node_loads_all_data_from_directory_of_earlier_build() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("n1");
     copy(&kept("n1"), &data);
@@ -69,7 +69,8 @@ fn a_data_directory_from_before_the_rooms_moved_starts_and_has_everything() {
     assert!(peers.contains(r#""removed":true"#), "{peers}");
     assert_eq!(status["members"].as_array().map(Vec::len), Some(1), "n2 came and went");
 
-    // The answers of both sessions: of a write in the snapshot, of one that failed, of one in the tail.
+    // Retries get the stored responses of both sessions. These cover a write in the snapshot, a failed write and a write after the
+    // snapshot.
     let order = r#"{"key":"order","value":"first"}"#;
     let failed = r#"{"key":"order","value":"second","if_value":"none"}"#;
     let tea = r#"{"key":"tea","value":"grün ☕"}"#;
@@ -94,7 +95,7 @@ fn a_data_directory_from_before_the_rooms_moved_starts_and_has_everything() {
     connection.ask("POST", "/kv", &["idempotency-key: cafe:7"], order.as_bytes()).unwrap().expect(422);
     assert_eq!(listing(node.addr, "").unwrap(), list(), "nothing was carried out again");
 
-    // What the tail changed is still told, and what the snapshot holds is gone.
+    // A watch can replay the changes after the snapshot, but not the changes that the snapshot covers.
     let watch = |after: u64| {
         let mut watch = Http::connect(node.addr).unwrap();
         watch.send(format!("GET /watch?after={after} HTTP/1.0\r\n\r\n")).unwrap();
@@ -114,7 +115,7 @@ fn a_data_directory_from_before_the_rooms_moved_starts_and_has_everything() {
 }
 
 #[test]
-fn a_backup_from_before_the_rooms_moved_is_restored() {
+fn backup_from_earlier_build_is_restored() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::alone(dir.path());
     let mut restore = raft_ctl();

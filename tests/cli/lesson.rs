@@ -1,4 +1,4 @@
-//! What a newcomer meets first: docs/raft-in-five-minutes.md, its pictures, and the scripts that play with real processes.
+//! Tests of the tutorial `docs/raft-in-five-minutes.md`, its pictures, and the scripts that run demo clusters.
 
 use std::fs;
 use std::net::TcpListener;
@@ -13,12 +13,12 @@ fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Where the binaries are.
+/// Returns the directory that contains the binaries.
 fn tools() -> PathBuf {
     Path::new(env!("CARGO_BIN_EXE_netsim")).parent().unwrap().to_owned()
 }
 
-/// A shell in `dir` that finds the tools, and ports that two runs at once do not share.
+/// Returns a shell command that runs in `dir`, with the tools in `PATH` and with ports that concurrent runs do not share.
 fn shell(dir: &Path) -> Command {
     let mut command = Command::new("sh");
     let path = std::env::var("PATH").unwrap_or_default();
@@ -31,7 +31,7 @@ fn shell(dir: &Path) -> Command {
     command
 }
 
-/// The first of three free ports, where no connection of somebody else begins.
+/// Returns the first of three consecutive free ports. The ports are outside the ephemeral range that outgoing connections use.
 fn free_ports() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let begin = 20_000 + (std::process::id() % 1_000) as u16 * 10;
@@ -40,7 +40,7 @@ fn free_ports() -> u16 {
     tried.take(600).find(|port| (*port..port + 3).all(free)).expect("three free ports")
 }
 
-/// The top of the project as the reader of a page sees it, where what a command writes stays.
+/// Creates a temporary directory that mirrors the project root, so that the tutorial's commands do not write into the project.
 fn a_place_to_read_in() -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     for name in ["docs", "scripts", "README.md"] {
@@ -49,7 +49,7 @@ fn a_place_to_read_in() -> tempfile::TempDir {
     dir
 }
 
-/// The commands of a page and what it says they print.
+/// Returns each command in a page, with the output that the page shows for it.
 fn transcript(page: &str) -> Vec<(String, String)> {
     let mut commands: Vec<(String, String)> = Vec::new();
     for line in page.lines() {
@@ -66,14 +66,14 @@ fn transcript(page: &str) -> Vec<(String, String)> {
     commands
 }
 
-/// Which node leads is not the same each time, nor how wide a column is: numbers and blanks count as equal.
+/// Replaces digits with `#` and collapses whitespace, because the leader and the column widths vary between runs.
 fn shape(text: &str) -> String {
     let digits = text.split_whitespace().map(|word| word.replace(|c: char| c.is_ascii_digit(), "#"));
     digits.collect::<Vec<_>>().join(" ")
 }
 
 #[test]
-fn every_command_of_raft_in_five_minutes_runs_as_written_and_prints_what_it_says() {
+fn raft_tutorial_commands_print_documented_output() {
     let place = a_place_to_read_in();
     let page = fs::read_to_string(root().join("docs/raft-in-five-minutes.md")).unwrap();
     let commands = transcript(&page);
@@ -91,7 +91,7 @@ fn every_command_of_raft_in_five_minutes_runs_as_written_and_prints_what_it_says
     assert!(output.status.success(), "after {printed:#?}:\n{stderr}");
     assert_eq!(printed.len(), commands.len() + 1, "{printed:#?}");
     for ((command, said), printed) in commands.iter().zip(&printed) {
-        // When a node notices who leads varies: of the table only the first line counts.
+        // Compare only the header of the status table, because the nodes learn about the leader at varying times.
         let lines = if command == "raft-ctl status" { 1 } else { usize::MAX };
         let of = |text: &str| shape(&text.lines().take(lines).collect::<Vec<_>>().join("\n"));
         assert_eq!(of(printed), of(said), "{command} printed\n{printed}");
@@ -117,7 +117,7 @@ fn every_command_of_raft_in_five_minutes_runs_as_written_and_prints_what_it_says
 }
 
 #[test]
-fn the_examples_in_the_help_of_netsim_draw_something_worth_seeing() {
+fn netsim_help_examples_draw_election_and_crash() {
     let place = tempfile::tempdir().unwrap();
     let mut seen = 0;
     for arguments in [&["--help"][..], &["raft", "--help"], &["draw", "--help"]] {
@@ -149,16 +149,16 @@ fn cluster(dir: &Path, port: u16, arguments: &[&str]) -> Ended {
     run(command)
 }
 
-/// Stops a cluster however its test ends.
+/// Stops a cluster on drop, even if the test fails.
 struct Stopped<'a>(&'a Path, u16);
 
 impl Drop for Stopped<'_> {
     fn drop(&mut self) {
-        cluster(self.0, self.1, &["down"]); // fails when there is none, which is as well
+        cluster(self.0, self.1, &["down"]); // fails harmlessly if no cluster is running
     }
 }
 
-/// Processes that were told of this directory.
+/// Returns the command lines of all `raft-node` processes that have `dir` in their arguments.
 fn processes_in(dir: &Path) -> Vec<String> {
     let processes =
         fs::read_dir("/proc").unwrap().filter_map(|entry| fs::read(entry.ok()?.path().join("cmdline")).ok());
@@ -167,7 +167,7 @@ fn processes_in(dir: &Path) -> Vec<String> {
 }
 
 #[test]
-fn a_cluster_that_does_not_come_up_leaves_nothing_behind() {
+fn failed_cluster_start_leaves_no_files_or_processes() {
     let dir = tempfile::tempdir().unwrap();
     let port = free_ports();
     let _taken = TcpListener::bind(("127.0.0.1", port + 2)).unwrap();
@@ -179,7 +179,7 @@ fn a_cluster_that_does_not_come_up_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_cluster_that_does_not_come_up_again_is_stopped_and_keeps_its_data() {
+fn failed_cluster_restart_stops_nodes_and_keeps_data() {
     let dir = tempfile::tempdir().unwrap();
     let port = free_ports();
     let _stopped = Stopped(dir.path(), port);
@@ -194,7 +194,7 @@ fn a_cluster_that_does_not_come_up_again_is_stopped_and_keeps_its_data() {
 }
 
 #[test]
-fn every_exercise_asks_its_question_before_it_answers() {
+fn exercise_scripts_ask_question_before_showing_answer() {
     let raft = ["raft-basics", "raft-failover", "raft-partition", "raft-persistence"];
     for name in raft.into_iter().chain(["replica-basics", "replica-faults", "replica-lag", "replica-election"]) {
         let text = fs::read_to_string(root().join(format!("scripts/{name}.sh"))).unwrap();
@@ -211,7 +211,7 @@ fn every_exercise_asks_its_question_before_it_answers() {
 }
 
 #[test]
-fn a_node_that_asks_for_pre_votes_says_so_and_not_that_it_is_a_candidate() {
+fn pre_vote_is_logged_as_pre_vote_not_as_candidacy() {
     let dir = tempfile::tempdir().unwrap();
     let port = free_ports();
     let _stopped = Stopped(dir.path(), port);

@@ -1,4 +1,4 @@
-//! Links of their own: addresses that need an interface, and hosts that are not there.
+//! Tests in network namespaces: link-local addresses, `localhost` resolution and unreachable hosts.
 
 use std::process::Command;
 use std::time::Duration;
@@ -12,7 +12,7 @@ fn with(mut command: Command, arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn an_address_of_a_link_names_its_interface_in_every_tool() {
+fn link_local_address_needs_interface_in_every_tool() {
     let Some(net) = Net::of(2, &[]) else { return };
     let dir = tempfile::tempdir().unwrap();
     let serve = |inner: Command| Server::start(net.on(1, &inner));
@@ -32,7 +32,7 @@ fn an_address_of_a_link_names_its_interface_in_every_tool() {
     ask(with(raft_ctl(), &["--nodes", &at(&node), "set", "k", "v"])).expect(0);
     ask(with(raft_ctl(), &["--nodes", &format!("http://{}", at(&node)), "get", "k"])).expect(0);
 
-    // Without it, and with one that is not there.
+    // An address with a missing or unknown interface is rejected.
     for (bad, words, code) in [
         ("[fe80::1]:7000", ["[fe80::1%INTERFACE]:7000", "lo, eth0"], 2),
         ("[fe80::1%eth7]:7000", ["no network interface 'eth7'", "lo, eth0"], 6),
@@ -45,7 +45,7 @@ fn an_address_of_a_link_names_its_interface_in_every_tool() {
 }
 
 #[test]
-fn localhost_is_127_0_0_1_in_every_tool_even_where_the_resolver_says_colon_colon_1_first() {
+fn localhost_is_ipv4_even_if_resolver_prefers_ipv6() {
     let Some(net) = Net::of(1, &[]) else { return };
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().display().to_string();
@@ -64,20 +64,20 @@ fn localhost_is_127_0_0_1_in_every_tool_even_where_the_resolver_says_colon_colon
     run(net.on(1, &with(tcp_echo(), &["send", &at(&servers[0]), "x"]))).expect(0);
     run(net.on(1, &with(udp_send(), &[&at(&servers[1]), "x", "--wait-reply", "10s"]))).expect(0);
     run(net.on(1, &with(raft_ctl(), &["--nodes", &at(&servers[2]), "set", "k", "v"]))).expect(0);
-    // Who listens on the other one alone is found by TCP all the same.
+    // A TCP client that connects to `localhost` still reaches a server that listens only on `::1`.
     let six = Server::start(net.on(1, &with(tcp_echo(), &["serve", "--json", "--listen", "[::1]:0"])));
     run(net.on(1, &with(tcp_echo(), &["send", &at(&six), "x"]))).expect(0);
 }
 
 #[test]
-fn a_host_that_nobody_has_on_the_link_is_out_of_reach_and_not_only_late() {
+fn absent_host_is_reported_as_unreachable_not_as_timeout() {
     let Some(net) = Net::of(2, &[]) else { return };
-    // Who is there and only silent is late.
+    // A host that exists but does not reply causes a timeout.
     let silent = Server::start(net.on(2, &with(udp_listen(), &["--json", "--listen", "10.99.0.2:0"])));
     let mut command = udp_send();
     command.args([&silent.addr.to_string(), "anybody?", "--wait-reply", "300ms"]);
     run(net.on(1, &command)).expect(124).says(&["no reply"]);
-    // Before the kernel gives up looking for it, and when it does.
+    // The first loop times out while the kernel still resolves the address. The second loop waits until the kernel reports a failure.
     for nobody in ["10.99.0.66:9000", "[fd00:99::66]:9000"] {
         let mut command = udp_send();
         command.args([nobody, "anybody?", "--wait-reply", "200ms"]);

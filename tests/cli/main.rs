@@ -1,4 +1,4 @@
-//! The tools as people and scripts use them: one process at a time.
+//! End-to-end tests that run the tools as real processes, as users and scripts do.
 
 mod common;
 

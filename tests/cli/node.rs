@@ -1,4 +1,4 @@
-//! A node's life: how it says that it serves, whose data it takes, how it ends.
+//! Tests of the life cycle of `raft-node`: start-up, configuration, data directory and shutdown.
 
 use std::fs;
 use std::os::unix::net::UnixDatagram;
@@ -18,10 +18,10 @@ fn temp() -> tempfile::TempDir {
     tempfile::tempdir().expect("a temporary directory")
 }
 
-// Ready
+// Start-up and configuration
 
 #[test]
-fn the_ready_line_says_where_and_who_as_text() {
+fn text_ready_line_contains_id_and_address() {
     let dir = temp();
     let mut command = raft_node();
     command.args(["--id", "n1", "--listen", "127.0.0.1:0"]).current_dir(dir.path());
@@ -33,7 +33,7 @@ fn the_ready_line_says_where_and_who_as_text() {
 }
 
 #[test]
-fn the_ready_line_and_the_ready_file_say_where_and_who_as_json() {
+fn json_ready_line_and_ready_file_contain_id_and_address() {
     let dir = temp();
     let file = dir.path().join("ready.json");
     let mut command = node_in(dir.path(), "n1");
@@ -50,7 +50,7 @@ fn the_ready_line_and_the_ready_file_say_where_and_who_as_json() {
 }
 
 #[test]
-fn a_ready_file_that_cannot_be_written_is_named() {
+fn unwritable_ready_file_is_named_in_error() {
     let dir = temp();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--ready-file", "/nonexistent/ready"]);
@@ -58,7 +58,7 @@ fn a_ready_file_that_cannot_be_written_is_named() {
 }
 
 #[test]
-fn systemd_is_told_when_the_node_is_ready_and_when_it_stops() {
+fn node_notifies_systemd_when_ready_and_stopping() {
     let dir = temp();
     let path = dir.path().join("notify");
     let socket = UnixDatagram::bind(&path).unwrap();
@@ -77,7 +77,7 @@ fn systemd_is_told_when_the_node_is_ready_and_when_it_stops() {
 }
 
 #[test]
-fn the_environment_configures_a_node() {
+fn env_vars_configure_node() {
     let dir = temp();
     let port = reserve_port();
     let mut command = raft_node();
@@ -94,7 +94,7 @@ fn the_environment_configures_a_node() {
 }
 
 #[test]
-fn an_option_outranks_its_variable() {
+fn option_overrides_env_var() {
     let dir = temp();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:2"]);
@@ -108,7 +108,7 @@ fn an_option_outranks_its_variable() {
 }
 
 #[test]
-fn an_empty_variable_counts_as_none() {
+fn empty_env_var_counts_as_unset() {
     let dir = temp();
     let mut command = node_in(dir.path(), "n1");
     let empty = ["PORT", "PEER_IDS", "LISTEN", "JOIN", "ADVERTISE", "DATA_DIR", "INSECURE"];
@@ -120,7 +120,7 @@ fn an_empty_variable_counts_as_none() {
 }
 
 #[test]
-fn every_address_and_the_directory_may_come_from_the_environment() {
+fn env_vars_set_addresses_and_data_directory() {
     let dir = temp();
     let mut command = raft_node();
     command.arg("--json").current_dir(dir.path());
@@ -140,7 +140,7 @@ fn every_address_and_the_directory_may_come_from_the_environment() {
 }
 
 #[test]
-fn a_port_alone_is_one_of_loopback_and_of_every_address_for_who_says_insecure() {
+fn port_env_var_binds_loopback_unless_insecure_is_set() {
     let start = |insecure: &str| {
         let dir = temp();
         let mut command = raft_node();
@@ -157,7 +157,7 @@ fn a_port_alone_is_one_of_loopback_and_of_every_address_for_who_says_insecure() 
 }
 
 #[test]
-fn a_mistake_in_a_variable_names_the_variable() {
+fn invalid_env_var_is_named_in_error() {
     let with = |variable: &str, value: &str| {
         let mut command = raft_node();
         command.args(["--id", "n1", "--data-dir", "/nonexistent/x"]).env(variable, value);
@@ -185,7 +185,7 @@ fn a_mistake_in_a_variable_names_the_variable() {
     let mut nodes = raft_ctl();
     nodes.args(["get", "k"]).env("RAFT_NODES", "here");
     run(nodes).expect(2).says(&["RAFT_NODES", "here:7001"]);
-    // What stands on the command line outranks the variable, and is what is wrong.
+    // An option overrides its environment variable, so the error names the option.
     let mut option = raft_node();
     option.args(["--id", "n1", "--peer", "n2"]).env("PEER_IDS", "n3");
     let said = run(option).expect(2).says(&["--peer", "'n2' has no port"]).stderr;
@@ -194,7 +194,7 @@ fn a_mistake_in_a_variable_names_the_variable() {
 
 // The data directory
 
-/// A stopped node's directory with five keys in its log, and the log's file.
+/// Writes five keys to a new node and stops the node. Returns the path of its log file.
 fn written_data(dir: &Path) -> PathBuf {
     let mut node = Node::alone(dir);
     for number in 0..5 {
@@ -211,20 +211,20 @@ fn assert_all_there(node: &Node) {
     }
 }
 
-/// Where the last frame of a log ends, whose last byte is not zero.
+/// Returns the offset at which the last frame of a log ends. Assumes that the last byte of the frame is not zero.
 fn end_of_log(bytes: &[u8]) -> usize {
     (bytes.iter().rposition(|byte| *byte != 0).expect("there is a frame") + 1).next_multiple_of(8)
 }
 
 #[test]
-fn a_restarted_node_has_what_it_had() {
+fn restarted_node_keeps_its_data() {
     let dir = temp();
     written_data(dir.path());
     assert_all_there(&Node::start(node_in(dir.path(), "n1")));
 }
 
 #[test]
-fn another_nodes_directory_is_refused() {
+fn data_directory_of_another_node_is_rejected() {
     let dir = temp();
     drop(Node::start(node_in(dir.path(), "n1")));
     let path = dir.path().join("n1");
@@ -234,7 +234,7 @@ fn another_nodes_directory_is_refused() {
 }
 
 #[test]
-fn a_member_started_without_its_peers_still_needs_their_votes() {
+fn member_restarted_without_peer_option_still_needs_quorum() {
     let dir = temp();
     let mut member = node_in(dir.path(), "n1");
     member.args(["--peer", "n2=127.0.0.1:1"]);
@@ -246,8 +246,9 @@ fn a_member_started_without_its_peers_still_needs_their_votes() {
     node.ask("POST", "/kv?timeout=2s", &http::set_body("a", "1")).expect(503);
 }
 
+/// The node refuses to start, because a mistake in `--peer` could otherwise split the cluster.
 #[test]
-fn a_peer_that_is_no_member_is_refused_lest_a_mistake_split_the_cluster() {
+fn peer_option_naming_non_member_is_rejected() {
     let dir = temp();
     drop(Node::alone(dir.path()));
     let mut command = node_in(dir.path(), "n1");
@@ -256,7 +257,7 @@ fn a_peer_that_is_no_member_is_refused_lest_a_mistake_split_the_cluster() {
 }
 
 #[test]
-fn a_node_that_belongs_to_a_cluster_joins_no_other() {
+fn existing_member_ignores_join_option() {
     let dir = temp();
     drop(Node::alone(dir.path()));
     let mut command = node_in(dir.path(), "n1");
@@ -267,26 +268,26 @@ fn a_node_that_belongs_to_a_cluster_joins_no_other() {
 }
 
 #[test]
-fn a_node_that_waits_to_join_says_for_what_and_is_no_cluster_of_its_own() {
+fn failed_join_is_reported_and_does_not_create_cluster() {
     let dir = temp();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--join", "127.0.0.1:1"]);
     let node = Node::start(command);
     node.process.err.line_with("cannot join the cluster of 127.0.0.1:1");
-    node.process.err.line_with("still: cannot join the cluster of 127.0.0.1:1"); // after a while
+    node.process.err.line_with("still: cannot join the cluster of 127.0.0.1:1"); // the message is repeated later
     assert_eq!(node.process.out.text().lines().count(), 1, "it is ready, and not a member");
     let health = node.get("/health").expect(503).json()["status"].as_str().unwrap().to_owned();
     assert!(health.contains("127.0.0.1:1") && health.contains("refused"), "{health}");
     node.ask("POST", "/kv?timeout=1s", &http::set_body("a", "1")).expect(503);
     drop(node);
-    // Started without --join, it does not become one either.
+    // Even after a restart without --join, the node does not form its own cluster.
     let node = Node::start(node_in(dir.path(), "n1"));
     let health = node.get("/health").expect(503).json()["status"].as_str().unwrap().to_owned();
     assert!(health.contains("not a member of a cluster yet") && health.contains("--join"), "{health}");
 }
 
 #[test]
-fn a_node_says_when_it_has_joined_and_again_when_it_starts_as_a_member() {
+fn joined_event_is_printed_after_join_and_after_restart() {
     let (dir, text) = (temp(), temp());
     let first = Node::alone(dir.path());
     let addr = first.addr.to_string();
@@ -313,7 +314,7 @@ fn a_node_says_when_it_has_joined_and_again_when_it_starts_as_a_member() {
 }
 
 #[test]
-fn a_node_that_was_added_where_nobody_reaches_it_says_so() {
+fn joining_node_reports_unreachable_advertised_address() {
     let dir = temp();
     let first = Node::alone(dir.path());
     let mut command = node_in(dir.path(), "n2");
@@ -334,7 +335,7 @@ fn a_node_that_was_added_where_nobody_reaches_it_says_so() {
 }
 
 #[test]
-fn a_node_does_not_ask_itself_to_let_it_in() {
+fn join_with_own_address_is_rejected() {
     let dir = temp();
     let refused = |arguments: &[&str], own: &str| {
         let mut command = raft_node();
@@ -353,7 +354,7 @@ fn a_node_does_not_ask_itself_to_let_it_in() {
 }
 
 #[test]
-fn a_node_on_every_address_is_for_others_where_it_reached_them_from_or_says_that_it_is() {
+fn wildcard_listener_uses_advertised_or_source_address() {
     let dir = temp();
     let with = |options: &[&str]| {
         let mut command = raft_node();
@@ -392,7 +393,7 @@ fn a_node_on_every_address_is_for_others_where_it_reached_them_from_or_says_that
 }
 
 #[test]
-fn where_a_member_is_said_to_be_outranks_what_was_said_before() {
+fn peer_option_overrides_stored_member_address() {
     let dir = temp();
     for addr in ["127.0.0.1:1", "127.0.0.1:2"] {
         let mut member = node_in(dir.path(), "n1");
@@ -403,7 +404,7 @@ fn where_a_member_is_said_to_be_outranks_what_was_said_before() {
 }
 
 #[test]
-fn a_directory_with_other_peoples_files_is_left_as_it_is() {
+fn directory_with_unrelated_files_is_rejected_and_unchanged() {
     let dir = temp();
     let path = dir.path().join("n1");
     fs::create_dir(&path).unwrap();
@@ -413,7 +414,7 @@ fn a_directory_with_other_peoples_files_is_left_as_it_is() {
 }
 
 #[test]
-fn a_file_in_place_of_the_directory_is_named() {
+fn regular_file_as_data_directory_is_rejected() {
     let dir = temp();
     let path = dir.path().join("n1");
     fs::write(&path, "x").unwrap();
@@ -422,7 +423,7 @@ fn a_file_in_place_of_the_directory_is_named() {
 }
 
 #[test]
-fn a_directory_in_use_is_refused_and_its_user_goes_on() {
+fn directory_in_use_is_rejected_and_first_node_keeps_running() {
     let dir = temp();
     let node = Node::alone(dir.path());
     let path = dir.path().join("n1");
@@ -432,7 +433,7 @@ fn a_directory_in_use_is_refused_and_its_user_goes_on() {
 }
 
 #[test]
-fn a_flipped_byte_in_the_middle_of_the_log_is_refused_with_file_and_offset() {
+fn corrupt_log_is_rejected_with_file_and_offset() {
     let dir = temp();
     let file = written_data(dir.path());
     let mut bytes = fs::read(&file).unwrap();
@@ -448,7 +449,7 @@ fn a_flipped_byte_in_the_middle_of_the_log_is_refused_with_file_and_offset() {
 }
 
 #[test]
-fn a_torn_tail_is_cut_off_with_a_word_and_nothing_acknowledged_is_lost() {
+fn torn_log_tail_is_truncated_without_data_loss() {
     let dir = temp();
     let file = written_data(dir.path());
     let mut bytes = fs::read(&file).unwrap();
@@ -463,7 +464,7 @@ fn a_torn_tail_is_cut_off_with_a_word_and_nothing_acknowledged_is_lost() {
     assert_all_there(&node);
     node.set("key5", "after the cut");
     assert_eq!(node.stop().code(), Some(0));
-    // It is cut once, and what was written in its place is there.
+    // A second restart truncates nothing, and keeps the write that followed the truncation.
     let node = Node::start(node_in(dir.path(), "n1"));
     assert_all_there(&node);
     assert_eq!(node.value("key5").as_deref(), Some("after the cut"));
@@ -471,7 +472,7 @@ fn a_torn_tail_is_cut_off_with_a_word_and_nothing_acknowledged_is_lost() {
 }
 
 #[test]
-fn a_log_file_that_ends_after_its_last_frame_is_taken_up_again() {
+fn log_file_without_trailing_zeros_is_accepted() {
     let dir = temp();
     let file = written_data(dir.path());
     let bytes = fs::read(&file).unwrap();
@@ -482,7 +483,7 @@ fn a_log_file_that_ends_after_its_last_frame_is_taken_up_again() {
 }
 
 #[test]
-fn garbage_in_the_identity_file_is_named() {
+fn corrupt_identity_file_is_named_in_error() {
     let dir = temp();
     drop(Node::start(node_in(dir.path(), "n1")));
     let file = dir.path().join("n1/netbelt.json");
@@ -491,7 +492,7 @@ fn garbage_in_the_identity_file_is_named() {
 }
 
 #[test]
-fn a_snapshot_of_a_newer_format_is_refused_and_left_as_it_is() {
+fn snapshot_in_newer_format_is_rejected_and_left_unchanged() {
     let dir = temp();
     drop(Node::alone(dir.path()));
     let log = dir.path().join("n1/log");
@@ -515,7 +516,7 @@ fn a_snapshot_of_a_newer_format_is_refused_and_left_as_it_is() {
 }
 
 #[test]
-fn files_of_a_newer_format_are_refused_by_name() {
+fn metadata_files_in_newer_format_are_rejected() {
     for (name, content) in [
         ("netbelt.json", r#"{"format":77,"of":"the future"}"#),
         ("peers.json", r#"{"format":77,"cluster":null,"peers":{}}"#),
@@ -528,10 +529,10 @@ fn files_of_a_newer_format_are_refused_by_name() {
     }
 }
 
-// The end
+// Shutdown
 
 #[test]
-fn a_signal_ends_a_node_well() {
+fn node_exits_0_on_sigterm_or_sigint() {
     for name in ["TERM", "INT"] {
         let dir = temp();
         let mut node = Node::alone(dir.path());
@@ -540,14 +541,14 @@ fn a_signal_ends_a_node_well() {
     }
 }
 
-/// A node that waits in vain for its only peer.
+/// Starts a node whose only peer is not running, so no leader is elected.
 fn without_leader(dir: &Path) -> Node {
     let mut command = node_in(dir, "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);
     Node::start(command)
 }
 
-/// Waits until the node works on a request.
+/// Waits until the node has one pending request.
 fn wait_until_in_hand(node: &Node) {
     eventually("a request in hand", || {
         let metrics = node.get("/metrics").text();
@@ -556,7 +557,7 @@ fn wait_until_in_hand(node: &Node) {
 }
 
 #[test]
-fn a_request_in_hand_is_answered_before_the_node_ends() {
+fn pending_request_is_answered_before_shutdown() {
     let dir = temp();
     let mut node = without_leader(dir.path());
     let mut waiting = Http::connect(node.addr).unwrap();
@@ -569,7 +570,7 @@ fn a_request_in_hand_is_answered_before_the_node_ends() {
 }
 
 #[test]
-fn a_second_signal_ends_a_node_at_once() {
+fn second_signal_stops_node_immediately() {
     let dir = temp();
     let mut node = without_leader(dir.path());
     let mut waiting = Http::connect(node.addr).unwrap();
@@ -582,11 +583,11 @@ fn a_second_signal_ends_a_node_at_once() {
 }
 
 #[test]
-fn a_reader_who_takes_the_ready_line_and_leaves_does_not_end_the_node() {
+fn node_survives_stdout_closed_after_ready_line() {
     let dir = temp();
     let mut process = Process::start_read_by(node_in(dir.path(), "n1"), Reader::OneLine);
     let ready: Value = serde_json::from_str(&process.out.line_with("ready")).unwrap();
-    // With --json it prints its roles, the first of which comes after the ready line: into a closed pipe.
+    // With --json, the node prints its role after the ready line, so it writes to the closed pipe.
     let addr = ready["addr"].as_str().unwrap().parse().unwrap();
     eventually("a healthy node", || match http::get(addr, "/health") {
         Ok(answer) if answer.status == 200 => Ok(()),
@@ -598,7 +599,7 @@ fn a_reader_who_takes_the_ready_line_and_leaves_does_not_end_the_node() {
 }
 
 #[test]
-fn a_closed_stderr_does_not_end_the_node() {
+fn node_survives_closed_stderr() {
     let dir = temp();
     let inner = node_in(dir.path(), "n1");
     let mut command = Command::new("sh");

@@ -1,4 +1,4 @@
-//! Web pages and their browsers: none may act on a node, whatever the browser can reach. curl and libraries notice nothing.
+//! Tests that web pages cannot access a node through a browser, and that curl and HTTP libraries are not affected.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
@@ -19,7 +19,7 @@ fn alone() -> (Node, TempDir) {
     (Node::alone(dir.path()), dir)
 }
 
-/// A request with exactly these headers.
+/// Sends a request with only the given headers and `content-length`.
 fn send(addr: SocketAddr, method: &str, path: &str, headers: &[&str], body: &str) -> Answer {
     let mut request = format!("{method} {path} HTTP/1.1\r\n");
     for header in headers {
@@ -32,7 +32,7 @@ fn send(addr: SocketAddr, method: &str, path: &str, headers: &[&str], body: &str
 }
 
 #[test]
-fn a_page_of_another_host_or_port_is_403_whatever_it_asks() {
+fn cross_origin_request_gets_403_on_every_endpoint() {
     let (node, _dir) = alone();
     let host = format!("host: {}", node.addr);
     let others = [
@@ -75,7 +75,7 @@ fn a_page_of_another_host_or_port_is_403_whatever_it_asks() {
 }
 
 #[test]
-fn programs_and_a_page_of_the_node_itself_are_served_as_ever() {
+fn non_browser_and_same_origin_requests_are_served() {
     let (node, _dir) = alone();
     let port = node.addr.port();
     let localhost = format!("localhost:{port}");
@@ -87,23 +87,23 @@ fn programs_and_a_page_of_the_node_itself_are_served_as_ever() {
             format!("origin: http://LOCALHOST:{port}"),
             "sec-fetch-site: same-origin".into(),
         ],
-        vec![format!("host: {}", node.addr), "sec-fetch-site: none".into()], // typed by a person
-        vec!["host: localhost".into(), "origin: https://localhost".into()],  // through a proxy that speaks https
+        vec![format!("host: {}", node.addr), "sec-fetch-site: none".into()], // a URL typed into the address bar
+        vec!["host: localhost".into(), "origin: https://localhost".into()],  // behind an HTTPS proxy
         vec!["host: 127.0.0.1".into(), "origin: http://127.0.0.1:80".into()],
         vec!["host: [::1]:7001".into()],
         vec!["host: LocalHost.:1".into()],
-        vec!["host: n1:7001".into()], // its own name
+        vec!["host: n1:7001".into()], // the node's own ID
     ];
     for headers in rows {
         let mut headers: Vec<_> = headers.iter().map(String::as_str).collect();
-        headers.push("content-type: application/x-www-form-urlencoded"); // as `curl -d` says
+        headers.push("content-type: application/x-www-form-urlencoded"); // the default of `curl -d`
         send(node.addr, "POST", "/kv", &headers, &set_body("a", "1")).expect(200);
         send(node.addr, "GET", "/kv/a", &headers, "").expect(200);
     }
 }
 
 #[test]
-fn on_loopback_a_strange_name_is_421_and_one_that_the_node_was_given_is_not() {
+fn loopback_node_rejects_unknown_host_name_with_421() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--advertise", "kv.example:7001"]);
@@ -119,27 +119,27 @@ fn on_loopback_a_strange_name_is_421_and_one_that_the_node_was_given_is_not() {
             let answer = send(node.addr, method, path, &[&header], "").expect(421);
             assert!(answer.error().contains("--advertise") && answer.error().contains("localhost"), "{answer:?}");
         }
-        // A page that came from there would be one of the same origin.
+        // DNS rebinding: a page loaded from this host name sends same-origin requests, which must be rejected too.
         let same = [header.as_str(), &format!("origin: http://{host}"), "sec-fetch-site: same-origin"];
         send(node.addr, "GET", "/kv/secret", &same, "").expect(421);
     }
     send(node.addr, "GET", "/kv/secret", &["host: kv.example"], "").expect(200);
-    // Peers are asked who they are instead; a browser cannot be made to send this header.
+    // Peer handshakes skip the host check, because peers identify themselves and a browser cannot send this `upgrade` header.
     let peer = ["host: evil.example", "connection: upgrade", "upgrade: netbelt-raft/2"];
     send(node.addr, "GET", "/peer", &peer, "").expect(400);
     send(node.addr, "GET", "/kv/secret", &peer, "").expect(421);
     send(node.addr, "GET", "/peer", &["host: evil.example", "connection: upgrade", "upgrade: websocket"], "")
         .expect(421);
-    // The whole address counts more than the header.
+    // The host in an absolute URL takes precedence over the `Host` header.
     send(node.addr, "GET", "http://evil.example/kv/secret", &["host: localhost"], "").expect(421);
-    // Whatever name leads here, raft-ctl may use it.
+    // `raft-ctl` can address the node by a host name.
     let mut ctl = raft_ctl();
     ctl.args(["--nodes", &format!("localhost:{}", node.addr.port()), "get", "secret"]);
     assert_eq!(run(ctl).expect(0).stdout, "1\n");
 }
 
 #[test]
-fn a_request_that_names_no_host_or_two_is_400() {
+fn missing_duplicate_or_invalid_host_header_gets_400() {
     let (node, _dir) = alone();
     for headers in [
         &[][..],
@@ -162,9 +162,9 @@ fn a_request_that_names_no_host_or_two_is_400() {
     assert_eq!(node.value("a"), None);
 }
 
-// A real browser
+// Tests with a real browser
 
-/// Passes on what comes for a node, and keeps the lines with which requests and answers begin.
+/// A proxy in front of a node that records the method, path and response status of each request.
 struct Recorder {
     addr: SocketAddr,
     lines: Arc<Mutex<Vec<String>>>,
@@ -189,7 +189,7 @@ impl Recorder {
     }
 }
 
-/// One connection, a request at a time: `POST /kv 403`.
+/// Forwards the requests of one connection to the node, and records each as a line such as `POST /kv 403`.
 fn exchange(mut browser: TcpStream, node: SocketAddr, lines: &Mutex<Vec<String>>) -> Option<()> {
     let mut buffer = vec![0; 64 << 10];
     loop {
@@ -224,7 +224,7 @@ fn read_request(browser: &mut TcpStream, buffer: &mut [u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// Serves one page to whoever asks.
+/// Starts a web server that responds to every request with `html`.
 fn page(html: String) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
@@ -239,12 +239,12 @@ fn page(html: String) -> SocketAddr {
     addr
 }
 
-/// What has a browser print what it shows, and end.
+/// Chromium flag that makes the browser print the page and exit.
 const PRINT: &str = "--dump-dom";
-/// What has it stay.
+/// Chromium flag that keeps the browser running.
 const STAY: &str = "--remote-debugging-port=0";
 
-/// A browser that opens `url`; names that end in `.example` lead to this machine.
+/// Opens `url` in headless Chromium, with all `.example` names resolving to 127.0.0.1. Returns `None` if Chromium is not installed.
 fn browse(profile: &Path, what_for: &str, url: &str) -> Option<Process> {
     let browser = ["chromium", "chromium-browser"]
         .into_iter()
@@ -266,7 +266,7 @@ fn browse(profile: &Path, what_for: &str, url: &str) -> Option<Process> {
 }
 
 #[test]
-fn a_page_in_a_real_browser_cannot_write_to_a_node_nor_read_from_it() {
+fn page_in_real_browser_cannot_read_or_write_node() {
     const SLOW_START: Duration = Duration::from_secs(90);
     let (node, dir) = alone();
     node.set("secret", "of the node");
@@ -291,7 +291,7 @@ fn a_page_in_a_real_browser_cannot_write_to_a_node_nor_read_from_it() {
     ]
     .map(str::to_owned)
     .into();
-    // Of another site, and of another port of the same host.
+    // Load the page from another site, and then from another port of the same host.
     for (name, from) in [("site", format!("http://evil.example:{}/", page.port())), ("port", format!("http://{page}/"))]
     {
         recorder.lines.lock().unwrap().clear();
@@ -307,7 +307,7 @@ fn a_page_in_a_real_browser_cannot_write_to_a_node_nor_read_from_it() {
     assert_eq!(node.value("evil"), None);
     assert_eq!(node.get("/members").json()["members"].as_array().map(Vec::len), Some(1));
 
-    // A name of somebody else that leads to the node: what the page shows is no secret.
+    // DNS rebinding: an attacker's host name resolves to the node. The response must not contain the secret.
     let url = format!("http://rebound.example:{}/kv", recorder.addr.port());
     let browser = browse(&dir.path().join("rebound"), PRINT, &url).expect("it was there");
     within(SLOW_START, "what the browser shows", || {
@@ -319,7 +319,7 @@ fn a_page_in_a_real_browser_cannot_write_to_a_node_nor_read_from_it() {
         }
     });
     assert!(!browser.out.text().contains("of the node"), "{}", browser.out.text());
-    // The same with the address itself is a person who looks.
+    // A user who opens the node's own address in the browser does see the data.
     let browser =
         browse(&dir.path().join("person"), PRINT, &format!("http://{}/kv", recorder.addr)).expect("it was there");
     within(SLOW_START, "what the browser shows", || {

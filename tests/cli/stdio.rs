@@ -1,4 +1,4 @@
-//! Standard streams in non-blocking mode, as Node.js and CI runners leave them.
+//! Tests with standard streams in non-blocking mode, which Node.js and CI runners often set.
 
 use std::io::{self, Read, Write};
 use std::process::{Child, Command, Stdio};
@@ -15,13 +15,13 @@ fn with(mut command: Command, arguments: &[&str]) -> Command {
     command
 }
 
-/// Gives a process the time to use a pipe that is not ready. A process that waits for the pipe does not end in this time.
+/// Gives the child one second to access a pipe that is not ready. Returns early if the child exits instead of waiting for the pipe.
 fn let_it_try(child: &Child) {
     let end = pidfd_open(Pid::from_child(child), PidfdFlags::empty()).unwrap();
     poll(&mut [PollFd::new(&end, PollFlags::IN)], Some(&Timespec { tv_sec: 1, tv_nsec: 0 })).unwrap();
 }
 
-/// Returns what a command prints to a non-blocking pipe that is full at first, and the exit code.
+/// Runs a command with its output going to a non-blocking pipe that is initially full. Returns the output and the exit code.
 fn through_full_pipe(mut command: Command) -> (String, Option<i32>) {
     let (mut reader, mut writer) = io::pipe().unwrap();
     ioctl_fionbio(&writer, true).unwrap();
@@ -61,7 +61,7 @@ fn full_non_blocking_pipe_loses_no_output() {
 }
 
 #[test]
-fn empty_non_blocking_stdin_is_awaited() {
+fn tools_wait_for_input_on_non_blocking_stdin() {
     let echo = Server::start(with(tcp_echo(), &["serve", "--json", "--listen", "127.0.0.1:0"]));
     let udp = Server::start(with(udp_listen(), &["--json", "--listen", "127.0.0.1:0"]));
     let commands = [

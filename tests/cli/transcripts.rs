@@ -1,5 +1,5 @@
-//! The pages' transcripts run as written: each page in a network and among processes of its own, so that its ports are free and
-//! it ends nobody else's nodes.
+//! Runs the shell transcripts in the documentation and compares their output with the pages. Each page runs in its own network and PID
+//! namespaces, so that its ports are free and it cannot kill the nodes of other tests.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -13,21 +13,21 @@ use regex::{Captures, Regex};
 
 use crate::common::PATIENCE;
 
-/// A page, and what its reader has besides.
+/// A documentation page, and the extra setup that its transcript needs.
 #[derive(Default)]
 struct Page {
     path: &'static str,
-    /// What differs from run to run on this page alone, written as in [`VARIES`].
+    /// Patterns for output that varies between runs on this page only, in the format of [`VARIES`].
     varies: &'static [&'static str],
-    /// What is there before the first command.
+    /// Shell commands that run before the first command of the page.
     before: &'static str,
-    /// The end of a command, and what happens behind it unseen: waiting, and what another hand or another page does. What such
-    /// a page does not show may be printed.
+    /// Pairs of a command suffix and hidden shell commands that run after each command with that suffix. The hidden commands wait, or
+    /// perform steps from another terminal or page. A page with hidden commands may print more lines than it shows.
     after: &'static [(&'static str, &'static str)],
 }
 
-/// What a page's transcript needs around it: a network with a neighbour's place that nobody has, and waiting where a reader
-/// would take his time.
+/// Start of every transcript script. It sets up a network without other hosts, and defines helper functions, for example to wait for a
+/// server.
 const AROUND: &str = r#"
 ip link set lo up
 ip link add eth0 type veth peer name eth1 && ip address add 192.168.1.1/24 dev eth0 && ip link set eth0 up && ip link set eth1 up
@@ -77,15 +77,15 @@ fn steps(page: &str) -> Vec<Step> {
     steps
 }
 
-/// What differs from run to run on every page, in parentheses. All other numbers of a page are compared with those that are printed.
+/// Patterns for output that varies between runs on any page. The capture groups are masked, and all other text must match the page.
 const VARIES: &[&str] = &[
-    // Random ids, times of day, process ids, ports that the system has chosen, and the node that is elected first.
+    // Random IDs, timestamps, process IDs, ephemeral ports and the first leader.
     r"\b([0-9a-f]{64}|[0-9a-f]{40}|[0-9a-f]{16})\b",
     r"([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z)",
     r#""pid":([0-9]+)|process ([0-9]+)"#,
     r"[0-9\]]:([3-6][0-9]{4})\b",
     r"-cluster, leader n([0-9])",
-    // Durations and rates that a clock of the machine has measured. What netsim counts in virtual time is always the same.
+    // Durations and rates measured with the real clock. The virtual times of netsim are deterministic and are not masked.
     r#""(?:seconds|ms|lagMs|rtt_us)":([0-9.]+)"#,
     r"(?:p50|p90|p99|p999|max|pause|rtt|jitter) ([0-9.]+ [mun]?s)\b",
     r"(?:, |in )([0-9.]+) s\b",
@@ -93,15 +93,16 @@ const VARIES: &[&str] = &[
     r": ([0-9.]+) hours a second, ([0-9]+) times real time, ([0-9]+) at a time",
 ];
 
-/// The table of `raft-ctl status`, up to the number of keys: an election may give it another leader, and adds a term and an entry.
+/// Matches a row of `raft-ctl status` up to the key count. These columns vary, because an extra election changes the leader, term and
+/// index.
 const TABLE: &str = r"^n([0-9]) 127\.0\.0\.1:700([0-9]) (?:follower|leader) ([0-9]+) n([0-9]) ([0-9]+) ([0-9]+) ";
 
-/// The places of one page, and those of [`VARIES`].
+/// Compiles the patterns of one page together with those in [`VARIES`].
 fn places(varies: &[&str]) -> Vec<Regex> {
     varies.iter().chain(VARIES).map(|place| Regex::new(&format!("(?-u){place}")).unwrap()).collect()
 }
 
-/// The line with `#` in place of what varies, without the bars of a histogram, and with one blank between its words.
+/// Normalises a line: replaces the varying parts with `#`, removes histogram bars and collapses whitespace.
 fn shape(line: &str, varies: &[Regex]) -> String {
     let line = line.replace(|c| matches!(c, '█'..='▏'), "");
     let mut shape = line.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -114,12 +115,12 @@ fn shape(line: &str, varies: &[Regex]) -> String {
     shape
 }
 
-/// Where the parentheses of an expression have matched.
+/// Returns the byte ranges of the capture groups that matched.
 fn groups(found: &Captures<'_>) -> Vec<Range<usize>> {
     found.iter().skip(1).flatten().map(|group| group.range()).collect()
 }
 
-/// The shapes of the lines that a step shows. Lines that the page has wrapped are joined if the whole line was printed.
+/// Returns the normalised lines that the page shows for a step. Joins wrapped lines if the joined line occurs in `printed`.
 fn shapes(step: &Step, varies: &[Regex], printed: &BTreeSet<String>) -> Vec<String> {
     let mut shapes = Vec::new();
     let mut lines = step.shown.as_slice();
@@ -133,10 +134,10 @@ fn shapes(step: &Step, varies: &[Regex], printed: &BTreeSet<String>) -> Vec<Stri
     shapes
 }
 
-/// The lines that the page shows and no command has printed, and those that were printed and are not shown. A page that leaves
-/// lines out has `...` in their place, and may leave out any.
+/// Returns the lines that are shown but not printed, and the lines that are printed but not shown. If the page contains a `...` line, the
+/// second list is empty, because the page may then omit any line.
 fn differences(steps: &[Step], printed: &str, varies: &[Regex]) -> (Vec<String>, Vec<String>) {
-    // Before ` INFO` and the like stands the time, which no page shows.
+    // Log lines start with a timestamp before the level, such as `INFO`. The pages omit the timestamp.
     let is_logged = |line: &&str| line.starts_with(char::is_uppercase);
     let without_time = |line: &str| line.strip_prefix("# ").filter(is_logged).unwrap_or(line).to_owned();
     let printed: BTreeSet<_> = printed.lines().map(|line| without_time(&shape(line, varies))).collect();
@@ -147,13 +148,13 @@ fn differences(steps: &[Step], printed: &str, varies: &[Regex]) -> (Vec<String>,
     (missing, more)
 }
 
-/// The script that does what the page says, and waits where what comes next counts on it.
+/// Builds a shell script from the commands of a page, and adds waits where a command depends on an earlier one.
 fn script(page: &Page, steps: &[Step], dir: &Path) -> String {
     let mut script = AROUND.to_owned() + page.before;
     let mut ends_by_itself = false;
     for Step { command, shown } in steps {
         if let Some(file) = command.strip_prefix("cat ") {
-            fs::write(dir.join(file), shown.join("\n") + "\n").unwrap(); // the reader writes it
+            fs::write(dir.join(file), shown.join("\n") + "\n").unwrap(); // the user is expected to create this file
         }
         if is_left_out(command) {
             continue;
@@ -162,7 +163,7 @@ fn script(page: &Page, steps: &[Step], dir: &Path) -> String {
         if in_background && ends_by_itself {
             script += "wait $server\n";
         }
-        // Who reads has one job at a time; a shell that nobody watches may number them otherwise.
+        // Replace `%1` with the server's PID, because a non-interactive shell may number its jobs differently.
         writeln!(script, "{}", command.replace("%1", "$server")).unwrap();
         if in_background {
             let is_client = ["curl ", "raft-ctl "].iter().any(|client| command.starts_with(client));
@@ -179,7 +180,7 @@ fn script(page: &Page, steps: &[Step], dir: &Path) -> String {
     script + "kill $(jobs -p) 2>/dev/null; wait\n"
 }
 
-/// It takes two hands, or is a test of its own.
+/// Returns true if the command is skipped, because it needs a concurrent manual step or has a separate test.
 fn is_left_out(command: &str) -> bool {
     command.contains("meanwhile") || command == "./scripts/raft-disaster.sh"
 }
@@ -240,14 +241,14 @@ fn wrong_number_in_a_page_is_reported() {
 }
 
 #[test]
-fn the_transcripts_of_worker_pool_run_as_written() {
+fn worker_pool_page_matches_real_output() {
     let varies = &["worker ([0-9]+):"];
     runs_as_written(&Page { path: "docs/worker-pool.md", varies, ..Page::default() });
 }
 
 #[test]
-fn the_transcripts_of_the_udp_tools_run_as_written() {
-    // How much of a million arrives, and when, depends on the load of the machine.
+fn udp_page_matches_real_output() {
+    // The machine's load determines how many of the million packets arrive, and when.
     let varies = &[
         "([0-9]{5,}) packets, ([0-9]+) bytes, ([0-9]+) dropped",
         "([0-9]+) packets, ([0-9]+) bytes, ([0-9]+) dropped, [0-9.]+ s, [0-9.]+/s now",
@@ -256,14 +257,14 @@ fn the_transcripts_of_the_udp_tools_run_as_written() {
 }
 
 #[test]
-fn the_transcripts_of_the_dht_run_as_written() {
+fn dht_page_matches_real_output() {
     let after = &[("dht-get greeting", "echo"), ("--trace", "echo"), ("--keep kept.jsonl &", "")];
-    let varies = &[r"2\^([0-9]+) ([0-9.]+ [mun]?s)"]; // the distance to a random id, and its round trip
+    let varies = &[r"2\^([0-9]+) ([0-9.]+ [mun]?s)"]; // the distance to a random ID, and the round-trip time
     runs_as_written(&Page { path: "docs/dht.md", varies, after, ..Page::default() });
 }
 
 #[test]
-fn the_transcripts_of_tcp_echo_run_as_written() {
+fn tcp_echo_page_matches_real_output() {
     let varies = &[
         r"^([0-9.]+) s ",
         r"([0-9.]+ [mun]?s) - ([0-9.]+ [mun]?s) ([0-9.]+) %",
@@ -276,33 +277,33 @@ fn the_transcripts_of_tcp_echo_run_as_written() {
 }
 
 #[test]
-fn the_transcripts_of_sync_peer_run_as_written() {
-    // The ids of events. How many versions a slow peer has seen decides how much it keeps.
+fn sync_peer_page_matches_real_output() {
+    // Event IDs vary. The stored sizes vary too, because they depend on how many versions a slow peer has seen.
     let varies = &[r"\b([0-9a-f]{8})\b", "([0-9]+) bytes of log, ([0-9]+) of old", "([0-9]+) bytes of history"];
     runs_as_written(&Page { path: "docs/sync-peer.md", varies, ..Page::default() });
 }
 
 #[test]
-fn the_transcripts_of_netsim_run_as_written() {
+fn netsim_page_matches_real_output() {
     runs_as_written(&Page { path: "docs/netsim.md", ..Page::default() });
 }
 
 #[test]
-fn the_transcripts_of_the_bully_run_as_written() {
+fn bully_tutorial_matches_real_output() {
     runs_as_written(&Page { path: "docs/bully-in-five-minutes.md", ..Page::default() });
 }
 
 #[test]
-fn the_transcripts_of_the_readme_run_as_written() {
+fn readme_matches_real_output() {
     let after = &[
         ("replica-node --id node-1 --quiet &", "until quietly curl -f 127.0.0.1:4001/leader; do sleep .1; done"),
-        ("dht-get greeting", "echo"), // a value is printed as it is
+        ("dht-get greeting", "echo"), // dht-get prints no newline after the value
     ];
     runs_as_written(&Page { path: "README.md", after, ..Page::default() });
 }
 
 #[test]
-fn the_transcripts_of_bully_elect_run_as_written() {
+fn bully_elect_page_matches_real_output() {
     let after = &[
         (
             "--listen 127.0.0.1:7103 &",
@@ -310,7 +311,7 @@ fn the_transcripts_of_bully_elect_run_as_written() {
         ),
         ("kill -9 $!", "wait $! 2>/dev/null"),
     ];
-    // On a busy machine the nodes hold more elections, and each has a term. Either node may be the first to refuse another.
+    // Terms vary, because a busy machine causes extra elections. Either node 1 or node 2 may be the first to reject node 3.
     let varies = &[
         "(?:follower|leader) ([0-9]+) [0-9] ",
         r#"(?:"leaderId":2|"role":"leader"),"term":([0-9]+)"#,
@@ -321,7 +322,7 @@ fn the_transcripts_of_bully_elect_run_as_written() {
 }
 
 #[test]
-fn the_transcripts_of_replica_node_run_as_written() {
+fn replica_node_page_matches_real_output() {
     let after = &[
         ("leader=$!", "is_ready"),
         (
@@ -347,7 +348,7 @@ fn the_transcripts_of_replica_node_run_as_written() {
 }
 
 #[test]
-fn the_transcripts_of_raft_ctl_run_as_written() {
+fn raft_ctl_page_matches_real_output() {
     let after = &[
         ("raft-cluster.sh up 3", "quietly raft-ctl transfer n2"),
         ("raft-node --id n3')\"", "until says 'n1, n2 warn' raft-ctl status; do sleep .1; done"),
@@ -356,7 +357,7 @@ fn the_transcripts_of_raft_ctl_run_as_written() {
     ];
     let varies = &[
         TABLE,
-        // How much `bench` and the unseen commands write depends on their speed.
+        // The number of writes by `bench` and by the hidden commands depends on the machine's speed.
         "([0-9]+) set user/7|ok, version ([0-9]{2,})|([0-9]+) keys restored",
         "([0-9]+) keys, version ([0-9]+), ([0-9]+) bytes, all entries up to ([0-9]+)",
     ];
@@ -364,7 +365,7 @@ fn the_transcripts_of_raft_ctl_run_as_written() {
 }
 
 #[test]
-fn the_transcripts_of_raft_node_run_as_written() {
+fn raft_node_page_matches_real_output() {
     let after = &[
         ("raft-cluster.sh kill n2", "until says 'n[13]' raft-ctl --nodes 127.0.0.1:7001 leader; do sleep .1; done"),
         ("n3=127.0.0.1:7003 &", "anew; quietly ./scripts/raft-cluster.sh up 3"),
@@ -380,7 +381,7 @@ fn the_transcripts_of_raft_node_run_as_written() {
 }
 
 #[test]
-fn the_transcripts_about_nodes_run_as_written() {
+fn nodes_page_matches_real_output() {
     let after = &[
         (
             "n3=127.0.0.1:7003 --quiet &",
@@ -397,7 +398,7 @@ fn the_transcripts_about_nodes_run_as_written() {
 }
 
 #[test]
-fn the_transcripts_of_upgrades_run_as_written() {
+fn upgrades_page_matches_real_output() {
     let before = r#"
 quietly ./scripts/raft-cluster.sh up 3
 until says 'n1.*"netbelt".*n2.*"netbelt".*n3.*"netbelt"' curl 127.0.0.1:7001/status; do sleep .1; done
@@ -410,8 +411,8 @@ until says 'n1.*"netbelt".*n2.*"netbelt".*n3.*"netbelt"' curl 127.0.0.1:7001/sta
 }
 
 #[test]
-fn the_transcripts_of_a_lost_majority_run_as_written() {
-    // n2 and n3 are lost, disks and all, while n1 writes what nobody else has.
+fn lost_majority_page_matches_real_output() {
+    // Kill n2 and n3 and delete their data, while n1 appends entries that no other node has.
     let before = r#"
 for id in 1 2 3; do
     peers=$(for peer in 1 2 3; do [ $peer = $id ] || echo "--peer n$peer=127.0.0.1:700$peer"; done)
@@ -435,7 +436,7 @@ rm -r n2.raft n3.raft
             "until says 'voter.*voter.*voter' raft-ctl members; do sleep .1; done",
         ),
     ];
-    // How much n1 has written when it loses the others.
+    // These numbers depend on how much n1 wrote before it lost the other nodes.
     let varies = &[
         "([0-9]+) keys, version ([0-9]+)",
         "([0-9]+) bytes, all",

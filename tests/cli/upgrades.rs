@@ -1,4 +1,4 @@
-//! What an older netbelt says of a newer one's data, and a newer one does with an older one's.
+//! Tests that a node rejects data from a newer netbelt version, and upgrades data from an older version.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,7 +14,7 @@ use netbelt::wire::Wire;
 use crate::common::http::{self, Http};
 use crate::common::{Node, node_in, run};
 
-/// A directory of a node that has stopped, and what its files hold.
+/// The data directory of a stopped node, with the original contents of its files.
 struct Stopped {
     root: tempfile::TempDir,
     dir: PathBuf,
@@ -34,7 +34,8 @@ impl Stopped {
         Self { root, dir, files }
     }
 
-    /// Insists that the node refuses what `forge` makes of its directory, naming this file, and takes the original.
+    /// Applies `forge` to `file`, and asserts that the node rejects the file as written by a newer version. Then restores the original
+    /// files.
     #[track_caller]
     fn refuses(&self, file: &str, forge: impl FnOnce(&Path)) {
         let file = self.dir.join(file);
@@ -49,7 +50,7 @@ impl Stopped {
             fs::remove_file(&file).unwrap();
         }
         for (path, bytes) in &self.files {
-            fs::write(path, bytes).unwrap(); // the same inodes
+            fs::write(path, bytes).unwrap(); // overwrite in place to keep the inodes
         }
     }
 
@@ -69,7 +70,7 @@ fn encoded(record: &Record) -> Vec<u8> {
 }
 
 #[test]
-fn each_file_that_a_newer_netbelt_wrote_is_named_as_that_and_nothing_else_is_advised() {
+fn file_from_newer_version_is_reported_as_newer_not_damaged() {
     let stopped = Stopped::new();
     let first = "log/00000000000000000001.log";
     for file in ["netbelt.json", "peers.json", "starts.json"] {
@@ -90,7 +91,7 @@ fn each_file_that_a_newer_netbelt_wrote_is_named_as_that_and_nothing_else_is_adv
     }
     stopped.refuses("log/00000000000000000001-0000000064.first", |path| fs::write(path, "more than a name").unwrap());
 
-    // What is in the log: a kind of record, a kind of command, a kind of snapshot.
+    // Put an unknown record type, an unknown command type and an unknown snapshot format into the log.
     stopped.refuses("log", |_| stopped.append(&[200, 1, 2, 3]));
     let position = Position { index: Index(1), term: Term(1) };
     let unknown = Entry { position, payload: Payload::Command(Bytes::from_static(&[77, 1, 2])) };
@@ -109,7 +110,7 @@ fn each_file_that_a_newer_netbelt_wrote_is_named_as_that_and_nothing_else_is_adv
 }
 
 #[test]
-fn a_file_that_somebody_renamed_is_not_said_to_be_newer() {
+fn renamed_log_file_is_not_reported_as_newer() {
     let stopped = Stopped::new();
     fs::write(stopped.dir.join("log/old.log"), "").unwrap();
     let ended = run(node_in(stopped.root.path(), "n1")).expect(6).says(&["old.log", "give it its name back"]);
@@ -117,7 +118,7 @@ fn a_file_that_somebody_renamed_is_not_said_to_be_newer() {
 }
 
 #[test]
-fn a_directory_of_an_older_format_gets_this_one_before_anything_else_is_written() {
+fn directory_in_older_format_is_upgraded_at_start() {
     let stopped = Stopped::new();
     let file = stopped.dir.join("netbelt.json");
     let mut identity: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
@@ -142,7 +143,7 @@ fn a_directory_of_an_older_format_gets_this_one_before_anything_else_is_written(
 }
 
 #[test]
-fn a_peer_of_another_protocol_is_told_both_and_one_that_offers_several_is_taken() {
+fn peer_handshake_requires_a_common_protocol_version() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::alone(dir.path());
     let dial = |protocols: &str| {

@@ -1,4 +1,4 @@
-//! Command lines that are wrong, and the two that only ask.
+//! Tests of usage errors, `--help` and `--version`.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -21,7 +21,7 @@ fn ctl(arguments: &[&str]) -> Ended {
     run(command)
 }
 
-/// Every tool of netbelt, with its name.
+/// Returns a command and the name for every netbelt tool.
 fn every_tool() -> Vec<(Command, String)> {
     let tools = [
         raft_node(),
@@ -46,7 +46,7 @@ fn every_tool() -> Vec<(Command, String)> {
 }
 
 #[test]
-fn help_and_version_go_to_stdout_and_end_well() {
+fn help_and_version_print_to_stdout_and_exit_0() {
     for (mut tool, name) in every_tool() {
         tool.arg("--help");
         let help = run(tool).expect(0);
@@ -62,7 +62,7 @@ fn help_and_version_go_to_stdout_and_end_well() {
 }
 
 #[test]
-fn what_looks_after_a_cluster_is_shown_by_example() {
+fn help_of_admin_subcommands_has_examples() {
     for words in ["snapshot", "restore", "watch", "members", "members add", "members remove", "transfer"] {
         let help = ctl(&words.split(' ').chain(["--help"]).collect::<Vec<_>>()).expect(0).stdout;
         let examples = help.split("Examples:\n").nth(1).unwrap_or_else(|| panic!("no examples in:\n{help}"));
@@ -101,7 +101,7 @@ fn every_tool_writes_its_completions_and_man_pages() {
 }
 
 #[test]
-fn an_unknown_option_is_named_and_so_is_the_help() {
+fn unknown_option_error_names_option_and_suggests_help() {
     for ended in [node(&["--frob"]), ctl(&["--frob", "status"])] {
         let ended = ended.expect(2).says(&["--frob", "--help"]);
         assert_eq!(ended.stdout, "");
@@ -110,7 +110,7 @@ fn an_unknown_option_is_named_and_so_is_the_help() {
 }
 
 #[test]
-fn a_node_without_a_name_is_told_which_option_is_missing() {
+fn missing_or_invalid_node_id_is_usage_error() {
     run(raft_node()).expect(2).says(&["--id"]);
     let mut empty = raft_node();
     empty.args(["--id", ""]);
@@ -121,7 +121,7 @@ fn a_node_without_a_name_is_told_which_option_is_missing() {
 }
 
 #[test]
-fn a_bad_address_is_shown_with_a_good_one() {
+fn invalid_address_error_shows_valid_example() {
     for bad in [&["--peer", "n2"], &["--peer", "n2=localhost"], &["--peer", "n2=127.0.0.1:99999"], &["--peer", "n2=:1"]]
     {
         node(bad).expect(2).says(&["--peer", bad[1].trim_start_matches("n2="), "HOST:PORT"]);
@@ -149,7 +149,7 @@ fn a_bad_address_is_shown_with_a_good_one() {
 }
 
 #[test]
-fn durations_that_cannot_work_are_refused_with_the_reason() {
+fn invalid_durations_are_rejected_with_reason() {
     node(&["--heartbeat", "50"]).expect(2).says(&["--heartbeat", "'50'", "500ms"]);
     node(&["--heartbeat", "0s"]).expect(2).says(&["--heartbeat", "above zero"]);
     node(&["--heartbeat", "100ms"]).expect(2).says(&["heartbeat (100ms)", "150ms", "raise --election-timeout"]);
@@ -160,8 +160,8 @@ fn durations_that_cannot_work_are_refused_with_the_reason() {
 }
 
 #[test]
-fn with_json_a_usage_error_is_an_event_on_stdout_too() {
-    // One that the parser finds, and one that is found later.
+fn usage_error_with_json_is_also_printed_as_event() {
+    // The argument parser detects the first error. Later validation detects the second error.
     for (arguments, word) in [(["--json", "--heartbeat", "50"], "'50'"), (["--json", "--heartbeat", "1s"], "heartbeat")]
     {
         let event = node(&arguments).expect(2).says(&[word]).json();
@@ -171,7 +171,7 @@ fn with_json_a_usage_error_is_an_event_on_stdout_too() {
 }
 
 #[test]
-fn an_address_that_others_can_reach_needs_an_explicit_yes() {
+fn non_loopback_address_requires_insecure_flag() {
     let refused = node(&["--listen", "0.0.0.0:0"]).expect(2).says(&["0.0.0.0:0", "--insecure"]);
     assert_eq!(refused.stdout, "");
     let dir = tempfile::tempdir().unwrap();
@@ -186,7 +186,7 @@ fn an_address_that_others_can_reach_needs_an_explicit_yes() {
 }
 
 #[test]
-fn a_port_in_use_is_named_and_nothing_is_left_behind() {
+fn port_in_use_is_reported_and_no_directory_is_created() {
     let dir = tempfile::tempdir().unwrap();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
@@ -198,7 +198,7 @@ fn a_port_in_use_is_named_and_nothing_is_left_behind() {
 }
 
 #[test]
-fn raft_ctl_refuses_what_makes_no_sense() {
+fn raft_ctl_rejects_invalid_arguments() {
     ctl(&[]).expect(2).says(&["Usage:", "set", "get"]);
     ctl(&["get"]).expect(2).says(&["<KEY>"]);
     ctl(&["set", "k"]).expect(2).says(&["<VALUE>"]);
@@ -212,14 +212,14 @@ fn raft_ctl_refuses_what_makes_no_sense() {
 }
 
 #[test]
-fn options_of_raft_ctl_may_stand_before_or_after_the_command() {
+fn raft_ctl_accepts_options_before_or_after_subcommand() {
     for arguments in [["--nodes", "127.0.0.1:1", "get", "k"], ["get", "k", "--nodes", "127.0.0.1:1"]] {
         ctl(&arguments).expect(3).says(&["127.0.0.1:1"]);
     }
 }
 
 #[test]
-fn port_written_as_for_other_tools_gets_the_right_tip() {
+fn bare_port_or_port_option_gets_hint_with_correct_syntax() {
     let cases: [(fn() -> _, &[_], _); 10] = [
         (tcp_echo, &["serve", "7000"], "write --listen 127.0.0.1:7000"),
         (tcp_echo, &["serve", "0.0.0.0", "7005"], "write --listen 0.0.0.0:7005"),

@@ -1,4 +1,4 @@
-//! `GET /watch` and `raft-ctl watch`.
+//! Tests of `GET /watch` and `raft-ctl watch`.
 
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
@@ -18,11 +18,11 @@ fn alone() -> (Node, tempfile::TempDir) {
     (Node::alone(dir.path()), dir)
 }
 
-/// A stream of events, read as it comes.
+/// A connection that receives server-sent events.
 struct Stream(Http);
 
 impl Stream {
-    /// HTTP/1.0, so that the events come as they are.
+    /// Opens a watch with HTTP/1.0, so that the events arrive without chunked encoding.
     fn open(node: &Node, path: &str, headers: &str) -> Self {
         let mut connection = Http::connect(node.addr).unwrap();
         connection.send(format!("GET {path} HTTP/1.0\r\n{headers}\r\n")).unwrap();
@@ -34,12 +34,12 @@ impl Stream {
         Self(connection)
     }
 
-    /// The lines of the next message.
+    /// Reads the lines of the next message.
     fn next(&mut self) -> Vec<String> {
         self.try_next().unwrap()
     }
 
-    /// The same, or what ended the stream.
+    /// Reads the lines of the next message, or returns the error that ended the stream.
     fn try_next(&mut self) -> io::Result<Vec<String>> {
         let mut lines = Vec::new();
         loop {
@@ -52,7 +52,7 @@ impl Stream {
 }
 
 #[test]
-fn every_change_is_told_once_it_is_made_with_its_version_as_id() {
+fn watch_sends_each_change_with_version_as_id() {
     let (node, _dir) = alone();
     node.set("before", "0");
     let mut stream = Stream::open(&node, "/watch", "");
@@ -68,7 +68,7 @@ fn every_change_is_told_once_it_is_made_with_its_version_as_id() {
 }
 
 #[test]
-fn a_stream_goes_on_after_the_last_id_and_keeps_to_its_prefix() {
+fn watch_resumes_after_last_id_and_filters_by_prefix() {
     let (node, _dir) = alone();
     for key in ["a/1", "b/1", "a/2", "b/2", "a/3"] {
         node.set(key, "v");
@@ -87,7 +87,7 @@ fn a_stream_goes_on_after_the_last_id_and_keeps_to_its_prefix() {
 }
 
 #[test]
-fn what_is_no_version_is_400_and_a_wrong_method_405() {
+fn invalid_version_gets_400_and_wrong_method_gets_405() {
     let (node, _dir) = alone();
     assert!(node.get("/watch?after=x").expect(400).error().contains("a version"));
     node.get("/watch?limit=1").expect(400);
@@ -97,11 +97,11 @@ fn what_is_no_version_is_400_and_a_wrong_method_405() {
 }
 
 #[test]
-fn a_watcher_that_asks_for_changes_of_long_ago_is_told_that_they_are_gone() {
+fn watch_from_expired_version_gets_gone_event() {
     let (node, _dir) = alone();
     let value = "v".repeat(1 << 20);
     for number in 0..34 {
-        node.set(&format!("k{number}"), &value); // more than the bytes that are kept
+        node.set(&format!("k{number}"), &value); // in total, more than the 32 MiB of change history
     }
     let mut stream = Stream::open(&node, "/watch?after=0", "");
     assert_eq!(stream.next(), ["id: 0"]);
@@ -118,7 +118,7 @@ fn a_watcher_that_asks_for_changes_of_long_ago_is_told_that_they_are_gone() {
     assert!(kept.stdout.contains(&format!(r#""version":{oldest}"#)), "what is kept is told");
 }
 
-/// A change: its version and what became of its key; or the oldest version that is kept, when it says that others are gone.
+/// Returns `(true, version)` for a change event, or `(false, oldest stored version)` for a `gone` event.
 fn read_change(lines: &[String]) -> (bool, u64) {
     let data: Value = serde_json::from_str(lines.last().unwrap().strip_prefix("data: ").unwrap()).unwrap();
     match data["oldest"].as_u64() {
@@ -127,26 +127,29 @@ fn read_change(lines: &[String]) -> (bool, u64) {
     }
 }
 
-/// An EventSource connects anew whenever a stream ends, and would be told the same for ever. 204 ends that (WHATWG HTML).
+/// A browser's EventSource reconnects whenever a stream ends, so it would get the `gone` event forever. Status 204 stops the reconnects
+/// (WHATWG HTML).
 #[test]
-fn a_browser_that_was_told_that_changes_are_gone_does_not_come_back_for_ever() {
+fn reconnect_after_gone_event_gets_204() {
     let (node, _dir) = alone();
     let mut connection = Http::connect(node.addr).unwrap();
     let answer = connection.ask("GET", "/watch?prefix=a&after=0", &["last-event-id: gone"], b"").unwrap();
     assert_eq!((answer.status, answer.body), (204, vec![]));
     node.get("/watch?after=gone").expect(400);
-    // Another EventSource begins without that id.
+    // A new EventSource sends no `Last-Event-ID`, so it gets a normal stream.
     assert_eq!(Stream::open(&node, "/watch", "").next(), ["id: 0"]);
 }
 
 /// Version of the last change in [`missed_changes`].
 const LATEST: u64 = 140;
 
-/// A node with [`LATEST`] changes, a watcher of `k` that has read all of its changes, the last change that a watcher without reading was sent, and
-/// the oldest change that the node keeps. `None` if the machine was so busy that the node disconnected the second watcher first.
+/// Makes [`LATEST`] changes while one watcher reads promptly and a slow watcher reads nothing.
+///
+/// Returns the node, its directory, the prompt watcher, the last version sent to the slow watcher, and the oldest stored version. Returns
+/// `None` if the machine was so busy that the node disconnected the slow watcher first.
 #[expect(clippy::disallowed_methods, reason = "the node disconnects a client that reads nothing for a time")]
 fn missed_changes() -> Option<(Node, tempfile::TempDir, Stream, u64, u64)> {
-    // In memory, where there is such a place: 40 MiB take a slow disk longer than a client may read nothing.
+    // Use tmpfs if available. On a slow disk, writing 40 MiB takes so long that the node would disconnect the slow watcher.
     let memory = Path::new("/dev/shm");
     let dir = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() }.unwrap();
     let node = Node::alone(dir.path());
@@ -155,7 +158,7 @@ fn missed_changes() -> Option<(Node, tempfile::TempDir, Stream, u64, u64)> {
     let mut attentive = Stream::open(&node, "/watch?prefix=k", "");
     assert_eq!((slow.next(), attentive.next()), (vec!["id: 0".to_owned()], vec!["id: 0".to_owned()]));
     slow.0.keep_little();
-    // More than is kept for one that does not read, and then more than the node keeps of changes (32 MiB).
+    // Write enough to fill the slow watcher's buffer, and then enough to exceed the node's change history (32 MiB).
     let (small, large) = ("v".repeat(15 << 10), "v".repeat(1 << 20));
     let begun = Instant::now();
     for version in 1..=LATEST {
@@ -164,11 +167,11 @@ fn missed_changes() -> Option<(Node, tempfile::TempDir, Stream, u64, u64)> {
             continue;
         }
         node.set("k", &small);
-        // An id alone says that other keys have changed.
+        // Skip messages that contain only an ID. They mean that keys outside the prefix have changed.
         let change = std::iter::repeat_with(|| attentive.next()).find(|message| message.len() > 1).unwrap();
         assert_eq!(read_change(&change), (true, version), "it does not wait for the slow one");
     }
-    // What it was sent before has no gap.
+    // The slow watcher must receive consecutive versions up to the `gone` event.
     let mut last = 0;
     let oldest = loop {
         let message = match slow.try_next() {
@@ -191,7 +194,7 @@ fn missed_changes() -> Option<(Node, tempfile::TempDir, Stream, u64, u64)> {
 }
 
 #[test]
-fn a_watcher_that_takes_nothing_is_told_that_it_missed_changes_and_goes_on_from_what_is_kept() {
+fn slow_watcher_gets_gone_event_and_can_resume_from_oldest() {
     let attempts = std::iter::repeat_with(missed_changes).take(3);
     let (node, _dir, attentive, last, oldest) = attempts.flatten().next().expect("a watcher that is not disconnected");
     let mut late = Stream::open(&node, "/watch", &format!("Last-Event-ID: {last}\r\n"));
@@ -199,7 +202,7 @@ fn a_watcher_that_takes_nothing_is_told_that_it_missed_changes_and_goes_on_from_
     let mut again = Stream::open(&node, &format!("/watch?after={}", oldest - 1), "");
     assert_eq!(again.next(), [format!("id: {}", oldest - 1)]);
     assert!((oldest..=LATEST).all(|version| read_change(&again.next()) == (true, version)));
-    // One that breaks off in time misses nothing.
+    // A watcher that disconnects while it is up to date misses nothing when it resumes.
     drop(attentive);
     node.set("k", "the last");
     let mut resumed = Stream::open(&node, "/watch", &format!("Last-Event-ID: {LATEST}\r\n"));
@@ -208,7 +211,7 @@ fn a_watcher_that_takes_nothing_is_told_that_it_missed_changes_and_goes_on_from_
 }
 
 #[test]
-fn a_watcher_that_falls_behind_within_a_large_event_is_broken_off_and_told_when_it_comes_again() {
+fn watcher_stalled_within_large_event_is_disconnected() {
     let (node, _dir) = alone();
     let mut slow = Stream::open(&node, "/watch", "");
     assert_eq!(slow.next(), ["id: 0"]);
@@ -222,13 +225,13 @@ fn a_watcher_that_falls_behind_within_a_large_event_is_broken_off_and_told_when_
     run(ctl(&node, &["watch", "--after", "0"])).expect(1).says(&["are not stored", "list"]);
 }
 
-/// 400 of them and one such value took 2.5 GB: a page was built for each before anybody asked whether there was room.
+/// The node must check for space before it builds a page of events for a watcher. Otherwise, 400 watchers and one large value need 2.5 GB.
 #[test]
-fn watchers_that_read_nothing_cost_little_memory_and_nobody_else_an_answer() {
+fn stalled_watchers_use_little_memory_and_block_no_requests() {
     let (node, _dir) = alone();
     let deaf: Vec<_> = (0..400).map(|_| Stream::open(&node, "/watch", "")).collect();
     let before = node.peak_memory();
-    // JSON writes each byte as six.
+    // JSON escapes each of these control characters as six bytes.
     let values = (0..8).map(|number| char::from(number).to_string().repeat(1 << 20));
     for value in values {
         node.set("large", &value);
@@ -242,7 +245,7 @@ fn watchers_that_read_nothing_cost_little_memory_and_nobody_else_an_answer() {
     drop(deaf);
 }
 
-/// Reads what comes on many connections, until it is told to stop.
+/// Reads and discards the data on all `streams` until `stop` is set.
 fn read_all(streams: &[Stream], stop: &AtomicBool) {
     let mut buffer = vec![0; 64 << 10];
     while !stop.load(Ordering::Relaxed) {
@@ -250,15 +253,15 @@ fn read_all(streams: &[Stream], stop: &AtomicBool) {
         poll(&mut waiting, Some(&Timespec { tv_sec: 0, tv_nsec: 100_000_000 })).unwrap();
         for (stream, waiting) in streams.iter().zip(&waiting) {
             if !waiting.revents().is_empty() {
-                let _ = stream.0.socket().read(&mut buffer); // who is cut asks no more
+                let _ = stream.0.socket().read(&mut buffer); // ignore errors from disconnected watchers
             }
         }
     }
 }
 
-/// Each commit woke each of them: 1,000 left 2 % of the writes, and a third when none of them wanted to hear of it.
+/// A commit must not wake every watcher. Waking 1,000 watchers cuts the write rate to 2 %, or to a third if no prefix matches.
 #[test]
-fn a_thousand_watchers_leave_the_node_its_time_for_writes() {
+fn write_rate_stays_high_with_1000_watchers() {
     let (node, _dir) = alone();
     prefer(node.process.pid());
     let writes = || {
@@ -278,7 +281,7 @@ fn a_thousand_watchers_leave_the_node_its_time_for_writes() {
             with
         })
     };
-    // A machine that does something else meanwhile is asked again.
+    // Measure up to five times, because other load on the machine can distort the result.
     let is_kept = |least: f64, prefix: fn(usize) -> String| {
         let mut shares = Vec::new();
         while shares.last().is_none_or(|share| *share < least) {
@@ -291,7 +294,7 @@ fn a_thousand_watchers_leave_the_node_its_time_for_writes() {
 }
 
 #[test]
-fn watchers_have_a_limit_and_a_place_is_free_again_when_one_leaves() {
+fn watchers_are_limited_and_disconnect_frees_a_slot() {
     let (node, _dir) = alone();
     let mut streams: Vec<_> = (0..1000).map(|_| Stream::open(&node, "/watch", "")).collect();
     let refused = node.get("/watch").expect(503);
@@ -304,16 +307,16 @@ fn watchers_have_a_limit_and_a_place_is_free_again_when_one_leaves() {
     });
 }
 
-/// It was noticed when there was something to tell, a sign of life at the latest, and till then there was no place for others.
+/// The node must free the slot of a disconnected watcher at once, not at the next event or keep-alive.
 #[test]
-fn a_watcher_that_leaves_is_noticed_before_there_is_anything_to_tell() {
+fn watcher_disconnect_is_detected_before_next_event() {
     let (node, _dir) = alone();
     let mut leaves = Stream::open(&node, "/watch", "");
     assert_eq!(leaves.next(), ["id: 0"]);
     leaves.0.finish_sending().unwrap();
     assert_eq!(leaves.0.until_closed().unwrap(), b"", "not even a sign of life");
 
-    // Who waits for an answer with his half closed gets it.
+    // An ordinary request on a half-closed connection still gets its response.
     let mut waits = Http::connect(node.addr).unwrap();
     waits.send(http::request("GET", "/kv?stale=no", &[], b"")).unwrap();
     waits.finish_sending().unwrap();
@@ -331,7 +334,7 @@ fn ctl(node: &Node, arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn raft_ctl_prints_changes_as_they_come_and_a_summary_when_it_is_interrupted() {
+fn raft_ctl_watch_prints_changes_and_summary_on_sigint() {
     let (node, _dir) = alone();
     node.set("user/1", "ada");
     node.set("colour", "green");
@@ -351,7 +354,7 @@ fn raft_ctl_prints_changes_as_they_come_and_a_summary_when_it_is_interrupted() {
 }
 
 #[test]
-fn a_watch_that_nobody_reads_ends_although_nothing_changes() {
+fn idle_raft_ctl_watch_exits_when_stdout_is_closed() {
     let (node, _dir) = alone();
     node.set("k", "v");
     let mut watch = Process::start_read_by(ctl(&node, &["watch", "--after", "0"]), Reader::OneLine);
@@ -360,7 +363,7 @@ fn a_watch_that_nobody_reads_ends_although_nothing_changes() {
 }
 
 #[test]
-fn a_watch_of_nobody_is_exit_3_and_a_node_that_stops_does_not_wait_for_watchers() {
+fn unreachable_watch_exits_3_and_shutdown_closes_watchers() {
     let mut command = raft_ctl();
     run({
         command.args(["--nodes", "127.0.0.1:1", "--timeout", "300ms", "watch"]);
