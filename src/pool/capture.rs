@@ -1,4 +1,4 @@
-//! What a command printed: in memory up to a bound, all of it in a file beyond. Or its lines, handed on as they come.
+//! Captures a command's output in memory, or in a temporary file if it is long. Can also forward the output line by line.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -14,52 +14,45 @@ use tokio::sync::mpsc;
 use super::files;
 use crate::defaults::MAX_OUTPUT_MEMORY;
 
-/// Where output goes that is too long for memory: in both cases all of it, below `$TMPDIR`.
+/// Kind of temporary file for output that exceeds the memory limit. The file is in `$TMPDIR` and holds the whole stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spill {
-    /// A file without a name, which is gone when it is closed.
+    /// An anonymous file, which is deleted when it is closed.
     Unnamed,
-    /// A file to keep.
+    /// A named file, which the caller can keep.
     Named,
 }
 
-/// Why output could not be kept.
+/// An error while capturing output.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The pipe broke.
+    /// Reading from the pipe failed.
     #[error("cannot read its output: {0}")]
     Read(io::Error),
-    /// The disk is full, or there is no such directory.
+    /// Writing the temporary file failed, for example because the disk is full or the directory is missing.
     #[error("cannot write its output to {}: {error} (set TMPDIR to a directory with free space)", dir.display())]
-    Spill {
-        /// Where.
-        dir: PathBuf,
-        /// Why.
-        error: io::Error,
-    },
+    Spill { dir: PathBuf, error: io::Error },
 }
 
-/// Takes lines while the command runs.
+/// Destination for the output lines of a running command.
 #[derive(Clone, Debug)]
 pub struct Live {
-    /// The job, as whoever prints the lines knows it.
+    /// The job's input, which the printer uses to tag the lines.
     pub job: Arc<[u8]>,
-    /// Where they go.
+    /// Channel to the printer.
     pub to: mpsc::Sender<Lines>,
 }
 
-/// Whole lines of a command's output; or a part of one that is longer than [`MAX_OUTPUT_MEMORY`].
+/// Complete lines of a command's output, or a part of a line that is longer than [`MAX_OUTPUT_MEMORY`].
 #[derive(Debug)]
 pub struct Lines {
-    /// That of [`Live`].
+    /// The job's input, copied from [`Live`].
     pub job: Arc<[u8]>,
-    /// Whether they are from stderr.
     pub is_stderr: bool,
-    /// As they came.
     pub text: Vec<u8>,
 }
 
-/// One stream of a command's output, as far as it came. Of one that is handed on, what follows the last newline.
+/// The captured stdout or stderr of a command. In live mode, holds only the incomplete last line.
 #[derive(Debug)]
 pub struct Capture {
     live: Option<(Live, bool)>,
@@ -69,53 +62,51 @@ pub struct Capture {
     bytes: u64,
 }
 
-/// A file that holds all of a stream.
+/// A temporary file that holds a whole output stream.
 #[derive(Debug)]
 pub enum Spilled {
-    /// Without a name.
     Unnamed(File),
-    /// With a name; deleted when dropped, unless it is kept.
+    /// A named file, which is deleted on drop unless the caller keeps it.
     Named(NamedTempFile),
 }
 
-/// A pipe of Linux holds this much, so that one read empties it.
+/// The capacity of a Linux pipe, so that one read empties the pipe.
 const CHUNK: usize = 64 << 10;
 
 impl Capture {
-    /// Nothing yet.
     pub const fn new(spill: Spill) -> Self {
         Self { live: None, spill, head: Vec::new(), file: None, bytes: 0 }
     }
 
-    /// Nothing yet, and its lines shall be handed on.
+    /// Creates a capture that forwards each complete line to `live`.
     pub fn live(live: Live, is_stderr: bool) -> Self {
         Self { live: Some((live, is_stderr)), ..Self::new(Spill::Unnamed) }
     }
 
-    /// How many bytes came.
+    /// Returns the total number of bytes received.
     pub const fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// The first [`MAX_OUTPUT_MEMORY`] bytes.
+    /// Returns the start of the output, up to [`MAX_OUTPUT_MEMORY`] bytes.
     pub fn head(&self) -> &[u8] {
         &self.head
     }
 
-    /// All bytes, when they are more than that.
+    /// Returns the file with the whole output, or `None` if the output fits into memory.
     pub fn into_file(self) -> Option<Spilled> {
         self.file
     }
 
-    /// All bytes, when they are more than that.
+    /// Returns the file with the whole output, or `None` if the output fits into memory.
     pub const fn file(&self) -> Option<&Spilled> {
         self.file.as_ref()
     }
 
-    /// Takes all that comes until the pipe is closed. Cancelling it loses nothing.
+    /// Captures output until the pipe closes. Cancel-safe.
     ///
     /// # Errors
-    /// When the output cannot be read or kept.
+    /// Fails if the output cannot be read or stored.
     pub async fn fill(&mut self, pipe: &mut pipe::Receiver) -> Result<(), Error> {
         if let Some((live, is_stderr)) = self.live.clone() {
             return self.hand_on(pipe, &live, is_stderr).await;
@@ -146,10 +137,10 @@ impl Capture {
         }
     }
 
-    /// Takes output that does not come from a pipe.
+    /// Appends `bytes` to the captured output.
     ///
     /// # Errors
-    /// When the output cannot be kept.
+    /// Fails if the output cannot be stored.
     pub async fn push(&mut self, bytes: &[u8]) -> Result<(), Error> {
         let free = if self.live.is_some() { usize::MAX } else { MAX_OUTPUT_MEMORY - self.head.len() };
         let (kept, rest) = bytes.split_at(bytes.len().min(free));
@@ -172,7 +163,7 @@ impl Capture {
         }
     }
 
-    /// Hands on the complete lines, or a part of a line that is too long. Cancelling it loses nothing.
+    /// Sends all complete lines, or a part of an overlong line, to `live`. Cancel-safe.
     async fn send_lines(&mut self, live: &Live, is_stderr: bool) {
         let whole = memrchr(b'\n', &self.head).map(|newline| newline + 1);
         if let Some(end) = whole.or((self.head.len() >= MAX_OUTPUT_MEMORY).then_some(self.head.len())) {
@@ -185,7 +176,7 @@ impl Capture {
         }
     }
 
-    /// Writes to the file, with all that came before if there was none yet.
+    /// Appends `bytes` to the temporary file. The first call creates the file and copies the buffered output into it.
     fn spill(&mut self, bytes: &[u8]) -> Result<(), Error> {
         let written = self.try_spill(bytes);
         self.bytes += bytes.len() as u64;
@@ -218,7 +209,6 @@ fn keep(file: File) -> File {
 }
 
 impl Spilled {
-    /// The file.
     pub fn as_file(&self) -> &File {
         match self {
             Self::Unnamed(file) => file,

@@ -1,7 +1,7 @@
-//! What a command has started, wherever that has gone.
+//! Finds all processes that a command has started, including those that left its process group.
 //!
-//! Most of it is in the command's process group, and a signal to the group reaches it. Who has left the group (`setsid`, a
-//! daemon) is known by a mark in its environment, which every process inherits, and keeps unless it clears it on purpose.
+//! A signal to the command's process group reaches most descendants. A process that left the group, such as a daemon that called `setsid`,
+//! is identified by a mark: a value in an environment variable. Every descendant inherits the mark unless it clears its environment.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
@@ -14,28 +14,28 @@ use tokio::time::Instant;
 
 use super::files;
 
-/// The variable that holds the marks: one, or several with commas where a pool is run by another one's job.
+/// Environment variable that holds the job's mark. With nested pools, it holds one mark per pool, separated by commas.
 pub const MARKS: &str = "WORKER_POOL_JOB";
 
-/// A look at all processes may be as old as this: many jobs that are ended at once share one.
+/// Maximum age of the cached process list. The cache lets jobs that are terminated together share one scan of `/proc`.
 const FRESH: Duration = Duration::from_millis(20);
 
-/// A process that is alive.
+/// A live process, as read from `/proc`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
     pid: Pid,
     parent: i32,
-    /// 0 for a group that was made outside the container.
+    /// Process group ID, or 0 if the group was created outside the container.
     group: i32,
-    /// 0 for a session that was made outside the container.
+    /// Session ID, or 0 if the session was created outside the container.
     session: i32,
-    /// When it was started, in ticks of the kernel: with the number, this is nobody else's.
+    /// Start time in kernel ticks. Distinguishes this process from a later process with the same PID.
     started: u64,
     /// The value of [`MARKS`].
     marks: Vec<u8>,
 }
 
-/// The value of [`MARKS`] for a command with this mark of its own.
+/// Returns the value of [`MARKS`] for a new command: the inherited marks, followed by `mark`.
 pub fn marks_with(mark: &str) -> OsString {
     let mut marks = std::env::var_os(MARKS).unwrap_or_default();
     if !marks.is_empty() {
@@ -45,7 +45,7 @@ pub fn marks_with(mark: &str) -> OsString {
     marks
 }
 
-/// All processes, as they were at some time since `since`; `None` without `/proc`.
+/// Returns all processes from a scan that started at or after `since`. Returns `None` if `/proc` is missing.
 pub fn processes(since: Instant) -> Option<Arc<Vec<Process>>> {
     static LAST: Mutex<Option<(Instant, Arc<Vec<Process>>)>> = Mutex::new(None);
     let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
@@ -61,8 +61,9 @@ pub fn processes(since: Instant) -> Option<Arc<Vec<Process>>> {
     }
 }
 
-/// Those of `processes` that descend from process `ancestor`. A child whose parent has died is somebody else's then: of the nearest
-/// ancestor that asks for that (`PR_SET_CHILD_SUBREAPER`), or of the system's first process.
+/// Returns the descendants of `ancestor` among `processes`.
+///
+/// The kernel reparents an orphan to the nearest subreaper (`PR_SET_CHILD_SUBREAPER`) or to init, so an orphan may not be found.
 pub fn descendants(processes: &[Process], ancestor: Pid) -> HashSet<Pid> {
     let mut children: HashMap<i32, Vec<Pid>> = HashMap::new();
     for process in processes {
@@ -88,11 +89,11 @@ fn read_all() -> Option<Vec<Process>> {
 }
 
 impl Process {
-    /// `None` if there is none with this number; zombies are none.
+    /// Reads a process from `/proc`. Returns `None` if the process does not exist or is a zombie.
     pub fn read(pid: Pid) -> Option<Self> {
         let of = |what| fs::read(format!("/proc/{}/{what}", pid.as_raw_pid()));
         let mut process = Self::parse(pid, &of("stat").ok()?)?;
-        // Another user's environment is not for us to read, and neither are its processes for us to end.
+        // The environment of another user's process is unreadable. That is harmless, because the pool could not signal it either.
         let environment = of("environ").unwrap_or_default();
         let mut variables = environment.split(|byte| *byte == 0);
         let marks = variables.find_map(|one| one.strip_prefix(MARKS.as_bytes())?.strip_prefix(b"="));
@@ -100,13 +101,13 @@ impl Process {
         Some(process)
     }
 
-    /// Its parent, unless that is outside the container.
+    /// Returns the parent process, or `None` if the parent is outside the container.
     pub fn parent(&self) -> Option<Self> {
         Self::read(Pid::from_raw(self.parent)?)
     }
 
-    /// Whether nobody outside its group, in its session, is there to continue it when it is stopped: whoever started it, or
-    /// started them.
+    /// Returns true if this process has no ancestor in the same session but in another process group. Without such an ancestor, no shell
+    /// can resume the process after it is suspended.
     pub fn is_orphaned(&self) -> bool {
         let mut ancestor = self.parent();
         while let Some(process) = ancestor {
@@ -121,8 +122,8 @@ impl Process {
         true
     }
 
-    /// Reads `/proc/PID/stat` (proc(5)): number, name in parentheses (which may hold anything), state, parent, group, session,
-    /// and so on; the time of its start is the 20th after the name.
+    /// Parses `/proc/PID/stat` (proc(5)). The name is in parentheses and can contain any character. It is followed by state, parent, group
+    /// and session. The start time is the 20th field after the name.
     fn parse(pid: Pid, stat: &[u8]) -> Option<Self> {
         let end = stat.iter().rposition(|byte| *byte == b')')?;
         let fields = String::from_utf8_lossy(&stat[end + 1..]);
@@ -134,17 +135,16 @@ impl Process {
         alive.then_some(Self { pid, parent, group, session, started, marks: Vec::new() })
     }
 
-    /// Whether it is in this group.
     pub fn is_in(&self, group: Pid) -> bool {
         self.group == group.as_raw_pid()
     }
 
-    /// Whether it has this mark.
+    /// Returns true if the process carries `mark` in its environment.
     pub fn has(&self, mark: &str) -> bool {
         self.marks.split(|byte| *byte == b',').any(|one| one == mark.as_bytes())
     }
 
-    /// Sends it a signal, unless it is gone: its number may be another's by now.
+    /// Sends `signal` to the process. Does nothing if the process has exited, even if its PID was reused.
     pub fn signal(&self, signal: Signal) {
         let sent = files::opening(|| pidfd_open(self.pid, PidfdFlags::empty())).and_then(|pidfd| {
             let same = files::opening(|| Self::read(self.pid)).is_some_and(|now| now.started == self.started);
@@ -155,7 +155,6 @@ impl Process {
         }
     }
 
-    /// Its number, which is its own as long as it lives.
     pub const fn pid(&self) -> Pid {
         self.pid
     }
@@ -170,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_of_a_group_is_found_whatever_its_name_is_and_a_zombie_is_none() {
+    fn stat_parser_accepts_any_name_and_skips_zombies() {
         let group = Pid::from_raw(77).unwrap();
         let rest = "77 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 4242 0";
         let member = parsed(&format!("80 (a) b) R 1 77 {rest}")).unwrap();
@@ -181,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_a_process_has_started_in_turn_descends_from_it() {
+    fn descendants_include_indirect_children() {
         let of = |pid: i32, parent: i32| Process {
             pid: Pid::from_raw(pid).unwrap(),
             ..parsed(&format!("80 (x) S {parent} 2{}", " 0".repeat(17))).unwrap()
@@ -192,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_is_found_among_those_of_pools_around() {
+    fn mark_is_found_among_marks_of_nested_pools() {
         let marked =
             Process { marks: b"a-1,b-12".to_vec(), ..parsed(&format!("80 (x) S 1 2{}", " 0".repeat(17))).unwrap() };
         assert!(marked.has("a-1") && marked.has("b-12"));

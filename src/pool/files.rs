@@ -1,9 +1,11 @@
-//! How many files may be open, which belongs to the process as a whole, and is handed on to what it starts.
+//! Raises the pool's limit of open files, without passing the higher limit on to commands.
 //!
-//! Many jobs need more files than the usual soft limit of 1024, so it is raised for them; but commands must not see that: old
-//! ones use `select`, or close all descriptors one by one. A command gets the limit of the moment in which it is started. So
-//! for that moment the limit is what it was before, and nobody opens a file meanwhile. What is handed to the command must have
-//! a number below that limit; so what is kept is moved out of the way ([`keep`]).
+//! A large pool needs more than the usual soft limit of 1024 files. Commands must keep the original limit, because old programs use
+//! `select` or close all descriptors one by one.
+//!
+//! A child inherits the limit that applies when it is spawned. The pool therefore lowers the limit during each spawn, and no thread may
+//! open a file during that time. The child's descriptors must be numbered below the original limit, so [`keep`] moves the pool's own
+//! descriptors above it.
 
 use std::fs;
 use std::os::fd::OwnedFd;
@@ -12,22 +14,22 @@ use std::sync::{OnceLock, PoisonError, RwLock};
 use rustix::io::fcntl_dupfd_cloexec;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// The limit that commands get, if it has been raised.
+/// The original limit, which commands inherit. Set only if the limit was raised.
 static ORIGINAL: OnceLock<Rlimit> = OnceLock::new();
-/// Held by those who open files, and alone by whoever starts a command with the original limit.
+/// Read-locked to open files. Write-locked while the limit is lowered to spawn a command.
 static OPENING: RwLock<()> = RwLock::new(());
 
-/// How many more files may be opened.
+/// Returns how many more files this process can open.
 pub fn left() -> u64 {
     getrlimit(Resource::Nofile).current.map_or(u64::MAX, |limit| limit.saturating_sub(open()))
 }
 
-/// Files that are open. Without `/proc`: those that every process has, and a few.
+/// Returns the number of open files, or an estimate if `/proc` is missing.
 fn open() -> u64 {
-    fs::read_dir("/proc/self/fd").map_or(32, |all| all.count() as u64 - 1) // the directory itself is open meanwhile
+    fs::read_dir("/proc/self/fd").map_or(32, |all| all.count() as u64 - 1) // minus the descriptor that reads this directory
 }
 
-/// Raises the limit, as far as it may be raised, so that so many more files may be opened; commands do not get it.
+/// Raises the soft limit, up to the hard limit, so that `more` additional files can be opened. Commands keep the original limit.
 pub fn raise(more: u64) {
     let needed = open().saturating_add(more);
     let original = getrlimit(Resource::Nofile);
@@ -36,24 +38,24 @@ pub fn raise(more: u64) {
     }
     let raised = Rlimit { current: Some(original.maximum.map_or(needed, |most| most.min(needed))), ..original };
     match setrlimit(Resource::Nofile, raised) {
-        Ok(()) => drop(ORIGINAL.set(original)), // the first one is what commands shall get
+        Ok(()) => drop(ORIGINAL.set(original)), // only the first call stores the original limit
         Err(error) => tracing::debug!("cannot raise the limit of open files: {error}"),
     }
 }
 
-/// Moves a file that is not for commands to a number that they could not have.
+/// Moves a descriptor to a number above the original limit, to keep the low numbers free for commands.
 pub fn keep(file: OwnedFd) -> OwnedFd {
     let Some(limit) = ORIGINAL.get().and_then(|original| original.current) else { return file };
-    fcntl_dupfd_cloexec(&file, i32::try_from(limit).unwrap_or(i32::MAX)).unwrap_or(file) // as good a place as any
+    fcntl_dupfd_cloexec(&file, i32::try_from(limit).unwrap_or(i32::MAX)).unwrap_or(file) // on failure, keep the old number
 }
 
-/// Opens files.
+/// Calls `open`, and prevents the file limit from being lowered during the call.
 pub fn opening<T>(open: impl FnOnce() -> T) -> T {
     let _together = OPENING.read().unwrap_or_else(PoisonError::into_inner);
     open()
 }
 
-/// Starts a command, which opens no file of this process, with the limit that this process was started with.
+/// Calls `start` with the original file limit in effect. `start` must not open files in this process.
 pub fn starting<T>(start: impl FnOnce() -> T) -> T {
     let Some(original) = ORIGINAL.get() else { return start() };
     let _alone = OPENING.write().unwrap_or_else(PoisonError::into_inner);

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 
-/// The exported functions: each name, and its variable as `NAME=VALUE`.
+/// The exported bash functions. Each entry has the function's name and its environment variable as `NAME=VALUE`.
 #[derive(Debug, Default)]
 pub struct Functions(Vec<(Vec<u8>, OsString)>);
 
@@ -18,9 +18,9 @@ impl Functions {
         Self(std::env::vars_os().filter_map(function).collect())
     }
 
-    /// Returns the command in a form that bash runs, if it calls a function. `is_script` means that it is `sh -c SCRIPT`.
+    /// Rewrites `command` to run in bash if it calls an exported function. `is_script` means that `command` is `sh -c SCRIPT`.
     ///
-    /// For another machine, the command also contains all functions, because they can call each other.
+    /// A remote command also includes the definitions of all functions, because they can call each other.
     pub fn resolve(&self, command: &[OsString], is_script: bool, is_remote: bool) -> Option<Vec<OsString>> {
         let is_function = |word: &[u8]| self.0.iter().any(|(name, _)| name == word);
         let (bash, rest) = match command {

@@ -1,7 +1,7 @@
-//! The process groups of the commands that run: all of them are paused, and go on, together.
+//! Pauses and resumes the process groups of all running commands.
 //!
-//! A terminal's Ctrl-Z reaches the group in the foreground, and each command has a group of its own. So who hears it hands it
-//! on. The time of a pause is nobody's: the time-outs of the commands are put off by it.
+//! Ctrl-Z reaches only the foreground process group, and each command has its own group, so the pool must forward the signal. Paused time
+//! does not count towards the timeouts of the commands.
 
 use std::collections::HashSet;
 use std::io;
@@ -12,29 +12,29 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::sync::watch;
 
-/// The groups of the commands that run.
+/// The process groups of all running commands.
 #[derive(Debug, Default)]
 pub struct Groups {
-    /// Held while a command is started, and alone by whoever pauses them: none is overlooked.
+    /// Read-locked to spawn a command, and write-locked to pause all commands, so that a pause cannot miss a new command.
     starting: RwLock<()>,
     running: Mutex<HashSet<Pid>>,
     pause: watch::Sender<Pause>,
 }
 
-/// Whether there is a pause, and how long all earlier ones were.
+/// The pause state of the commands.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pause {
-    /// Whether there is one now.
+    /// True while the commands are paused.
     pub now: bool,
-    /// The time that all others took.
+    /// Total duration of all completed pauses.
     pub total: Duration,
 }
 
 impl Groups {
-    /// Starts a command that leads a group.
+    /// Spawns a command with `start`, and registers its process group.
     ///
     /// # Errors
-    /// Those of `start`.
+    /// Returns the error of `start`.
     pub fn start(&self, start: impl FnOnce() -> io::Result<Child>) -> io::Result<Child> {
         let _together = self.starting.read().unwrap_or_else(PoisonError::into_inner);
         let child = start()?;
@@ -42,27 +42,27 @@ impl Groups {
         Ok(child)
     }
 
-    /// Forgets a group whose leader is about to be waited for: from then on its number may be another's.
+    /// Unregisters a group. Call this before reaping the group's leader, because the kernel can then reuse the group ID.
     pub fn forget(&self, group: Pid) {
         self.running().remove(&group);
     }
 
-    /// How many there are.
+    /// Returns the number of running commands.
     pub fn count(&self) -> usize {
         self.running().len()
     }
 
-    /// The pauses, as they begin and end.
+    /// Returns a receiver that is notified when a pause starts or ends.
     pub fn pauses(&self) -> watch::Receiver<Pause> {
         self.pause.subscribe()
     }
 
-    /// How long all pauses were.
+    /// Returns the total duration of all completed pauses.
     pub fn paused(&self) -> Duration {
         self.pause.borrow().total
     }
 
-    /// Pauses all commands, as Ctrl-Z does. False while one is being started; ask again.
+    /// Pauses all commands with SIGTSTP. Returns false without pausing if a command is being spawned, so the caller must retry.
     pub fn pause(&self) -> bool {
         let _alone = match self.starting.try_write() {
             Ok(alone) => alone,
@@ -74,7 +74,7 @@ impl Groups {
         true
     }
 
-    /// Lets all go on after a pause of that length.
+    /// Resumes all commands. `after` is the duration of the pause.
     pub fn go_on(&self, after: Duration) {
         self.signal(Signal::CONT);
         self.pause.send_modify(|pause| *pause = Pause { now: false, total: pause.total + after });

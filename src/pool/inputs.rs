@@ -1,4 +1,4 @@
-//! What each command gets: a line, or several of them, their columns, and each combination of several sources.
+//! Builds the input of each job from lines, batches of lines, columns, or combinations of several sources.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -17,88 +17,77 @@ use super::list::{Format, Rows};
 use crate::cli::stdio::Blocking;
 use crate::defaults::{MAX_JOB_BYTES, MAX_LINES_BYTES, MAX_SOURCE_BYTES};
 
-/// Where lines come from.
+/// A source of input lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// Standard input.
     Stdin,
     /// A file; `-` is standard input.
     File(PathBuf),
-    /// The command line.
+    /// Arguments from the command line.
     Words(Vec<OsString>),
 }
 
-/// How lines become jobs.
+/// Options for grouping and splitting lines into jobs.
 #[derive(Clone, Debug)]
 pub struct Shape {
-    /// What ends a line.
     pub separator: Separator,
-    /// Lines to a job, at most; with 0 each line is a job, and the command does not get it.
+    /// Maximum number of lines per job. With 0, each line starts a job but is not passed to the command.
     pub lines: usize,
-    /// What separates the columns of a line, if it has columns.
+    /// Pattern that splits a line into columns.
     pub columns: Option<Regex>,
 }
 
-/// Why there are no more jobs.
+/// An error while reading jobs.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A source cannot be opened or read.
     #[error("cannot read jobs from {from}: {error}")]
-    Read {
-        /// Which source.
-        from: String,
-        /// Why.
-        error: io::Error,
-    },
-    /// A line that would be in many jobs.
+    Read { from: String, error: io::Error },
+    /// A source other than the first has an overlong line. This is fatal, because the line would be part of many jobs.
     #[error("line {line} of {from} is too long: a job can have at most {MAX_JOB_BYTES} bytes")]
     TooLong {
-        /// Which source.
         from: String,
-        /// The line, from 1.
+        /// Line number, starting at 1.
         line: usize,
     },
-    /// More than is held in memory.
+    /// A source other than the first is too large to hold in memory.
     #[error("{from} has more than {MAX_SOURCE_BYTES} bytes: make it the first source, which can have any size")]
-    TooMuch {
-        /// Which source.
-        from: String,
-    },
+    TooMuch { from: String },
 }
 
-/// The jobs, as they are read. With several sources each combination is a job, and the last source's lines change fastest; the
-/// first one is read as its lines are needed, the others at once.
+/// Iterator over the inputs of all jobs. With several sources, each combination of rows is a job, and the last source changes fastest. The
+/// first source is read lazily. The other sources are loaded into memory.
 pub struct Inputs {
     first: Rows,
-    /// What the first source is called.
+    /// Name of the first source, for error messages.
     from: String,
     counted: Counted,
-    /// The row of the first source that is being combined.
+    /// Current row of the first source.
     row: Row,
     others: Vec<Vec<Row>>,
-    /// How many there are for each line of the first source, and how many of them it has been in.
+    /// Number of combinations per row of the first source.
     combinations: u64,
     turn: u64,
     shape: Shape,
     format: Format,
-    /// The names in the headers of all sources.
+    /// Column names from the headers of all sources.
     names: Vec<Vec<u8>>,
-    /// What was read and did not fit the job before.
+    /// Input that was read but did not fit into the previous batch.
     held: Option<Result<Input, Error>>,
 }
 
 type Row = Vec<Vec<u8>>;
 
-/// How many lines the first source has, if that can be known ahead.
+/// The number of lines in the first source, or a way to count them in advance.
 #[derive(Debug)]
 enum Counted {
     Lines(u64),
-    /// They are in this file, from here on.
+    /// A regular file whose lines can be counted from this offset.
     File(File, u64),
     Unknown,
 }
 
-/// Tells how many jobs there are, without reading them.
+/// Counts the jobs without consuming the input.
 #[derive(Debug)]
 pub struct Count {
     lines: Counted,
@@ -109,18 +98,18 @@ pub struct Count {
 }
 
 impl Inputs {
-    /// Opens the sources; without any, standard input.
+    /// Opens the sources, or standard input if `sources` is empty.
     ///
     /// # Errors
-    /// When one cannot be opened, or one after the first cannot be held in memory.
+    /// Fails if a source cannot be opened, or if a source other than the first does not fit into memory.
     pub fn open(sources: &[Source], shape: Shape) -> Result<Self, Error> {
         Self::open_as(sources, shape, Format::default())
     }
 
-    /// Opens sources that have this format, and reads their headers.
+    /// Opens the sources with the given format, and reads their headers.
     ///
     /// # Errors
-    /// As for [`Inputs::open`], and when a header cannot be read.
+    /// Fails like [`Inputs::open`], or if a header cannot be read.
     pub fn open_as(sources: &[Source], shape: Shape, format: Format) -> Result<Self, Error> {
         let (source, others) = sources.split_first().unwrap_or((&Source::Stdin, &[]));
         let mut names = Vec::new();
@@ -156,7 +145,7 @@ impl Inputs {
         &self.names
     }
 
-    /// Counts the jobs, once.
+    /// Returns a counter for the jobs. Only the counter from the first call can determine the number.
     pub fn counter(&mut self) -> Count {
         Count {
             lines: std::mem::replace(&mut self.counted, Counted::Unknown),
@@ -167,7 +156,7 @@ impl Inputs {
         }
     }
 
-    /// The next combination.
+    /// Returns the next combination of one row from each source.
     fn combination(&mut self) -> Option<Result<Input, Error>> {
         if self.turn == 0 {
             if self.combinations == 0 {
@@ -219,13 +208,13 @@ impl Iterator for Inputs {
     }
 }
 
-/// What values take as arguments, with a pointer each, and room for `"${1234}" ` in a script.
+/// Estimates the bytes that `values` need as arguments. Each value also needs a pointer, and `"${1234}" ` in a script.
 fn size(values: &[Vec<u8>]) -> usize {
     values.iter().map(|value| value.len() + 16).sum()
 }
 
 impl Count {
-    /// How many jobs there are; `None` where that is known only at the end.
+    /// Returns the number of jobs, or `None` if it cannot be known in advance, as with a pipe.
     pub fn jobs(self) -> Option<u64> {
         let lines = match self.lines {
             Counted::Lines(lines) => lines,
@@ -239,7 +228,7 @@ impl Count {
     }
 }
 
-/// Reads a file without moving its position, which it shares with the reader of the jobs.
+/// Reads a file without changing the file offset, which the job reader also uses.
 struct ReadAt {
     file: File,
     at: u64,
@@ -252,7 +241,6 @@ impl Read for ReadAt {
 }
 
 impl Source {
-    /// Whether it is standard input.
     pub fn is_stdin(&self) -> bool {
         match self {
             Self::Stdin => true,
@@ -323,7 +311,7 @@ mod tests {
         Source::Words(words.split(' ').filter(|word| !word.is_empty()).map(OsString::from).collect())
     }
 
-    /// The jobs, with a space between values.
+    /// Returns the values of each job, joined with spaces.
     fn jobs(sources: &[Source], shape: Shape) -> Vec<String> {
         let inputs = Inputs::open(sources, shape).unwrap().map(|input| match input.unwrap() {
             Input::Values(values) => String::from_utf8(values.join(&b' ')).unwrap(),
@@ -333,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn each_combination_is_a_job_and_the_last_source_changes_fastest() {
+    fn sources_are_combined_with_last_source_changing_fastest() {
         let sources = [words("a b"), words("1 2"), words("x y")];
         let wanted = ["a 1 x", "a 1 y", "a 2 x", "a 2 y", "b 1 x", "b 1 y", "b 2 x", "b 2 y"];
         assert_eq!(jobs(&sources, shape(1, None)), wanted);
@@ -342,28 +330,28 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_has_so_many_lines_and_the_last_one_what_is_left() {
+    fn lines_are_batched_and_last_batch_gets_remainder() {
         assert_eq!(jobs(&[words("1 2 3 4 5")], shape(2, None)), ["1 2", "3 4", "5"]);
         assert_eq!(Inputs::open(&[words("1 2 3 4 5")], shape(2, None)).unwrap().counter().jobs(), Some(3));
         assert_eq!(jobs(&[words("1 2")], shape(0, None)), ["", ""]);
     }
 
     #[test]
-    fn no_batch_is_too_long_for_a_command() {
+    fn batch_size_is_limited_in_bytes() {
         let line = "x".repeat(MAX_LINES_BYTES / 4);
         let all = jobs(&[words(&[line.as_str(); 7].join(" "))], shape(100, None));
         assert_eq!(all.iter().map(|job| job.split(' ').count()).collect::<Vec<_>>(), [3, 3, 1]);
     }
 
     #[test]
-    fn columns_are_trimmed_and_those_of_all_lines_follow_each_other() {
+    fn batch_contains_trimmed_columns_of_all_its_lines() {
         let table = Source::Words(vec![" a , b,,".into(), "c".into()]);
         let all = Inputs::open(&[table], shape(2, Some(","))).unwrap().next().unwrap().unwrap();
         assert_eq!(all, Input::Values(["a", "b", "", "", "c"].map(|column| column.as_bytes().to_vec()).to_vec()));
     }
 
     #[test]
-    fn a_line_that_is_too_long_is_a_job_of_its_own_unless_it_would_be_in_many() {
+    fn overlong_line_is_accepted_only_in_first_source() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, ["a", &"x".repeat(MAX_JOB_BYTES + 1), "b", "c"].join("\n")).unwrap();
         let file = Source::File(file.path().to_owned());

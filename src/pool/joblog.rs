@@ -1,7 +1,7 @@
-//! Which commands have been run: a log in the columns of GNU parallel's `--joblog`, and what to skip by it.
+//! Logs finished commands in the format of GNU parallel's `--joblog`, and reads the log back to resume a run.
 //!
-//! A command is known by a hash of its words, however they are quoted, never by its number: when the input has changed in between, what is new
-//! is run and what is known is skipped, wherever it stands. Two equal jobs need two lines.
+//! A command is identified by a hash of its words, regardless of quoting and job number. Resuming therefore works even if the input was
+//! edited or reordered. Each log line skips only one job, so two identical jobs need two lines.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -17,104 +17,89 @@ use crate::defaults::MAX_JOBLOG_LINE;
 
 const HEADER: &str = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n";
 
-/// The name of this machine in the column Host.
+/// The value of the `Host` column for the local machine.
 pub const LOCAL_HOST: &str = ":";
 
-/// A log that is written to. Locked against other writers as long as it lives.
+/// A job log that is open for writing. The file is locked against other writers until this value is dropped.
 #[derive(Debug)]
 pub struct Joblog {
     file: File,
     path: PathBuf,
 }
 
-/// One line.
+/// One line of the job log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Entry<C = String> {
     /// The job's number.
     pub number: u64,
-    /// When it was started, since 1970.
+    /// Start time, measured from the Unix epoch.
     pub started: Duration,
-    /// How long it took, with all attempts.
+    /// Run time, including all attempts.
     pub took: Duration,
-    /// Bytes of its stdout.
+    /// Number of bytes that the job wrote to stdout.
     pub received: u64,
-    /// Its exit code; -1 when its time was over.
+    /// Exit code, or -1 if the job timed out.
     pub exit: i64,
-    /// The signal that ended it, or 0.
+    /// Signal that terminated the job, or 0.
     pub signal: i64,
-    /// The command with quotes, as text or as bytes, without a newline.
+    /// The shell-quoted command, which must not contain a newline.
     pub command: C,
 }
 
-/// Which commands of a log need not be run again.
+/// Selects the logged commands that a resumed run skips.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Skip {
-    /// All that were run.
+    /// Skips all logged commands, including failed ones.
     Finished,
-    /// Those that ended well.
+    /// Skips only the commands that succeeded.
     Succeeded,
 }
 
-/// Commands that need not be run again, and how often each.
+/// The logged commands that a resumed run skips, with the number of log lines for each command.
 #[derive(Debug, Default)]
 pub struct Seen {
     left: BTreeMap<[u8; 16], Lines>,
     failed: u64,
 }
 
-/// Lines of one command.
+/// Numbers of successful and failed runs of one command.
 #[derive(Debug, Default)]
 struct Lines {
     ok: u64,
     failed: u64,
 }
 
-/// Why a log cannot be used. Nothing has been changed then.
+/// The reason why a job log cannot be used. The file is left unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It cannot be opened, read or written.
+    /// The log cannot be opened, read or written.
     #[error("--joblog {}: {error}", path.display())]
-    Io {
-        /// Which log.
-        path: PathBuf,
-        /// Why.
-        error: io::Error,
-    },
-    /// It would be overwritten.
+    Io { path: PathBuf, error: io::Error },
+    /// The file is not empty, and a new log would overwrite it.
     #[error("--joblog {} is not empty: continue it with --resume, or choose another file", path.display())]
-    Exists {
-        /// Which log.
-        path: PathBuf,
-    },
-    /// Someone else writes to it.
+    Exists { path: PathBuf },
+    /// Another process has locked the log.
     #[error("--joblog {} is in use by another worker-pool: wait for it, or choose another file", path.display())]
-    InUse {
-        /// Which log.
-        path: PathBuf,
-    },
-    /// It cannot be read back.
+    InUse { path: PathBuf },
+    /// The log is not a regular file, so it cannot be read back.
     #[error("--resume requires a regular file, but --joblog {} is something else", path.display())]
-    NoFile {
-        /// Which log.
-        path: PathBuf,
-    },
-    /// It is something else.
+    NoFile { path: PathBuf },
+    /// The file is not a valid job log.
     #[error("cannot resume --joblog {}: line {line} is invalid, because {what} (the file is unchanged)", path.display())]
     Format {
-        /// Which log.
         path: PathBuf,
-        /// The line, from 1.
+        /// Line number, starting at 1.
         line: u64,
-        /// What is wrong with it.
+        /// The reason why the line is invalid.
         what: &'static str,
     },
 }
 
 impl Joblog {
-    /// Begins a log. A file that holds something is refused.
+    /// Creates a new log.
     ///
     /// # Errors
-    /// When that cannot be done.
+    /// Fails if the file is not empty, is locked, or cannot be written.
     pub fn create(path: &Path) -> Result<Self, Error> {
         let mut log = Self::open(path)?;
         if log.length()? > 0 {
@@ -124,10 +109,10 @@ impl Joblog {
         Ok(log)
     }
 
-    /// Goes on with a log, or begins it. Half a line at its end, of a run that was killed, is cut off.
+    /// Opens a log for appending, or creates it. Removes an incomplete last line, which a killed run can leave.
     ///
     /// # Errors
-    /// When that cannot be done, or when the file is no job log.
+    /// Fails if the file is locked, cannot be read or written, or is not a job log.
     pub fn resume(path: &Path, skip: Skip) -> Result<(Self, Seen), Error> {
         let mut log = Self::open(path)?;
         let failed = |error| Error::Io { path: path.to_owned(), error };
@@ -161,10 +146,10 @@ impl Joblog {
         Ok(self.file.metadata().map_err(|error| Error::Io { path: self.path.clone(), error })?.len())
     }
 
-    /// Appends a line, with one write: whoever kills this process finds whole lines.
+    /// Appends a line for a local job. Uses a single write, so that killing this process does not leave half a line.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// Fails if the line cannot be written.
     pub fn append(&mut self, entry: &Entry) -> Result<(), Error> {
         self.append_for(LOCAL_HOST, entry)
     }
@@ -172,7 +157,7 @@ impl Joblog {
     /// Appends a line for a job that ran on `host`.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// Fails if the line cannot be written.
     pub fn append_for(&mut self, host: &str, entry: &Entry<impl AsRef<[u8]>>) -> Result<(), Error> {
         self.write(&entry.to_line(host))
     }
@@ -192,7 +177,7 @@ impl<C: AsRef<[u8]>> Entry<C> {
 }
 
 impl<'a> Entry<&'a [u8]> {
-    /// Reads a line, without its newline. The command can contain tabs, and can have any encoding.
+    /// Parses a line that has no trailing newline. The command can contain tabs and need not be UTF-8.
     fn parse(line: &'a [u8]) -> Result<Self, &'static str> {
         let columns: Vec<_> = line.splitn(9, |byte| *byte == b'\t').collect();
         let &[number, _host, started, took, _send, received, exit, signal, command] = columns.as_slice() else {
@@ -217,10 +202,10 @@ impl<'a> Entry<&'a [u8]> {
 }
 
 impl Seen {
-    /// Reads a log and leaves it as it is. One that does not exist tells of nothing.
+    /// Reads a log without changing it. A missing file counts as an empty log.
     ///
     /// # Errors
-    /// When it cannot be read, or is no job log.
+    /// Fails if the file cannot be read or is not a job log.
     pub fn read(path: &Path, skip: Skip) -> Result<Self, Error> {
         match File::open(path) {
             Ok(file) => Ok(read(&mut BufReader::new(file), skip).map_err(|error| error.at(path))?.1),
@@ -229,7 +214,7 @@ impl Seen {
         }
     }
 
-    /// Whether this command need not be run; counts as one of its lines.
+    /// Returns true if `command` should be skipped, and uses up one of its log lines.
     pub fn take(&mut self, command: &str) -> bool {
         match self.left.get_mut(&key(command.as_bytes())) {
             Some(left) if left.ok > 0 => left.ok -= 1,
@@ -242,14 +227,13 @@ impl Seen {
         true
     }
 
-    /// How many of those that were taken had failed, and not ended well since.
+    /// Returns how many of the skipped jobs are logged as failed, with no later success.
     pub const fn failed(&self) -> u64 {
         self.failed
     }
 }
 
-/// Half of SHA-256: for two commands out of any number to share it, somebody would have to find them on purpose, and would
-/// need 2^64 steps.
+/// Returns the first 128 bits of the command's SHA-256 hash. Even a deliberate collision would take 2^64 steps.
 fn key(command: &[u8]) -> [u8; 16] {
     let hash: [u8; 32] = Sha256::digest(quote::meaning(command)).into();
     hash[..16].try_into().expect("half of it")
@@ -271,7 +255,7 @@ impl ReadError {
     }
 }
 
-/// Reads a log: how many bytes of it are whole lines, and what they tell.
+/// Parses a log. Returns the total length of its complete lines in bytes, and the commands to skip.
 fn read(log: &mut impl BufRead, skip: Skip) -> Result<(u64, Seen), ReadError> {
     let mut seen = Seen::default();
     let (mut whole, mut number) = (0, 0);
@@ -285,7 +269,7 @@ fn read(log: &mut impl BufRead, skip: Skip) -> Result<(u64, Seen), ReadError> {
             return wrong("it is too long");
         }
         if number == 1 {
-            // A run may have been killed within the header.
+            // The header can be incomplete if a run was killed while writing it.
             match line.as_slice() {
                 header if header == HEADER.as_bytes() => {}
                 torn if HEADER.as_bytes().starts_with(torn) => return Ok((0, seen)),
@@ -331,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_has_the_columns_of_gnu_parallel() {
+    fn log_line_matches_gnu_parallel_format() {
         assert_eq!(line(&entry("echo 'a b'", 0)), "3\t:\t1700000000.125\t     1.500\t0\t12\t0\t0\techo 'a b'\n");
         let gnus = b"3\t:\t1795241327.958\t     1.144\t0\t0\t-1\t15\tsleep 5";
         let read = Entry::parse(gnus).unwrap();
@@ -339,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_jobs_need_as_many_lines() {
+    fn each_log_line_skips_only_one_identical_job() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let mut log = Joblog::create(&path).unwrap();
@@ -358,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_is_not_overwritten_nor_written_by_two() {
+    fn log_is_protected_from_overwrite_and_second_writer() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let log = Joblog::create(&path).unwrap();
@@ -372,7 +356,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_log_cut_anywhere_tells_of_its_whole_lines(commands in prop::collection::vec("[a-c]{1,3}", 0..6), cut in 0.0..1.0) {
+        fn truncated_log_yields_all_complete_lines(commands in prop::collection::vec("[a-c]{1,3}", 0..6), cut in 0.0..1.0) {
             let lines: Vec<_> = commands.iter().map(|command| line(&entry(command, 0))).collect();
             let text = format!("{HEADER}{}", lines.concat());
             let cut = (cut * text.len() as f64) as usize;
@@ -383,13 +367,13 @@ mod tests {
         }
 
         #[test]
-        fn what_is_no_log_is_refused_and_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..200), header: bool) {
+        fn parsing_random_bytes_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..200), header: bool) {
             let text = if header { [HEADER.as_bytes(), &bytes].concat() } else { bytes };
             let _ = read(&mut text.as_slice(), Skip::Finished);
         }
 
         #[test]
-        fn what_is_written_is_read_back(number: u64, exit: i32, signal: u8, received: u64, command in "[ -~]{0,20}") {
+        fn log_entry_round_trips(number: u64, exit: i32, signal: u8, received: u64, command in "[ -~]{0,20}") {
             let entry = Entry { number, exit: exit.into(), signal: signal.into(), received, ..entry(&command, 0) };
             let line = line(&entry);
             let Entry { started, took, exit, signal, .. } = entry;

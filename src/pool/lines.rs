@@ -1,4 +1,4 @@
-//! Jobs from a stream: lines, or pieces that end with NUL.
+//! Splits a stream into jobs at newlines or NUL bytes.
 
 use std::io::{self, BufRead};
 
@@ -6,17 +6,15 @@ use memchr::memchr;
 
 use crate::defaults::MAX_JOB_BYTES;
 
-/// What ends a job.
+/// The byte that terminates each job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Separator {
-    /// A newline. A carriage return before it belongs to the job.
+    /// A newline. A carriage return before the newline remains part of the job.
     Newline,
-    /// A NUL byte.
     Nul,
 }
 
 impl Separator {
-    /// The byte.
     pub const fn byte(self) -> u8 {
         match self {
             Self::Newline => b'\n',
@@ -25,20 +23,21 @@ impl Separator {
     }
 }
 
-/// A job as it was read.
+/// A line of input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Line {
-    /// A whole one, without its separator.
+    /// A complete line, without its separator.
     Whole(Vec<u8>),
-    /// One of more than [`MAX_JOB_BYTES`]: how it begins.
+    /// The start of a line that exceeds [`MAX_JOB_BYTES`].
     TooLong(Vec<u8>),
 }
 
-/// How much is kept of a line that is too long: enough to recognise it.
+/// Number of bytes kept from an overlong line, enough to identify the line in an error message.
 const KEPT: usize = 64;
 
-/// Reads the next job: `None` at the end. What follows the last separator is a job, too, unless it is empty; an empty line
-/// is a job. Of a job that is too long the rest is read away at the next call, so that the error is heard at once.
+/// Iterator over the lines of a stream, including empty lines and an unterminated last line.
+///
+/// An overlong line is reported as soon as it exceeds the limit. The next call discards the rest of that line.
 #[derive(Debug)]
 pub struct Lines<R> {
     from: R,
@@ -47,13 +46,12 @@ pub struct Lines<R> {
 }
 
 impl<R: BufRead> Lines<R> {
-    /// Jobs from here.
     pub const fn new(from: R, separator: Separator) -> Self {
         Self { from, separator, rest: false }
     }
 
-    /// Takes from the stream up to the separator, or as much as is there: the bytes go to `taken`. Gives whether the
-    /// separator was found; `None` at the end of the stream.
+    /// Passes the buffered bytes before the next separator to `sink`. Returns whether the separator was found, or `None` at the end of the
+    /// stream.
     fn take(&mut self, mut taken: impl FnMut(&[u8])) -> io::Result<Option<bool>> {
         let chunk = loop {
             match self.from.fill_buf() {
@@ -114,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_line_is_a_job_and_so_is_a_last_line_without_newline() {
+    fn empty_line_and_unterminated_last_line_are_jobs() {
         let whole = |text: &str| Line::Whole(text.into());
         assert_eq!(read(b"a\n\nb\r\nc", Separator::Newline, 2), ["a", "", "b\r", "c"].map(whole));
         assert_eq!(read(b"a\n", Separator::Newline, 8), [whole("a")]);
@@ -123,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_at_the_bound_is_whole_and_one_beyond_is_told_from_the_next() {
+    fn only_lines_over_limit_are_truncated() {
         let mut input = vec![b'x'; MAX_JOB_BYTES];
         input.push(b'\n');
         input.extend(vec![b'y'; MAX_JOB_BYTES + 1]);
@@ -136,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_end_takes_no_more_memory_than_the_bound() {
+    fn endless_line_is_reported_as_too_long() {
         struct Endless;
         impl io::Read for Endless {
             fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
@@ -150,7 +148,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn lines_are_those_of_split_whatever_the_buffer(bytes in "[ab\n\0]{0,40}", buffer in 1_usize..9) {
+        fn lines_match_slice_split_for_any_buffer_size(bytes in "[ab\n\0]{0,40}", buffer in 1_usize..9) {
             for separator in [Separator::Newline, Separator::Nul] {
                 let mut wanted: Vec<_> =
                     bytes.as_bytes().split(|b| *b == separator.byte()).map(|line| Line::Whole(line.into())).collect();

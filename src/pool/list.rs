@@ -1,4 +1,4 @@
-//! A list as people save it, read as rows of values: with a byte-order mark, blank lines, columns or CSV, and a header.
+//! Parses a list of jobs into rows of values. Handles a byte-order mark, blank lines, columns, CSV and a header.
 
 use std::io::{self, BufReader, ErrorKind, Read};
 
@@ -8,7 +8,7 @@ use regex::bytes::Regex;
 use super::lines::{Line, Lines, Separator};
 use crate::defaults::MAX_JOB_BYTES;
 
-/// How the lines of a list are read.
+/// Options for parsing a list of jobs.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Format {
     /// Skips lines of a file that are empty or contain only blanks.
@@ -19,21 +19,20 @@ pub struct Format {
     pub has_header: bool,
 }
 
-/// What one command gets.
+/// The input of one job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// These values.
     Values(Vec<Vec<u8>>),
-    /// No values, because a line is too long. This is the start of the line.
+    /// The start of a line that is too long to be a job.
     TooLong(Vec<u8>),
 }
 
-/// The rows of one list.
+/// Iterator over the rows of one list.
 pub(super) struct Rows {
     lines: Box<dyn Iterator<Item = io::Result<Line>> + Send>,
     /// Number of the last line that was read, starting at 1.
     pub(super) line: usize,
-    /// True for a text file. Only such a list has a byte-order mark.
+    /// True for a stream of newline-separated text. A byte-order mark is removed only from such a stream.
     is_text: bool,
     skips_blank: bool,
     columns: Option<Regex>,
@@ -43,7 +42,7 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    /// The rows of a file or a pipe.
+    /// Reads rows from a file or a pipe.
     pub(super) fn of_stream(
         from: impl Read + Send + 'static,
         separator: Separator,
@@ -51,7 +50,7 @@ impl Rows {
         columns: Option<Regex>,
     ) -> Self {
         let is_text = separator == Separator::Newline;
-        // Large reads, because a line has only a few bytes.
+        // Use a large buffer, so that one system call reads many lines.
         let from = BufReader::with_capacity(64 << 10, NoUtf16 { from, is_checked: !is_text });
         Self {
             is_text,
@@ -60,7 +59,7 @@ impl Rows {
         }
     }
 
-    /// The rows of lines that are exact, such as the words of a command line.
+    /// Reads rows from `lines`, such as command-line arguments, without removing blank lines or a byte-order mark.
     pub(super) fn of_lines(
         lines: impl Iterator<Item = io::Result<Line>> + Send + 'static,
         format: Format,
@@ -72,7 +71,7 @@ impl Rows {
         Self { lines: Box::new(lines), line: 0, is_text: false, skips_blank: false, columns, csv, width: None }
     }
 
-    /// Reads the next row as the header. All other rows must have as many columns.
+    /// Reads the next row as the header. All later rows must have the same number of columns.
     pub(super) fn header(&mut self) -> io::Result<Vec<Vec<u8>>> {
         let names = match self.next().transpose()? {
             Some(Input::Values(names)) => names,
@@ -117,7 +116,7 @@ impl Rows {
         Ok(Some(Input::Values(values)))
     }
 
-    /// Reads a record of CSV that begins with `line`. A field in quotes can continue in the next lines.
+    /// Reads the CSV record that begins with `line`. A quoted field can span several lines.
     fn record(&mut self, mut line: Vec<u8>) -> io::Result<Vec<Vec<u8>>> {
         let (first, mut bytes, mut fields) = (self.line, 0, vec![Vec::new()]);
         if matches!(line[..], [] | [b'\r']) {
@@ -214,13 +213,13 @@ mod tests {
     }
 
     #[test]
-    fn csv_without_its_closing_quote_is_an_error() {
+    fn csv_without_closing_quote_is_rejected() {
         assert_eq!(csv("a\n\"b\nc\n").unwrap_err().to_string(), "the record in line 2 has no closing quote");
     }
 
     proptest! {
         #[test]
-        fn csv_is_read_as_it_was_written(
+        fn csv_rows_round_trip(
             rows in prop::collection::vec(prop::collection::vec("[a ,\"\r\n]{0,5}", 2..4), 0..4),
             end in "\r?\n\n?",
         ) {

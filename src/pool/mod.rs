@@ -1,22 +1,22 @@
-//! Bounded concurrency: N workers, a bounded queue, results in either order; and commands as jobs.
+//! A worker pool with a bounded queue and optionally ordered results, and the modules that run commands as its jobs.
 //!
 //! In reading order:
 //!
-//! - [`Pool`], here: N workers take jobs from a bounded queue. Nothing in it knows what a job is;
-//! - [`reorder`]: results in the order of their jobs;
-//! - [`size`]: how many of the workers work, which may change meanwhile;
-//! - [`lines`]: lines of a stream, each of bounded length; [`list`]: lines as rows of values; [`inputs`]: rows as jobs;
-//! - [`template`]: the command that a job becomes, with [`parts`] of it, and [`quote`], the same as a line for a shell;
-//! - `script`: how the shell reads a place in a script; [`functions`]: commands that are exported functions of bash;
-//! - [`process`]: one command as a process group that never outlives its time, and [`capture`], what it printed;
-//! - [`family`]: what a command has started, wherever that has gone; [`groups`]: all commands that run, and their pause;
-//! - [`files`]: how many files there may be, and that commands do not inherit more of them;
-//! - [`process_limit`]: how many jobs and threads fit into `ulimit -u`;
-//! - [`joblog`]: which commands have been run, so that another run can go on from there.
+//! - [`Pool`]: N workers take jobs of any type from a bounded queue;
+//! - [`reorder`]: sorts results into submission order;
+//! - [`size`]: the number of active workers, which can change at run time;
+//! - [`lines`] splits a stream into lines, [`list`] parses lines into rows, and [`inputs`] combines rows into jobs;
+//! - [`template`] builds the command of a job, [`parts`] extracts parts of paths, and [`quote`] quotes commands for a shell;
+//! - `script` finds the quoting context of placeholders, and [`functions`] runs exported bash functions;
+//! - [`process`] runs a command with a timeout, and [`capture`] stores its output;
+//! - [`family`] finds the processes that a command started, and [`groups`] pauses and resumes all commands;
+//! - [`files`] raises the limit of open files for the pool, but not for its commands;
+//! - [`process_limit`] computes how many jobs and threads fit into `ulimit -u`;
+//! - [`joblog`] records finished commands, so that a later run can skip them.
 //!
-//! Everything is bounded. Whoever submits waits while the queue is full; a worker waits while nobody takes its result;
-//! with results in order, no job starts that would have to wait behind more than a window of others. So a slow reader of
-//! results slows the source of the jobs, and memory stays what it was.
+//! Memory use is bounded, because a slow consumer of results slows down the producer of jobs. `submit` waits while the job queue is full,
+//! and a worker waits while the result queue is full. With ordered results, a window limits how far the workers can run ahead of the oldest
+//! unfinished job.
 
 use std::future::Future;
 use std::io;
@@ -54,12 +54,11 @@ mod script;
 pub mod size;
 pub mod template;
 
-/// A pool of N workers, to be started.
+/// Builder for a pool of N workers.
 ///
-/// The workers share threads, a few a processor, each with a small runtime of its own. To start a process blocks a thread until
-/// the new program is in place: on one thread for all, the starts would queue behind each other, and with a thread a worker
-/// the workers would take up the limits (of threads, of files) that their jobs need. What the jobs await (pipes, timers,
-/// channels) is tokio's, as everywhere.
+/// The workers share a few threads per processor, and each thread has its own tokio runtime. A single thread would be too slow, because
+/// spawning a process blocks the thread until the new program is loaded. One thread per worker would use up the threads and file
+/// descriptors that the jobs need.
 ///
 /// ```
 /// use std::num::NonZeroUsize;
@@ -72,7 +71,7 @@ pub mod template;
 ///     for n in 1..=5 {
 ///         jobs.submit(n).await.unwrap(); // waits while the queue is full
 ///     }
-/// }); // the pool ends when `jobs` is gone and all is done
+/// }); // the pool stops when `jobs` is dropped and all jobs have finished
 /// let mut doubled = Vec::new();
 /// while let Some(done) = results.next().await {
 ///     doubled.push(done.result);
@@ -88,7 +87,7 @@ pub struct Pool {
     size: Size,
     threads: NonZeroUsize,
     queue: NonZeroUsize,
-    /// Jobs that may be begun and not given out.
+    /// Maximum number of jobs that have started but whose results have not been returned yet.
     window: Option<NonZeroUsize>,
     in_order: bool,
     alone_until: CancellationToken,
@@ -96,7 +95,7 @@ pub struct Pool {
 }
 
 impl Pool {
-    /// So many workers, a queue of two jobs a worker, results as they come.
+    /// Creates a pool that queues two jobs per worker and returns results in completion order.
     pub fn new(workers: NonZeroUsize) -> Self {
         let queue = workers.saturating_mul(const { NonZeroUsize::new(QUEUE_PER_WORKER).unwrap() });
         let alone_until = CancellationToken::new();
@@ -106,74 +105,73 @@ impl Pool {
         Self { workers, size, threads, queue, window: None, in_order: false, alone_until, stop }
     }
 
-    /// Lets only as many workers work as this says at the time; the others wait.
+    /// Limits the number of active workers to the current value of `size`. The other workers wait.
     #[must_use]
     pub fn size(mut self, size: Size) -> Self {
         self.size = size;
         self
     }
 
-    /// The threads of so many workers: each has one, up to a few a processor.
+    /// Returns the default number of threads: one per worker, but at most a few per processor.
     pub fn threads_for(workers: NonZeroUsize) -> NonZeroUsize {
         let processors = available_parallelism().unwrap_or(NonZeroUsize::MIN);
         workers.min(processors.saturating_mul(const { NonZeroUsize::new(THREADS_PER_PROCESSOR).unwrap() }))
     }
 
-    /// Shares out the workers among so many threads. Where there are fewer to be had, fewer do.
+    /// Sets the number of threads that run the workers. The pool uses fewer threads if the system cannot start them all.
     #[must_use]
     pub fn threads(mut self, threads: NonZeroUsize) -> Self {
         self.threads = threads.min(self.workers);
         self
     }
 
-    /// Lets the first worker work alone until this token is cancelled. Where processes are limited, the first job has then
-    /// been started before the pool takes more threads.
+    /// Runs only the first worker until `token` is cancelled. Under a tight process limit, this lets the first job start before the pool's
+    /// other threads use up the limit.
     #[must_use]
     pub fn alone_until(mut self, token: CancellationToken) -> Self {
         self.alone_until = token;
         self
     }
 
-    /// Lets so many jobs wait for a worker.
+    /// Sets the capacity of the job queue.
     #[must_use]
     pub fn queue(mut self, jobs: NonZeroUsize) -> Self {
         self.queue = jobs;
         self
     }
 
-    /// Gives results in the order of their jobs, with a window of sixteen jobs a worker.
+    /// Returns results in submission order, with a window of sixteen jobs per worker.
     #[must_use]
     pub fn keep_order(self) -> Self {
         let window = self.workers.saturating_mul(const { NonZeroUsize::new(WINDOW_PER_WORKER).unwrap() });
         self.keep_order_within(window)
     }
 
-    /// Gives results in the order of their jobs. At most `window` jobs are begun and not yet given out: while one takes
-    /// long, so many others less one can be worked on, and then the pool waits for it.
+    /// Returns results in submission order. While the oldest job is unfinished, at most `window - 1` later jobs can start.
     #[must_use]
     pub fn keep_order_within(mut self, window: NonZeroUsize) -> Self {
         self.in_order = true;
         self.open_at_most(window)
     }
 
-    /// Begins at most so many jobs before their results are given out, in whatever order.
+    /// Limits the number of jobs that have started but whose results have not been returned yet. Does not affect the order.
     #[must_use]
     pub fn open_at_most(mut self, jobs: NonZeroUsize) -> Self {
         self.window = Some(self.window.map_or(jobs, |window| window.min(jobs)));
         self
     }
 
-    /// Once this token is cancelled no job is started; those that run are finished.
+    /// Stops starting jobs when `stop` is cancelled. Running jobs still finish.
     #[must_use]
     pub fn stop_with(mut self, stop: CancellationToken) -> Self {
         self.stop = stop;
         self
     }
 
-    /// Starts the workers. Each calls `work` with its own number, from 1, for one job after the other.
+    /// Starts the workers. For each job, a worker calls `work` with its worker number (starting at 1) and the job.
     ///
     /// # Errors
-    /// When the system gives not even one thread, or no runtime for it.
+    /// Fails if the first thread or its runtime cannot be created.
     pub fn start<J, R, W, F>(self, work: W) -> io::Result<(Jobs<J>, Results<R>)>
     where
         J: Send + 'static,
@@ -192,13 +190,13 @@ impl Pool {
     }
 }
 
-/// What all workers have, and what they do.
+/// Spawns workers that call `work` for each job.
 struct Crew<J, R, W> {
     seat: Seat<J, R>,
     work: W,
 }
 
-/// What a worker has.
+/// Channels and limits that all workers share.
 struct Seat<J, R> {
     queue: Arc<Mutex<mpsc::Receiver<(u64, J)>>>,
     window: Option<Arc<Semaphore>>,
@@ -214,10 +212,10 @@ impl<J, R> Clone for Seat<J, R> {
     }
 }
 
-/// A result and its place in the window, which is free again once the result is given out.
+/// A result and its window permit. The permit is released when the result is returned to the caller.
 type Held<R> = (Done<R>, Option<OwnedSemaphorePermit>);
 
-/// How the workers of a thread ended: with the panic of a job, if there was one.
+/// Outcome of the workers on one thread. `Err` contains the panic of a job.
 type Ended = thread::Result<()>;
 
 impl<J, R, W, F> Crew<J, R, W>
@@ -227,7 +225,7 @@ where
     W: Fn(usize, J) -> F + Clone + Send + 'static,
     F: Future<Output = R> + Send + 'static,
 {
-    /// The first thread: its first worker, the other threads, and the rest of its workers.
+    /// Runs the pool's first thread: starts worker 1, then the other threads, then this thread's remaining workers.
     fn lead(self, runtime: &Runtime, pool: &Pool) -> Ended {
         let mut workers = JoinSet::new();
         workers.spawn_on(self.seat.clone().work(1, self.work.clone()), runtime.handle());
@@ -257,12 +255,12 @@ where
         others.fold(first.and(all), Result::and)
     }
 
-    /// Workers with these numbers, beside those that are at work already, until all have ended.
+    /// Adds a worker to `workers` for each of `numbers`, and waits until all workers have exited.
     fn man(self, runtime: &Runtime, numbers: impl Iterator<Item = usize>, mut workers: JoinSet<()>) -> Ended {
         for number in numbers {
             workers.spawn_on(self.seat.clone().work(number, self.work.clone()), runtime.handle());
         }
-        drop(self); // the pool ends when all workers have let go of the results
+        drop(self); // the result channel closes only when all senders are dropped
         runtime.block_on(async {
             let mut all = Ok(());
             while let Some(ended) = workers.join_next().await {
@@ -274,22 +272,22 @@ where
 }
 
 impl<J, R> Seat<J, R> {
-    /// Does one job after the other.
+    /// Runs jobs one at a time until there are no more jobs or the pool stops.
     async fn work<F: Future<Output = R>>(self, worker: usize, work: impl Fn(usize, J) -> F) {
         let mut turn = self.size.turn_of(worker);
         while let Some((number, job, place)) =
             self.stop.run_until_cancelled(turn.within(|| self.next())).await.flatten()
         {
-            let doing = Box::pin(work(worker, job)); // those who wait need no room for it
+            let doing = Box::pin(work(worker, job)); // boxed, so that idle workers need no memory for this future
             let done = Done { number, worker, result: doing.await };
             if self.results.send((done, place)).await.is_err() {
-                return; // nobody wants results any more
+                return; // the receiver was dropped
             }
         }
     }
 
-    /// The next job, once the window has a place for it. The place comes first: jobs leave the queue in order, so the
-    /// oldest that is not given out always has one, and goes on.
+    /// Waits for a window permit, then takes the next job from the queue. Taking the permit first prevents a deadlock: jobs leave the queue
+    /// in order, so the oldest pending job always has a permit.
     async fn next(&self) -> Option<(u64, J, Option<OwnedSemaphorePermit>)> {
         let place = match &self.window {
             Some(window) => Some(Arc::clone(window).acquire_owned().await.expect("the window is never closed")),
@@ -300,7 +298,7 @@ impl<J, R> Seat<J, R> {
     }
 }
 
-/// Where jobs are submitted. When it is dropped, the pool finishes what it has and ends.
+/// Handle for submitting jobs. After it is dropped, the pool finishes the queued jobs and stops.
 #[derive(Debug)]
 pub struct Jobs<J> {
     submit: mpsc::Sender<(u64, J)>,
@@ -308,10 +306,10 @@ pub struct Jobs<J> {
 }
 
 impl<J> Jobs<J> {
-    /// Queues a job; waits while the queue is full. Jobs are numbered from 1 as they come.
+    /// Queues a job, waiting while the queue is full. Jobs are numbered in submission order, starting at 1.
     ///
     /// # Errors
-    /// Gives the job back when the pool has stopped.
+    /// Returns the job if the pool has stopped.
     pub async fn submit(&mut self, job: J) -> Result<(), J> {
         let Ok(place) = self.submit.reserve().await else { return Err(job) };
         self.submitted += 1;
@@ -323,28 +321,27 @@ impl<J> Jobs<J> {
 /// A finished job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Done<R> {
-    /// The how-manieth submitted it was, from 1.
+    /// Position in submission order, starting at 1.
     pub number: u64,
-    /// Who did it, from 1.
+    /// Number of the worker that ran the job, starting at 1.
     pub worker: usize,
-    /// What came out.
     pub result: R,
 }
 
-/// The results, as they come or in the order of their jobs.
+/// Receives the results of a pool, in completion order or in submission order.
 #[derive(Debug)]
 pub struct Results<R> {
     results: mpsc::Receiver<Held<R>>,
     order: Option<Reorder<Held<R>>>,
-    /// The first of the workers' threads, which waits for the others.
+    /// The first worker thread, which joins the other threads.
     thread: Option<JoinHandle<Ended>>,
 }
 
 impl<R> Results<R> {
-    /// The next result; `None` when all is done. Cancelling it loses none.
+    /// Returns the next result, or `None` after all workers have exited. Cancel-safe.
     ///
     /// # Panics
-    /// When a job did: its panic goes on here, after the other results.
+    /// If a job panicked, resumes its panic after all other results have been returned.
     pub async fn next(&mut self) -> Option<Done<R>> {
         loop {
             if let Some((done, _place)) = self.order.as_mut().and_then(Reorder::take_next) {
@@ -354,7 +351,7 @@ impl<R> Results<R> {
                 (Some((done, place)), Some(order)) => order.put(done.number, (done, place)),
                 (Some((done, _)), None) => return Some(done),
                 (None, order) => {
-                    // All workers have ended. A gap is a job that panicked.
+                    // All workers have exited. Skip the numbers of jobs that panicked, because their results never arrive.
                     if let Some((done, _place)) = order.as_mut().and_then(Reorder::skip) {
                         return Some(done);
                     }
@@ -385,7 +382,7 @@ mod tests {
         threads::runtime().unwrap().block_on(future)
     }
 
-    /// Counts those who are between `enter` and the drop of what it gave.
+    /// Tracks the current and the peak number of running jobs. A job counts until it drops the guard from `enter`.
     #[derive(Clone, Default)]
     struct Gauge(Arc<(AtomicUsize, AtomicUsize)>);
 
@@ -409,7 +406,7 @@ mod tests {
         }
     }
 
-    /// Submits the numbers up to `last` while the results are collected; the jobs yield as often as `yields` says.
+    /// Runs jobs 1 to `last`, and returns their results and the peak concurrency. `yields` sets how often each job yields.
     fn run(pool: Pool, last: u64, yields: Vec<u8>) -> (Vec<Done<u64>>, usize) {
         let gauge = Gauge::default();
         let inside = gauge.clone();
@@ -446,7 +443,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn every_job_is_done_once_and_never_more_than_n_at_a_time(
+        fn each_job_runs_once_within_concurrency_limit(
             workers in 1_usize..6,
             queue in 1_usize..6,
             window in prop::option::of(1_usize..12),
@@ -471,12 +468,12 @@ mod tests {
         }
 
         #[test]
-        fn no_job_begins_a_window_ahead_of_the_oldest_result(
+        fn window_limits_number_of_pending_results(
             workers in 1_usize..5,
             window in 1_usize..8,
             yields in prop::collection::vec(0_u8..20, 1..8),
         ) {
-            // What has begun and has not been taken from `next`: at most the window, and the one in our hands.
+            // Counts started jobs whose results are not yet consumed. The limit is the window, plus the result just returned.
             let open = Arc::new(AtomicUsize::new(0));
             let (begun, most) = (Arc::clone(&open), Arc::new(AtomicUsize::new(0)));
             let seen = Arc::clone(&most);
@@ -508,7 +505,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_submits_to_a_full_queue_waits() {
+    fn submit_waits_while_queue_is_full() {
         block_on(async {
             let gate = Arc::new(Semaphore::new(0));
             let at_work = Arc::clone(&gate);
@@ -520,7 +517,7 @@ mod tests {
                 })
                 .unwrap();
             for _ in 0..3 {
-                jobs.submit(()).await.unwrap(); // one is being worked on, two wait
+                jobs.submit(()).await.unwrap(); // one job runs and two are queued
             }
             let mut fourth = Box::pin(jobs.submit(()));
             tokio::select! {
@@ -540,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopped_pool_finishes_what_it_has_begun_and_takes_no_more() {
+    fn stopped_pool_finishes_running_jobs_and_rejects_new_ones() {
         block_on(async {
             let stop = CancellationToken::new();
             let gate = Arc::new(Semaphore::new(0));
@@ -573,7 +570,7 @@ mod tests {
     }
 
     #[test]
-    fn the_panic_of_a_job_reaches_whoever_collects_after_the_other_results() {
+    fn job_panic_is_propagated_after_all_other_results() {
         let mut seen = Vec::new();
         let panic = panic::catch_unwind(panic::AssertUnwindSafe(|| {
             block_on(async {

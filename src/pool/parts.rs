@@ -1,24 +1,24 @@
-//! Parts of a path, as the replacement strings of GNU parallel name them.
+//! Extracts the parts of a path that GNU parallel's placeholders select, such as `{.}` and `{/}`.
 
 use memchr::memrchr;
 
-/// Which part of a value is wanted.
+/// The part of a path that a placeholder selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// All of it: `{}`.
+    /// `{}`: the whole path.
     Whole,
-    /// Without its extension: `{.}`.
+    /// `{.}`: the path without its extension.
     Stem,
-    /// What follows the last slash: `{/}`.
+    /// `{/}`: the file name.
     Name,
-    /// The directory it is in: `{//}`.
+    /// `{//}`: the parent directory.
     Directory,
-    /// Its name without its extension: `{/.}`.
+    /// `{/.}`: the file name without its extension.
     NameStem,
 }
 
 impl Part {
-    /// The part that stands so between the braces.
+    /// Parses the text between the braces of a placeholder.
     pub const fn named(signs: &[u8]) -> Option<Self> {
         Some(match signs {
             b"" => Self::Whole,
@@ -30,7 +30,7 @@ impl Part {
         })
     }
 
-    /// This part of a path.
+    /// Returns this part of `path`.
     pub fn of(self, path: &[u8]) -> &[u8] {
         match self {
             Self::Whole => path,
@@ -46,18 +46,18 @@ fn name(path: &[u8]) -> &[u8] {
     &path[memrchr(b'/', path).map_or(0, |slash| slash + 1)..]
 }
 
-/// An extension begins with the last dot of the name, even if that is its first character.
+/// Removes the extension, which starts at the last dot of the file name. A leading dot counts too, as in `.bashrc`.
 fn stem(path: &[u8]) -> &[u8] {
     memrchr(b'.', name(path)).map_or(path, |dot| &path[..path.len() - name(path).len() + dot])
 }
 
-/// That of dirname(1): `.` for a bare name.
+/// Returns the parent directory as dirname(1) does, so `.` for a name without a slash.
 fn directory(path: &[u8]) -> &[u8] {
     let path = without_slashes_at_end(path);
     memrchr(b'/', path).map_or(b".", |slash| without_slashes_at_end(&path[..=slash]))
 }
 
-/// A slash that is all there is stays.
+/// Removes trailing slashes, but keeps the root directory `/`.
 fn without_slashes_at_end(path: &[u8]) -> &[u8] {
     let end = path.iter().rposition(|byte| *byte != b'/').map_or(path.len().min(1), |last| last + 1);
     &path[..end]
@@ -68,8 +68,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_are_those_of_gnu_parallel() {
-        // As printed by: parallel echo '{.} {/} {//} {/.}'
+    fn path_parts_match_gnu_parallel() {
+        // The expected values are the output of `parallel echo '{.} {/} {//} {/.}'`.
         for (path, parts) in [
             ("a/b.c/d.tar.gz", ["a/b.c/d.tar", "d.tar.gz", "a/b.c", "d.tar"]),
             ("a.b/c", ["a.b/c", "c", "a.b", "c"]),

@@ -1,17 +1,15 @@
-//! One command as a process group of its own, from its start until nothing of it is left.
+//! Runs one command in its own process group, and terminates its processes on timeout or cancellation.
 //!
-//! A job is over when its command has ended and its output is closed. Whatever the command has started belongs to its
-//! group, or has left it (`setsid`) and is known by its mark ([`super::family`]). Who ends a job, on a time-out or otherwise,
-//! ends all of these: SIGTERM, and SIGKILL to those that are still there after a grace, whether or not the command itself is.
+//! A job is finished when its command has exited and its output pipes are closed. To terminate a job, the pool sends SIGTERM to the process
+//! group, and to processes that left the group (`setsid`) but carry the job's mark ([`super::family`]). Processes that survive the grace
+//! period get SIGKILL, even if the command itself has exited.
 //!
-//! A command that ends by itself may leave processes behind, as `xargs` and `parallel` allow. If they hold on to its
-//! output, they get the same grace to finish it, or what is left of the job's time if that is less; then the job is over
-//! without them, which [`Outcome::left_behind`] tells. They live on, but nobody reads what they print. The job has ended as
-//! its command has: its time was not over.
+//! A command that exits by itself may leave background processes running, as with `xargs` and `parallel`. If these keep the pipes open, the
+//! pool reads their output until the grace period or the job's timeout expires. The job then finishes with the command's exit status and
+//! [`Outcome::left_behind`] set, and does not count as timed out. The background processes keep running, but their output is not read.
 //!
-//! A group that is not the terminal's own is stopped by the system when it wants to read from the terminal, for ever. A job
-//! that is stopped so is ended. One that is given the terminal is in our own group, with all it has started, and hears what is
-//! typed (Ctrl-C, Ctrl-Z) as we do.
+//! The kernel suspends a background process group that reads from the terminal. Such a job would never finish, so the pool terminates it. A
+//! job that is allowed to use the terminal runs in the pool's own process group, so it also receives Ctrl-C and Ctrl-Z.
 
 use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
@@ -42,25 +40,25 @@ use super::groups::{Groups, Pause};
 use super::{family, files};
 use crate::defaults::{GROUP_PAUSE, MAX_GROUP_PAUSE, TERMINAL_PAUSE};
 
-/// What a command may take.
+/// Time limits and output storage for a command.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// How long the command may run, and those that it left behind may print.
+    /// Maximum run time, including the wait for output from the command's background processes.
     pub timeout: Option<Duration>,
-    /// From SIGTERM to SIGKILL; and how long processes that it left behind may hold on to its output, within its time.
+    /// Delay between SIGTERM and SIGKILL. Also limits the wait for output from background processes after the command exits.
     pub grace: Duration,
-    /// Where output goes that is too long for memory.
+    /// Kind of temporary file for output that exceeds the memory limit.
     pub spill: Spill,
 }
 
-/// What a command reads from and prints to.
+/// How a command's stdin, stdout and stderr are connected.
 #[derive(Clone, Debug)]
 pub enum Streams {
-    /// It reads nothing, and what it prints is collected until it has ended.
+    /// Stdin is empty. Output is buffered until the command exits.
     Collected,
-    /// It reads nothing, and its lines are handed on as they come.
+    /// Stdin is empty. Output is forwarded line by line.
     Live(Live),
-    /// It reads from the terminal, and prints to where we do.
+    /// Stdin is the terminal. The command inherits the pool's stdout and stderr.
     Terminal,
 }
 
@@ -74,64 +72,51 @@ impl Streams {
     }
 }
 
-/// Ends commands from outside.
+/// Tokens that cancel running commands.
 #[derive(Clone, Debug, Default)]
 pub struct Cancel {
-    /// Asks them to end: SIGTERM, and SIGKILL after the grace.
+    /// Sends SIGTERM, then SIGKILL after the grace period.
     pub end: CancellationToken,
-    /// Grants no grace.
+    /// Skips the grace period, so that SIGKILL follows SIGTERM immediately.
     pub kill: CancellationToken,
 }
 
 /// How a command ended.
 #[derive(Debug)]
 pub struct Outcome {
-    /// By itself, or by whom.
+    /// The reason why the command ended.
     pub end: End,
-    /// Its exit code or signal; `None` if not even SIGKILL has ended it.
+    /// Exit status, or `None` if the command survived SIGKILL.
     pub status: Option<ExitStatus>,
-    /// What it printed.
     pub stdout: Capture,
-    /// What it printed to stderr.
     pub stderr: Capture,
-    /// Whether processes that hold on to its output live on.
+    /// True if processes that keep the output pipes open are still running.
     pub left_behind: bool,
 }
 
-/// Who ended a command.
+/// The reason why a command ended.
 #[derive(Debug)]
 pub enum End {
-    /// It ended itself.
+    /// The command exited without being terminated by the pool.
     Itself,
-    /// Its time was over.
     TimedOut,
-    /// [`Cancel`].
+    /// The command was cancelled through [`Cancel`].
     Cancelled,
-    /// It wanted to read from the terminal, or to change it, and was stopped by the system.
+    /// The kernel suspended the command because it tried to read or configure the terminal.
     Stopped,
-    /// Its output could be kept no longer.
+    /// The command's output could not be read or stored.
     Lost(capture::Error),
 }
 
 /// Why a command did not run.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The system does not start it.
+    /// The process could not be spawned.
     #[error("cannot run {}: {}", program.display(), reason(program, error))]
-    Start {
-        /// Which program.
-        program: OsString,
-        /// Why.
-        error: io::Error,
-    },
-    /// It was started, could not be watched, and has been killed.
+    Start { program: OsString, error: io::Error },
+    /// The process was spawned, but was killed because its exit could not be monitored.
     #[error("cannot watch {}: {error}", program.display())]
-    Watch {
-        /// Which program.
-        program: OsString,
-        /// Why.
-        error: io::Error,
-    },
+    Watch { program: OsString, error: io::Error },
 }
 
 fn reason(program: &OsStr, error: &io::Error) -> String {
@@ -147,7 +132,7 @@ fn reason(program: &OsStr, error: &io::Error) -> String {
 }
 
 impl Error {
-    /// The exit code that a shell gives then: 127 when there is no such command, else 126.
+    /// Returns the exit code that a shell would use: 127 if the command was not found, otherwise 126.
     pub fn exit_code(&self) -> i32 {
         match self {
             Self::Start { error, .. } if error.kind() == io::ErrorKind::NotFound => 127,
@@ -155,7 +140,7 @@ impl Error {
         }
     }
 
-    /// Whether the machine has no place for one more process now: nothing is wrong with the command, and it has not run.
+    /// Returns true if spawning failed for lack of processes, memory or file descriptors, so a retry can succeed.
     pub fn is_shortage(&self) -> bool {
         let Self::Start { error, .. } = self else { return false };
         let shortage = [Errno::AGAIN, Errno::NOMEM, Errno::MFILE, Errno::NFILE].map(Errno::raw_os_error);
@@ -163,18 +148,19 @@ impl Error {
     }
 }
 
-/// Files that a command holds at most: two pipes, what tells of its end, and two files of long output.
+/// Maximum file descriptors per command: two pipes, one pidfd and two temporary files for long output.
 pub const FILES: u64 = 5;
-/// Files that it takes to start one: its ends of the pipes, and its stdin.
+/// Extra file descriptors needed while a command is spawned: its stdin and the write ends of its two pipes.
 pub const FILES_TO_START: u64 = 3;
 
-/// Starts a program with its arguments, in a group of its own unless it gets the terminal. What it starts has `mark`.
+/// Spawns `words` (program and arguments) in a new process group, unless the command uses the terminal. The command and its descendants
+/// carry `mark` in their environment.
 ///
 /// # Errors
-/// When it cannot be started.
+/// Fails if the process cannot be spawned or monitored.
 ///
 /// # Panics
-/// Without a program.
+/// Panics if `words` is empty.
 pub fn start(
     words: &[OsString],
     mark: String,
@@ -184,7 +170,7 @@ pub fn start(
 ) -> Result<Running, Error> {
     let (program, arguments) = words.split_first().expect("a command has a program");
     let failed = |error| Error::Start { program: program.clone(), error };
-    // All files first: what is missing afterwards would be missed by a command that runs already.
+    // Open the files before spawning, so that a lack of file descriptors cannot hit a command that is already running.
     let has_terminal = matches!(streams, Streams::Terminal);
     let open = || {
         let (stdout, out) = Stream::open(limits.spill, streams, false)?;
@@ -200,7 +186,7 @@ pub fn start(
     }
     command.stdin(stdin).stdout(out).stderr(err);
     let child = groups.start(|| files::starting(|| command.spawn())).map_err(failed)?;
-    drop(command); // and with it the ends of the pipes that are the child's
+    drop(command); // closes the parent's copies of the pipes' write ends
     let mut running = Running {
         group: Pid::from_child(&child),
         child: Some(child),
@@ -220,7 +206,7 @@ pub fn start(
     match running.watch() {
         Ok(leader) => running.leader = Some(leader),
         Err(error) => {
-            running.signal(Signal::KILL); // it has just been started
+            running.signal(Signal::KILL); // no grace period, because the command has only just started
             running.reap();
             return Err(Error::Watch { program: program.clone(), error });
         }
@@ -228,54 +214,54 @@ pub fn start(
     Ok(running)
 }
 
-/// Whatever terminal this process has.
+/// Path of this process's controlling terminal.
 pub const TERMINAL: &str = "/dev/tty";
 
-/// A command that runs.
+/// A running command.
 #[derive(Debug)]
 pub struct Running {
-    /// `None` once it was waited for.
+    /// `None` after the process was reaped.
     child: Option<Child>,
-    /// The command leads its group: both have the same number, which stays theirs until the command is waited for.
+    /// The command's PID, which is also its process group ID. The ID cannot be reused until the command is reaped.
     group: Pid,
-    /// Then it is in our group, and there is none with its number.
+    /// True if the command uses the terminal. It then runs in the pool's process group and has no group of its own.
     has_terminal: bool,
-    /// What is known of all that it has started.
+    /// Value in the environment that identifies the command's descendants.
     mark: String,
     groups: Arc<Groups>,
     pauses: watch::Receiver<Pause>,
-    /// All pauses before the deadline was set.
+    /// Total pause time when `deadline` was last set or extended.
     paused: Duration,
-    /// Tells when the command has ended; `None` from then on.
+    /// A pidfd that becomes readable when the command exits. `None` after the exit.
     leader: Option<AsyncFd<OwnedFd>>,
     stdout: Stream,
     stderr: Stream,
     stage: Stage,
     deadline: Option<Instant>,
-    /// When it was told to end.
+    /// Time when SIGTERM or SIGKILL was last sent.
     told_at: Instant,
-    /// Those outside the group that were told, too.
+    /// Descendants outside the process group that were already signalled.
     told: HashSet<Pid>,
 }
 
-/// One stream of its output.
+/// The stdout or stderr of a command.
 #[derive(Debug)]
 struct Stream {
-    /// `None` once it was closed, and where the command prints to where we do.
+    /// `None` after the pipe was closed, or if the command inherits the pool's output.
     pipe: Option<pipe::Receiver>,
     capture: Capture,
 }
 
-/// How far its end has come, and so what is to be done when the deadline passes.
+/// Termination stage of a command, which determines the action at the next deadline.
 #[derive(Debug)]
 enum Stage {
-    /// It runs: its time is over.
+    /// The command is running. At the deadline, it gets SIGTERM.
     Running,
-    /// The command has ended, and others hold on to its output: they are left behind.
+    /// The command has exited, but its pipes may still be open. At the deadline, the pool stops reading them.
     Leaving,
-    /// It was told to end: it is killed.
+    /// SIGTERM was sent. At the deadline, SIGKILL follows.
     Terminated(End),
-    /// It was killed: not even that helps.
+    /// SIGKILL was sent. At the deadline, the pool abandons any surviving processes.
     Killed(End),
 }
 
@@ -286,7 +272,7 @@ impl Running {
         AsyncFd::with_interest(pidfd, Interest::READABLE)
     }
 
-    /// Waits until it is over; ends it when its time is, or when it is cancelled.
+    /// Waits for the command to finish. Terminates the command on timeout or cancellation.
     pub async fn until_over(mut self, limits: &Limits, cancel: &Cancel) -> Outcome {
         let mut left_behind = false;
         let mut pause = TERMINAL_PAUSE;
@@ -319,7 +305,7 @@ impl Running {
                     }
                 }
                 () = at(deadline) => {
-                    // A pause that is just over may not have been told yet.
+                    // After Ctrl-Z, this timer can fire before the length of the pause is published, so wait for that update.
                     let _ = self.pauses.wait_for(|pause| !pause.now).await;
                     if self.put_off() {
                         continue;
@@ -337,7 +323,7 @@ impl Running {
                         }
                     }
                 }
-                // Neither that others have ended nor that the command was stopped is an event: look now and then.
+                // Poll, because no event reports that descendants have exited or that the command was suspended.
                 () = sleep_until(look) => {
                     if told {
                         let alone = !self.has_family();
@@ -367,7 +353,7 @@ impl Running {
         Outcome { end, status, stdout, stderr, left_behind }
     }
 
-    /// Takes the output that is still in the pipes, because a slow reader has delayed it. Returns true if a process can write more.
+    /// Reads output that a slow consumer has left in the pipes. Returns true if a pipe still has a writer.
     async fn drain(&mut self) -> bool {
         match (self.stdout.drain().await, self.stderr.drain().await) {
             (Ok(stdout), Ok(stderr)) => stdout || stderr,
@@ -378,15 +364,15 @@ impl Running {
         }
     }
 
-    /// Waits for the command, which is a zombie until here, so that its number, and its group's, are nobody else's.
+    /// Reaps the command and returns its exit status. Until this call, the zombie process keeps its PID and group ID from being reused.
     fn reap(&mut self) -> Option<ExitStatus> {
         self.groups.forget(self.group);
-        // Who lives on, whatever was sent, is not waited for.
+        // Do not wait for a command that is still running, because that could block for ever.
         let mut child = self.child.take()?;
         if self.leader.is_none() { child.wait().ok() } else { None }
     }
 
-    /// Puts the deadline off by the pauses since it was set.
+    /// Extends the deadline by the time spent paused since it was set. Returns true if there was such a pause.
     fn put_off(&mut self) -> bool {
         let paused = self.pauses.borrow().total;
         let more = paused - mem::replace(&mut self.paused, paused);
@@ -394,8 +380,7 @@ impl Running {
         !more.is_zero()
     }
 
-    /// Whether the system has stopped the command because of what it did to the terminal. Who stopped it by hand, or
-    /// stopped itself, is left alone.
+    /// Returns true if the kernel suspended the command for accessing the terminal (SIGTTIN or SIGTTOU). Other stop signals do not count.
     fn wants_terminal(&self) -> bool {
         if self.has_terminal {
             return false;
@@ -406,14 +391,14 @@ impl Running {
         [Signal::TTIN, Signal::TTOU].map(Signal::as_raw).map(Some).contains(&stopped)
     }
 
-    /// Whether anybody of the family is alive. Those who have left the group are told to end here.
+    /// Returns true if the command or any descendant is alive. Also signals the descendants that have left the process group.
     fn has_family(&mut self) -> bool {
         let Some(processes) = family::processes(self.told_at) else { return true };
         let mut alive = false;
         for process in processes.iter().filter(|process| process.is_in(self.group) || process.has(&self.mark)) {
             alive = true;
             if process.is_in(self.group) {
-                continue; // it hears what the group hears
+                continue; // already signalled with the group
             }
             let new = self.told.insert(process.pid());
             match self.stage {
@@ -428,7 +413,7 @@ impl Running {
         alive
     }
 
-    /// Output that cannot be kept ends the job.
+    /// Terminates the job if its output could not be read or stored.
     fn check(&mut self, result: Result<(), capture::Error>, limits: &Limits) {
         if let (Err(error), Stage::Running | Stage::Leaving) = (result, &self.stage) {
             self.terminate(End::Lost(error), limits);
@@ -437,7 +422,7 @@ impl Running {
 
     fn terminate(&mut self, end: End, limits: &Limits) {
         self.signal(Signal::TERM);
-        self.signal(Signal::CONT); // who has been stopped could not hear it
+        self.signal(Signal::CONT); // a suspended process cannot handle SIGTERM
         self.stage = Stage::Terminated(end);
         self.set_deadline(limits.grace);
     }
@@ -458,7 +443,7 @@ impl Running {
     }
 
     fn signal(&self, signal: Signal) {
-        // Others in our group are found by their mark.
+        // A command with the terminal shares the pool's group, so signal only its PID. `has_family` signals its descendants.
         let send = if self.has_terminal { kill_process } else { kill_process_group };
         if let Err(error) = send(self.group, signal) {
             tracing::debug!("cannot send {signal:?} to {}: {error}", self.group.as_raw_pid());
@@ -467,7 +452,7 @@ impl Running {
 }
 
 impl Stream {
-    /// A stream, and the end of it that is the command's.
+    /// Creates a stream, and returns it with the write end for the command.
     fn open(spill: Spill, streams: &Streams, is_stderr: bool) -> io::Result<(Self, Stdio)> {
         let capture = streams.capture(spill, is_stderr);
         if matches!(streams, Streams::Terminal) {
@@ -479,7 +464,7 @@ impl Stream {
         Ok((Self { pipe: Some(pipe::Receiver::from_owned_fd_unchecked(read)?), capture }, write.into()))
     }
 
-    /// Takes the data that is in the pipe. Returns true if the pipe still has a writer.
+    /// Captures the data that is currently in the pipe. Returns true if the pipe still has a writer.
     async fn drain(&mut self) -> Result<bool, capture::Error> {
         let Some(pipe) = self.pipe.take() else { return Ok(false) };
         let failed = |error: Errno| capture::Error::Read(error.into());
@@ -489,7 +474,7 @@ impl Stream {
         self.capture.push(&rest[..length]).await.map(|()| !is_closed)
     }
 
-    /// Takes all that comes until the pipe is closed; waits for ever once it is. Cancelling it loses nothing.
+    /// Captures output until the pipe closes. Never returns if there is no pipe. Cancel-safe.
     async fn fill(&mut self) -> Result<(), capture::Error> {
         match &mut self.pipe {
             Some(pipe) => self.capture.fill(pipe).await,
@@ -498,7 +483,7 @@ impl Stream {
     }
 }
 
-/// Waits until a command has ended.
+/// Waits until the process behind the pidfd exits. Never returns for `None`.
 async fn ended(leader: Option<&AsyncFd<OwnedFd>>) {
     match leader {
         Some(leader) => drop(leader.readable().await),
@@ -506,12 +491,12 @@ async fn ended(leader: Option<&AsyncFd<OwnedFd>>) {
     }
 }
 
-/// So long from now, unless no clock goes so far.
+/// Returns the instant that is `duration` from now, or `None` on overflow.
 fn after(duration: Duration) -> Option<Instant> {
     Instant::now().checked_add(duration)
 }
 
-/// Waits until then; for ever, without a time.
+/// Sleeps until `time`, or for ever if `time` is `None`.
 async fn at(time: Option<Instant>) {
     match time {
         Some(time) => sleep_until(time).await,

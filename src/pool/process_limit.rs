@@ -1,30 +1,30 @@
-//! Shares the limit of processes (`ulimit -u`) between the pool and its jobs.
+//! Divides the process limit (`ulimit -u`) between the pool's threads and its jobs.
 //!
-//! The limit also counts threads. A job fails if it cannot start a process of its own, so the pool must not take the room that a job would
-//! have under `xargs`, which is one process.
+//! Threads also count towards the limit, and a job fails if it cannot fork. The pool therefore leaves each job as many processes as the job
+//! would have under `xargs`, which uses only one process itself.
 
 use std::fs;
 use std::num::NonZeroUsize;
 
 use rustix::process::{Resource, getrlimit, getuid};
 
-/// Room for so many processes is enough for a job. The pool starts more than one worker thread only in the room beyond that.
+/// Number of processes reserved per job. Additional worker threads use only the capacity that is left after this reserve.
 const AMPLE: usize = 8;
-/// The other processes of a user are counted only if the limit is less than this far above the needs of the jobs.
+/// The limit is ignored if it exceeds the needs of the jobs by more than this margin for the user's other processes.
 const OTHERS: usize = 4096;
 
-/// How many jobs and worker threads fit.
+/// The numbers of jobs and worker threads that fit into the process limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
-    /// Jobs that can run at the same time.
+    /// Maximum number of concurrent jobs.
     pub jobs: NonZeroUsize,
-    /// Threads for the workers.
+    /// Maximum number of worker threads.
     pub threads: NonZeroUsize,
 }
 
 impl Share {
-    /// Returns the share of `workers` jobs, if this process will start `helpers` more threads besides those of the workers. `None` if the
-    /// limit is far away.
+    /// Computes how many of `workers` jobs and how many threads fit, or returns `None` if the limit is too high to matter. `helpers` is the
+    /// number of non-worker threads that this process will still start.
     pub fn of(workers: NonZeroUsize, helpers: usize) -> Option<Self> {
         let limit = usize::try_from(getrlimit(Resource::Nproc).current?).ok()?;
         if getuid().is_root() || limit > workers.get() * AMPLE + OTHERS {
@@ -37,11 +37,11 @@ impl Share {
         Some(Self::divide(workers, limit.saturating_sub(used.saturating_sub(own)), own + helpers))
     }
 
-    /// `room` is for the jobs and all threads of this process, which needs `fixed` threads besides those of the workers.
+    /// Divides `capacity` between jobs and worker threads, after subtracting the `fixed` non-worker threads of this process.
     fn divide(workers: NonZeroUsize, room: usize, fixed: usize) -> Self {
         let per_job = (room.saturating_sub(1) / workers).min(AMPLE);
         let room = room.saturating_sub(fixed + 1);
-        // Jobs that have room for one process each cannot fail for this reason: they wait until they can start.
+        // With at most one process per job, fewer jobs would not help: each job just waits until it can be spawned.
         let jobs = if per_job < 2 {
             workers
         } else {
@@ -55,7 +55,7 @@ fn is_pid(name: &str) -> bool {
     name.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Returns the number of threads in a `/proc/PID/status`, if the process belongs to this user.
+/// Returns the thread count from the contents of `/proc/PID/status`, or `None` if another user owns the process.
 fn own_threads(status: &[u8]) -> Option<usize> {
     let status = String::from_utf8_lossy(status);
     let number =
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_job_has_as_much_room_as_under_xargs() {
+    fn each_job_gets_as_many_processes_as_under_xargs() {
         for (workers, room) in (1..20).flat_map(|workers| (20..200).map(move |room| (workers, room))) {
             let Share { jobs, threads } = Share::divide(NonZeroUsize::new(workers).unwrap(), room, 4);
             let under_xargs = ((room - 1) / workers).min(AMPLE);

@@ -1,21 +1,20 @@
-//! Quotes of a shell: commands as one line, and what such a line means.
+//! Quotes commands for a shell, and normalises quoted commands for comparison.
 
 use std::borrow::Cow;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 
-/// A command as one line of UTF-8 without control characters. A shell reads the same words from it; different commands
-/// have different lines.
+/// Quotes a command as one line of UTF-8 without control characters. A shell parses the line back into the same words, so different
+/// commands give different lines.
 pub fn line(words: &[OsString]) -> String {
     let words: Vec<_> = words.iter().map(|word| quote(word.as_bytes())).collect();
     words.join(" ")
 }
 
-/// One word for a shell: as it is when no character of it means anything to a shell, else in single quotes, and with
-/// control characters or bytes that are not UTF-8 as `$'..'` with octal escapes (POSIX.1-2024, 2.2.4; bash and zsh have
-/// had it for long).
+/// Quotes one word for a shell, using single quotes if the word has special characters. Control characters and invalid UTF-8 are written as
+/// `$'..'` with octal escapes (POSIX.1-2024, 2.2.4; also supported by bash and zsh).
 pub fn quote(word: &[u8]) -> Cow<'_, str> {
-    // At the start of a line `a=1` would be a variable, but no program's name begins with a dash.
+    // An unquoted `a=1` could be read as a variable assignment. A word that starts with a dash cannot, so its `=` needs no quotes.
     let option = word.starts_with(b"-");
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_@%+:,./-".contains(&byte) || (option && byte == b'=');
     match std::str::from_utf8(word) {
@@ -42,7 +41,7 @@ fn escape(word: &[u8]) -> String {
     escaped
 }
 
-/// A command as GNU parallel writes it into a job log. A newline becomes a NUL byte, and all other bytes stay as they are.
+/// Quotes a command as GNU parallel does in its job log. Newlines become NUL bytes, and other bytes are not escaped.
 pub fn for_joblog(words: &[OsString]) -> Vec<u8> {
     let quote = |word: &[u8]| {
         if !word.is_empty() && word.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-_.+/".contains(byte)) {
@@ -56,9 +55,9 @@ pub fn for_joblog(words: &[OsString]) -> Vec<u8> {
     words.iter().map(|word| quote(word.as_bytes())).collect::<Vec<_>>().join(&b' ')
 }
 
-/// Returns a form of a command line that does not depend on the style of its quotes.
+/// Normalises a command line, so that different quoting styles give the same result.
 ///
-/// The quotes are removed. A NUL byte marks each byte that is special to a shell, such as the blank between two words.
+/// Removes the quotes, and puts a NUL byte before each byte that the shell would interpret, such as a space between words.
 pub(super) fn meaning(line: &[u8]) -> Vec<u8> {
     let mut bytes = line.trim_ascii_start().iter().map(|byte| if *byte == 0 { b'\n' } else { *byte }).peekable();
     let mut meaning = Vec::with_capacity(line.len());
@@ -80,7 +79,7 @@ pub(super) fn meaning(line: &[u8]) -> Vec<u8> {
     meaning
 }
 
-/// Reads the rest of a word that [`escape`] has written.
+/// Decodes a `$'..'` string that [`escape`] wrote, starting after the opening quote.
 fn unescape(bytes: &mut impl Iterator<Item = u8>, word: &mut Vec<u8>) {
     while let Some(byte) = bytes.next().filter(|byte| *byte != b'\'') {
         word.push(match (byte == b'\\').then(|| bytes.next()).flatten() {
@@ -104,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_quoted_only_where_a_shell_would_misread_them() {
+    fn words_are_quoted_only_when_necessary() {
         for (word, quoted) in [
             (&b"a-b_c/x.gz"[..], "a-b_c/x.gz"),
             (b"--level=9", "--level=9"),
@@ -123,14 +122,14 @@ mod tests {
     }
 
     #[test]
-    fn joblog_has_the_quotes_of_gnu_parallel() {
+    fn joblog_quoting_matches_gnu_parallel() {
         let words = ["a+b/c.d", "http://a/b%20", "it's", "'q'", "'", "", "a\tb\nc"].map(OsString::from);
         let wanted = [r#"a+b/c.d 'http://a/b%20' 'it'"'"'s' "'"'q'"'" "'" '' "#, "'a\tb\0c'"].concat();
         assert_eq!(for_joblog(&words), wanted.as_bytes());
     }
 
     #[test]
-    fn meaning_ignores_the_style_of_quotes_and_nothing_else() {
+    fn normalise_ignores_only_quoting_style() {
         let same = |one: &str, other: &str| meaning(one.as_bytes()) == meaning(other.as_bytes());
         assert!(same("get  http://h/'a b'.png x\\,y ", r#"get 'http://h/a b.png' "x,y""#));
         for (one, other) in [("a b", "'a b'"), ("a|b", "'a|b'"), ("\"$a\"", "'$a'"), ("a ''", "a"), ("a '' b", "a b")] {
@@ -138,7 +137,7 @@ mod tests {
         }
     }
 
-    /// What a shell makes of the words: each on its own, ended with a NUL byte.
+    /// Quotes `words` and returns them as `shell` parses them, each followed by a NUL byte.
     fn read_by(shell: &str, words: &[OsString]) -> Vec<u8> {
         let script = format!(r"printf '%s\0' {}", line(words));
         let output = Command::new(shell).arg("-c").arg(script).output();
@@ -157,14 +156,14 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(60))]
 
         #[test]
-        fn sh_reads_what_was_quoted(words in prop::collection::vec("[ -~é\u{2028}]{0,12}", 1..6)) {
+        fn quoted_text_round_trips_through_sh(words in prop::collection::vec("[ -~é\u{2028}]{0,12}", 1..6)) {
             let words: Vec<_> = words.into_iter().map(String::into_bytes).collect();
             let quoted: Vec<_> = words.iter().cloned().map(OsString::from_vec).collect();
             prop_assert_eq!(read_by("sh", &quoted), with_nuls(&words));
         }
 
         #[test]
-        fn bash_reads_what_was_quoted_even_if_it_is_no_text(
+        fn quoted_binary_data_round_trips_through_bash(
             words in prop::collection::vec(prop::collection::vec(1_u8..=255, 0..12), 1..6)
         ) {
             let quoted: Vec<_> = words.iter().cloned().map(OsString::from_vec).collect();
@@ -172,7 +171,7 @@ mod tests {
         }
 
         #[test]
-        fn both_styles_of_quotes_mean_the_words(words in prop::collection::vec(word(), 1..6), noise: Vec<u8>) {
+        fn both_quoting_styles_normalise_to_original_words(words in prop::collection::vec(word(), 1..6), noise: Vec<u8>) {
             let wanted = words.join(&b"\0 "[..]);
             let words: Vec<_> = words.into_iter().map(OsString::from_vec).collect();
             prop_assert_eq!(&meaning(line(&words).as_bytes()), &wanted);
@@ -181,7 +180,7 @@ mod tests {
         }
 
         #[test]
-        fn a_quoted_command_is_one_line(words in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..12), 1..6)) {
+        fn quoted_command_has_no_control_characters(words in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..12), 1..6)) {
             let words: Vec<_> = words.into_iter().map(OsString::from_vec).collect();
             prop_assert!(!line(&words).chars().any(char::is_control));
         }

@@ -1,8 +1,8 @@
-//! Results in the order of their jobs.
+//! Sorts results into the submission order of their jobs.
 
 use std::collections::BTreeMap;
 
-/// Holds results back until it is their turn. Jobs are numbered from 1 without a gap.
+/// Buffers each result until all earlier results have been taken. Jobs are numbered consecutively, starting at 1.
 #[derive(Debug)]
 pub struct Reorder<T> {
     held: BTreeMap<u64, T>,
@@ -16,20 +16,20 @@ impl<T> Default for Reorder<T> {
 }
 
 impl<T> Reorder<T> {
-    /// Takes the result of a job.
+    /// Stores the result of job `number`.
     pub fn put(&mut self, number: u64, result: T) {
         let twice = self.held.insert(number, result);
         assert!(number >= self.next && twice.is_none(), "job {number} was done twice");
     }
 
-    /// The result whose turn it is, if it is here.
+    /// Removes and returns the next result in order, or returns `None` if that result has not arrived yet.
     pub fn take_next(&mut self) -> Option<T> {
         let result = self.held.remove(&self.next)?;
         self.next += 1;
         Some(result)
     }
 
-    /// The next result although those before it will never come.
+    /// Removes and returns the earliest buffered result, skipping any missing results before it.
     pub fn skip(&mut self) -> Option<T> {
         let (number, result) = self.held.pop_first()?;
         self.next = number + 1;

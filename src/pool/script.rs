@@ -1,28 +1,28 @@
 //! Determines how a shell reads each placeholder of a script (POSIX.1-2024, Shell Command Language, 2.2, 2.6 and 2.7.4).
 //!
-//! A job is a parameter of the script, so a wrong result here can split a job into words, or add quotes to it.
+//! A job's value is passed as a script parameter. With the wrong context, the shell could split the value or keep literal quotes.
 
 use std::collections::VecDeque;
 
-/// Stands for a placeholder. A script cannot contain this byte.
+/// Marks the position of a placeholder. NUL is safe as a marker, because a script cannot contain it.
 pub(super) const PLACE: u8 = 0;
 
-/// How the shell reads a parameter at a place.
+/// The quoting context of a placeholder, which determines how the shell expands a parameter at that position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Context {
-    /// The shell splits it into words, unless it has double quotes.
+    /// Unquoted. The parameter needs double quotes to prevent word splitting.
     Word,
-    /// In double quotes or in a here-document. The shell does not split it, and quotes around it would be wrong.
+    /// In double quotes or in a here-document. The parameter is not split, and must not be quoted again.
     Text,
     /// In `$((..))` or `((..))`. Quotes are not special, and the shell evaluates the value.
     Arithmetic,
-    /// In single quotes. The shell does not expand it.
+    /// In single quotes, where parameters are not expanded.
     SingleQuotes,
-    /// In a here-document with a quoted delimiter. The shell does not expand it.
+    /// In a here-document with a quoted delimiter, where parameters are not expanded.
     QuotedDocument,
 }
 
-/// Returns the context of each [`PLACE`] in the script.
+/// Returns the context of each placeholder in `script`.
 pub(super) fn contexts(script: &[u8]) -> Vec<Context> {
     let mut scanner =
         Scanner { rest: script, open: Vec::new(), documents: VecDeque::new(), is_command: true, found: Vec::new() };
@@ -34,7 +34,7 @@ pub(super) fn contexts(script: &[u8]) -> Vec<Context> {
     scanner.found
 }
 
-/// A construct that has begun and not yet ended.
+/// A shell construct whose end the scanner has not reached yet.
 #[derive(Debug, PartialEq, Eq)]
 enum Open {
     Double,
@@ -43,7 +43,7 @@ enum Open {
     Backtick,
     /// One parenthesis of an arithmetic expansion.
     Arithmetic,
-    /// In `case`, a closing parenthesis ends a pattern.
+    /// A `case` statement, in which `)` ends a pattern.
     Case,
     Document(Document),
 }
@@ -60,7 +60,7 @@ struct Scanner<'a> {
     open: Vec<Open>,
     /// Here-documents that begin after the current line.
     documents: VecDeque<Document>,
-    /// True if the next word is the first of a command. Only there, `case` and `esac` are reserved words.
+    /// True if the next word starts a command. `case` and `esac` are reserved words only in that position.
     is_command: bool,
     found: Vec<Context>,
 }
@@ -68,7 +68,7 @@ struct Scanner<'a> {
 const WORD_ENDS: &[u8] = b" \t\n;&|()<>";
 
 impl Scanner<'_> {
-    /// Reads at least one byte.
+    /// Advances the scanner by at least one byte. `before` is the previous byte.
     fn step(&mut self, before: u8) {
         if before == b'\n' && self.document_line() {
             return;
@@ -134,7 +134,7 @@ impl Scanner<'_> {
         self.skip(if self.is_command { word.len() } else { 1 }, Context::Word);
     }
 
-    /// Reads `<<`, and the delimiter after it.
+    /// Reads `<<` and its delimiter, and queues the here-document.
     fn announce_document(&mut self) {
         let strips_tabs = self.rest.starts_with(b"<<-");
         let operator = 2 + usize::from(strips_tabs);
@@ -154,7 +154,7 @@ impl Scanner<'_> {
         self.skip(end, Context::QuotedDocument);
     }
 
-    /// Reads a whole line if it ends a here-document, or if the shell expands nothing in it. Returns false for other lines.
+    /// Consumes the current line if it ends a here-document or is inside a quoted here-document. Returns false for other lines.
     fn document_line(&mut self) -> bool {
         let Some(Open::Document(document)) = self.open.last() else { return false };
         let line = &self.rest[..until(self.rest, b"\n")];
@@ -177,12 +177,12 @@ impl Scanner<'_> {
     }
 
     fn end(&mut self) {
-        // The parenthesis may have enclosed a pattern of `case`, which a command follows.
+        // Inside `case`, the parentheses may have enclosed a pattern. A command then follows.
         self.is_command = self.open.pop() == Some(Open::Parenthesis) && self.open.last() == Some(&Open::Case);
         self.rest = &self.rest[1..];
     }
 
-    /// Skips up to `length` bytes, whose placeholders have this context.
+    /// Skips up to `length` bytes, and records `context` for each placeholder in them.
     fn skip(&mut self, length: usize, context: Context) {
         let (skipped, rest) = self.rest.split_at(length.min(self.rest.len()));
         self.found.extend(skipped.iter().filter(|byte| **byte == PLACE).map(|_| context));
@@ -201,7 +201,7 @@ fn is_arithmetic(text: &[u8]) -> bool {
     end.is_some_and(|end| text[end..].starts_with(b"))"))
 }
 
-/// Returns the number of bytes in front of the first of `ends`.
+/// Returns the length of the longest prefix of `text` that contains no byte from `ends`.
 fn until(text: &[u8], ends: &[u8]) -> usize {
     text.iter().take_while(|byte| !ends.contains(byte)).count()
 }
@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_construct_gives_its_places_their_context() {
+    fn placeholder_context_depends_on_enclosing_construct() {
         for (script, wanted) in [
             ("echo $(( (@ + 1) << 2 )) @ \"$((@)) @\"", &[Arithmetic, Word, Arithmetic, Text][..]),
             ("(( x = (@) << 2 ))\necho @; ((echo @) | cat)", &[Arithmetic, Word, Word]),
@@ -231,7 +231,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_script_has_one_context_for_each_place(script in "(\0|case |esac|<<|\\$\\(|[-\n\t a;#()`'\"\\\\]){0,30}") {
+        fn any_script_yields_one_context_per_placeholder(script in "(\0|case |esac|<<|\\$\\(|[-\n\t a;#()`'\"\\\\]){0,30}") {
             prop_assert_eq!(contexts(script.as_bytes()).len(), script.matches('\0').count());
         }
     }

@@ -1,34 +1,33 @@
-//! How many workers of a pool work: a number that may change while they do.
+//! Changes the number of active workers while a pool runs.
 
 use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// How many workers of a pool take jobs.
+/// The number of active workers in a pool. Workers with a higher number wait.
 #[derive(Clone, Debug)]
 pub struct Size(Arc<watch::Sender<usize>>);
 
-/// Nobody has to wait for a turn any more.
+/// Size that activates all workers permanently, so that they can exit.
 const ALL: usize = usize::MAX;
 
 impl Size {
-    /// The first so many.
+    /// Activates workers 1 to `workers`.
     pub fn new(workers: usize) -> Self {
         Self(Arc::new(watch::Sender::new(workers)))
     }
 
-    /// From now on the first so many. Whoever has a job finishes it.
+    /// Changes the number of active workers. A deactivated worker finishes its current job.
     pub fn set(&self, workers: usize) {
         self.0.send_if_modified(|now| *now != ALL && std::mem::replace(now, workers) != workers);
     }
 
-    /// What tells a worker whether it may work.
     pub(super) fn turn_of(&self, worker: usize) -> Turn {
         Turn { worker, size: self.0.subscribe(), all: self.clone() }
     }
 }
 
-/// Whether it is a worker's turn. Once one worker has gone, because there are no more jobs, all may look, and go, too.
+/// Blocks a worker while it is inactive. When one worker exits, dropping its gate unblocks all others so that they can exit too.
 pub(super) struct Turn {
     worker: usize,
     size: watch::Receiver<usize>,
@@ -36,11 +35,11 @@ pub(super) struct Turn {
 }
 
 impl Turn {
-    /// Does this when it is the worker's turn, and anew if that has ended before it was done.
+    /// Runs `operation` while the worker is active. Deactivation cancels the operation, and reactivation restarts it.
     pub(super) async fn within<T, F: Future<Output = T>>(&mut self, doing: impl Fn() -> F) -> T {
         let worker = self.worker;
         loop {
-            // There is always somebody who could change it: `all`.
+            // This cannot fail, because `self.all` keeps the sender alive.
             let _ = self.size.wait_for(|size| worker <= *size).await;
             tokio::select! {
                 biased;
@@ -53,6 +52,6 @@ impl Turn {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        self.all.0.send_if_modified(|now| std::mem::replace(now, ALL) != ALL); // the first one wakes the others
+        self.all.0.send_if_modified(|now| std::mem::replace(now, ALL) != ALL); // only the first drop wakes the other workers
     }
 }

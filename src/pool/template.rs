@@ -1,4 +1,4 @@
-//! The command that a job becomes.
+//! Builds the command of a job by filling in the placeholders of a template.
 
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
@@ -8,61 +8,60 @@ use super::parts::Part;
 use super::quote::quote;
 use super::script::{self, Context};
 
-/// A command with places for the job (`{}`, `{/}`, `{2}`..), its number (`{#}`) and the worker that runs it (`{%}`).
+/// A command with placeholders for the job's values (`{}`, `{/}`, `{2}` and so on), job number (`{#}`) and worker number (`{%}`).
 ///
-/// A job is one value, or several: lines of a batch, columns of a line, one of each source.
+/// A job has several values if it is a batch of lines, has columns, or combines several sources.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template(Form);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Form {
-    /// Words, as the program gets them.
+    /// A program and its arguments, run without a shell.
     Words(Vec<Vec<Piece>>),
-    /// A script, and how the shell reads each piece. The job's values are its first parameters.
+    /// A shell script, with the quoting context of each piece. The job's values become the script's first parameters.
     Script(Vec<(Piece, Context)>),
-    /// Each job is a script.
+    /// No template. Each job is itself a shell script.
     Jobs,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Piece {
     Text(Vec<u8>),
-    /// This part of each value.
+    /// A placeholder for all values of the job, such as `{}` or `{/}`.
     Each(Part),
-    /// This part of the how-manieth value, from 0.
+    /// A placeholder for one value, such as `{2}`. The stored index starts at 0.
     Nth(usize, Part),
     Number,
     Worker,
 }
 
-/// How places for the job are written.
+/// Options for recognising placeholders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Places {
-    /// The place for all of the job.
+    /// The placeholder for the whole job, `{}` by default.
     pub job: OsString,
-    /// How many values a job may have that have places of their own, from `{1}`. Beyond it `{3}` is text: of a regular
-    /// expression, say.
+    /// Highest N for which `{N}` is a placeholder. Higher numbers stay literal text, as in the regular expression `a{3}`.
     pub numbered: usize,
 }
 
-/// Why there is no command.
+/// The reason why a command cannot be built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Neither a command nor a shell.
+    /// No command was given, and no shell is used.
     #[error("no command")]
     NoCommand,
-    /// A place for the job within single quotes, where a shell takes everything literally.
+    /// A placeholder is inside single quotes, where the shell expands nothing.
     #[error("{{}} is in single quotes, where the shell does not replace it: remove the quotes, or use double quotes")]
     SingleQuotes,
-    /// A job that no command line can hold.
+    /// The job contains a NUL byte, which an argument cannot contain.
     #[error("the job contains a NUL byte, which is not possible in an argument (use -0 if the jobs end with NUL)")]
     Nul,
-    /// A place for the job in a here-document in which a shell replaces nothing.
+    /// A placeholder is inside a quoted here-document, where the shell expands nothing.
     #[error(
         "the shell does not replace {{}} in a here-document with a quoted delimiter: remove the quotes from the delimiter"
     )]
     QuotedDocument,
-    /// A value in an arithmetic expansion that the shell could run as code.
+    /// A non-numeric value is used in an arithmetic expansion, where the shell could run it as code.
     #[error("the job is used in arithmetic, but it is not a whole number")]
     NotANumber,
 }
@@ -74,11 +73,11 @@ impl Default for Places {
 }
 
 impl Template {
-    /// A command that is run as it is, without a shell. The job is appended when there is no place for anything. Of several
-    /// values each is a word of its own; a word that has `{}` beside other text is repeated for each.
+    /// Creates a template that runs without a shell. If `words` has no placeholder, the job is appended as the last argument. A word that
+    /// contains `{}` is repeated for each value of the job.
     ///
     /// # Errors
-    /// When there is no word.
+    /// Fails if `words` is empty.
     pub fn words(words: &[OsString], places: &Places) -> Result<Self, Error> {
         if words.is_empty() {
             return Err(Error::NoCommand);
@@ -90,13 +89,13 @@ impl Template {
         Ok(Self(Form::Words(words)))
     }
 
-    /// A script for `sh`: the words, joined with spaces. Without words, each job is a script.
+    /// Creates a template for `sh` by joining `words` with spaces. If `words` is empty, each job is itself a script.
     ///
-    /// The job never becomes a part of the script: its values are the script's first parameters, and `{}` becomes `"${1}"`, or
-    /// `${1}` where quotes would be wrong. So a job runs as code only if the script evaluates it, as `eval` does.
+    /// Values are passed as parameters and never inserted into the script's text: `{}` becomes `"${1}"`, or `${1}` where quotes would be
+    /// wrong. A value therefore runs as code only if the script evaluates it, for example with `eval`.
     ///
     /// # Errors
-    /// When the shell would not replace a place for the job.
+    /// Fails if a placeholder is inside single quotes or a quoted here-document.
     pub fn script(words: &[OsString], places: &Places) -> Result<Self, Error> {
         if words.is_empty() {
             return Ok(Self(Form::Jobs));
@@ -141,18 +140,18 @@ impl Template {
         }
     }
 
-    /// The command of a job: a program and its arguments.
+    /// Returns the program and arguments for a job.
     ///
     /// # Errors
-    /// When the job holds a NUL byte, or is not a number where the script needs one.
+    /// Fails if the job contains a NUL byte, or if the script uses a non-numeric value in arithmetic.
     pub fn command(&self, job: &[Vec<u8>], number: u64, worker: usize) -> Result<Vec<OsString>, Error> {
         self.fill(job, number, worker.to_string().as_bytes())
     }
 
-    /// What identifies the command of a job: the command, with `{%}` as it is, for the worker differs from run to run.
+    /// Returns the command that identifies a job across runs. `{%}` is not replaced, because the worker differs from run to run.
     ///
     /// # Errors
-    /// When the job holds a NUL byte, or is not a number where the script needs one.
+    /// Fails if the job contains a NUL byte, or if the script uses a non-numeric value in arithmetic.
     pub fn identity(&self, job: &[Vec<u8>], number: u64) -> Result<Vec<OsString>, Error> {
         self.fill(job, number, b"{%}")
     }
@@ -170,7 +169,7 @@ impl Template {
     }
 }
 
-/// What is put into the places of one command.
+/// The values that replace the placeholders of one command.
 struct Filling<'a> {
     job: &'a [Vec<u8>],
     number: String,
@@ -178,7 +177,7 @@ struct Filling<'a> {
 }
 
 impl Filling<'_> {
-    /// One word, or one for each value.
+    /// Expands `word` into one argument, or into one argument per value if it has a placeholder such as `{}`.
     fn words(&self, word: &[Piece]) -> Vec<OsString> {
         if word.iter().any(|piece| matches!(piece, Piece::Each(_))) {
             self.job.iter().map(|value| self.word(word, value)).collect()
@@ -198,7 +197,7 @@ impl Filling<'_> {
         OsString::from_vec(filled.collect::<Vec<_>>().concat())
     }
 
-    /// The values are the first parameters, and parts of them follow as they are needed.
+    /// Builds the `sh -c` command. Its parameters are the job's values, followed by any path parts that the script uses.
     fn script(&self, pieces: &[(Piece, Context)]) -> Result<Vec<OsString>, Error> {
         let mut parameters: Vec<_> = self.job.to_vec();
         let mut script = Vec::new();
@@ -232,7 +231,8 @@ impl Filling<'_> {
     }
 }
 
-/// Returns true for numbers and sums of them. A name is rejected, because bash evaluates `a[$(command)]` in arithmetic.
+/// Returns true if `value` contains only integers and arithmetic operators. Names are rejected, because bash would run the command in
+/// `a[$(command)]`.
 fn is_constant(value: &[u8]) -> bool {
     let is_number = |term: &[u8]| match term {
         [b'0', b'x' | b'X', digits @ ..] => digits.iter().all(u8::is_ascii_hexdigit),
@@ -241,10 +241,10 @@ fn is_constant(value: &[u8]) -> bool {
     value.iter().any(u8::is_ascii_digit) && value.split(|byte| b" \t+-*/%()".contains(byte)).all(is_number)
 }
 
-/// Replaces `{name}` by `{2}` if `name` is the second of `names`, `{name.}` by `{2.}`, and so on. In a script, `${name}` stays a variable.
+/// Replaces column names in placeholders with column numbers, such as `{name.}` with `{2.}`. In a script, `${name}` is left unchanged.
 ///
 /// # Errors
-/// Returns a name in braces that is not among `names`.
+/// Returns the unknown name if a placeholder refers to a column that is not in `names`.
 pub fn number_columns(word: &OsStr, names: &[Vec<u8>], is_script: bool) -> Result<OsString, String> {
     let column = |inside: &[u8]| {
         let named = (1_usize..).zip(names).filter(|(_, name)| !name.is_empty());
@@ -266,7 +266,7 @@ pub fn number_columns(word: &OsStr, names: &[Vec<u8>], is_script: bool) -> Resul
     Ok(OsString::from_vec(numbered))
 }
 
-/// Returns true if the text in braces looks like the name of a column, with or without a part.
+/// Returns true if the text in braces looks like a column name, optionally with a suffix such as `.` or `/`.
 fn is_name(inside: &[u8]) -> bool {
     let length = inside
         .iter()
@@ -276,7 +276,7 @@ fn is_name(inside: &[u8]) -> bool {
 }
 
 impl Places {
-    /// Finds the places in one pass, so that what is put into one is never taken for another.
+    /// Splits `text` into literal text and placeholders. Splitting before substitution ensures that values are never expanded again.
     fn pieces(&self, text: &[u8]) -> Vec<Piece> {
         let mut pieces = Vec::new();
         let mut plain = Vec::new();
@@ -302,7 +302,7 @@ impl Places {
         pieces
     }
 
-    /// The place that `text` begins with, and how long it is.
+    /// Parses a placeholder at the start of `text`. Returns its length in bytes and the placeholder.
     fn first(&self, text: &[u8]) -> Option<(usize, Piece)> {
         if text.starts_with(self.job.as_bytes()) {
             return Some((self.job.len(), Piece::Each(Part::Whole)));
@@ -325,7 +325,7 @@ impl Places {
     }
 }
 
-/// Between its braces: a number and two signs.
+/// Maximum length of the text between a placeholder's braces: a number and a suffix of two characters.
 const LONGEST_PLACE: usize = 22;
 
 #[cfg(test)]
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_filled_in_every_word_and_the_job_is_appended_when_there_is_none() {
+    fn job_replaces_placeholders_or_is_appended() {
         assert_eq!(filled(&["cp", "{}", "{}.bak"], "a b"), os(&["cp", "a b", "a b.bak"]));
         assert_eq!(filled(&["gzip", "-9"], "a b"), os(&["gzip", "-9", "a b"]));
         assert_eq!(filled(&["echo", "{#}/{%}"], "x"), os(&["echo", "7/2"]));
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn each_of_several_values_is_a_word_and_a_word_around_it_is_repeated() {
+    fn word_with_placeholder_is_repeated_for_each_value() {
         let two = |words: &[&str]| filled_with(words, 2, &["a.b", "c d"]);
         assert_eq!(two(&["cat"]), os(&["cat", "a.b", "c d"]));
         assert_eq!(two(&["cat", "--not={}", "x"]), os(&["cat", "--not=a.b", "--not=c d", "x"]));
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn another_string_may_stand_for_the_job() {
+    fn custom_string_can_be_job_placeholder() {
         let places = Places { job: ",,".into(), numbered: 0 };
         let command = Template::words(&os(&["find", ",,", "-exec", "wc", "{}", "{/}"]), &places).unwrap();
         let filled = command.command(&values(&["a/b"]), 1, 1).unwrap();
@@ -382,24 +382,24 @@ mod tests {
     }
 
     #[test]
-    fn what_is_put_into_a_place_is_no_place() {
+    fn placeholders_inside_values_are_not_expanded() {
         assert_eq!(filled(&["echo", "{}"], "{#}{}{%}"), os(&["echo", "{#}{}{%}"]));
     }
 
     #[test]
-    fn a_job_with_a_nul_byte_and_an_empty_command_are_refused() {
+    fn empty_command_and_job_with_nul_byte_are_rejected() {
         assert_eq!(Template::words(&[], &Places::default()), Err(Error::NoCommand));
         let echo = Template::words(&os(&["echo"]), &Places::default()).unwrap();
         assert_eq!(echo.command(&values(&["a", "a\0b"]), 1, 1), Err(Error::Nul));
     }
 
     #[test]
-    fn the_worker_is_no_part_of_what_identifies_a_command() {
+    fn command_identity_excludes_worker_number() {
         let template = Template::words(&os(&["echo", "{%}", "{#}", "{}"]), &Places::default()).unwrap();
         assert_eq!(template.identity(&values(&["a"]), 3).unwrap(), os(&["echo", "{%}", "3", "a"]));
     }
 
-    /// The script that `{}` in this one becomes.
+    /// Returns the script that the template `text` produces for a job with one value.
     fn script(text: &str) -> Result<String, Error> {
         let command = script_with(text, &["j"])?;
         Ok(command[2].to_str().unwrap().to_owned())
@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_script_several_values_and_parts_of_them_are_parameters_too() {
+    fn script_gets_values_and_path_parts_as_parameters() {
         let command = script_with("cat {} > \"{2/.} {}\"; : {1}", &["a", "b/c.d"]).unwrap();
         let script = r#"cat "${1}" "${2}" > "${3} ${1} ${2}"; : "${1}""#;
         assert_eq!(command, os(&["sh", "-c", script, "sh", "a", "b/c.d", "c"]));
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_script_the_job_is_a_parameter_quoted_as_its_place_needs() {
+    fn script_parameter_is_quoted_according_to_context() {
         for (text, becomes) in [
             ("gzip {}", r#"gzip "${1}""#),
             ("gzip", r#"gzip "${1}""#),
@@ -443,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn column_names_become_their_numbers() {
+    fn column_names_are_replaced_by_column_numbers() {
         let names = values(&["a", "", "a.", "full name"]);
         let numbered = |word: &str, is_script| number_columns(word.as_ref(), &names, is_script).unwrap();
         assert_eq!(number_columns("x/{A.}".as_ref(), &names, false), Err("A.".to_owned()));
@@ -468,7 +468,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(40))]
 
         #[test]
-        fn sh_gets_every_job_as_it_is(job in prop::collection::vec(1_u8..=255, 0..20)) {
+        fn sh_receives_any_job_unchanged(job in prop::collection::vec(1_u8..=255, 0..20)) {
             for text in ["printf '%s' {}", r#"printf '%s' "{}""#, r#"printf %s "$(printf %s "{}"; echo .)""#] {
                 let command = Template::script(&os(&[text]), &Places::default()).unwrap().command(std::slice::from_ref(&job), 1, 1).unwrap();
                 let output = Command::new(&command[0]).args(&command[1..]).output().unwrap();
