@@ -1,4 +1,4 @@
-//! Signals, and a reader of stdout that goes away.
+//! Stops the run on a signal, or when the reader of stdout closes the pipe.
 
 use std::fs::File;
 use std::future;
@@ -22,23 +22,23 @@ use super::job::Work;
 use super::report::Printer;
 use super::signals::{Pause, Urgent};
 
-/// Hears signals while the jobs run.
+/// Handles signals while the jobs run.
 pub(super) struct Control {
     pub(super) work: Arc<Work>,
     pub(super) signals: Signals,
     pub(super) urgent: Urgent,
     pub(super) pause: Pause,
     pub(super) interval: Arc<Notify>,
-    /// Programs are told at the end, on stdout.
+    /// True with `--json`. The summary event then reports the interruption, and no notice is printed.
     pub(super) json: bool,
-    /// The one that asked to stop.
+    /// Number of the signal that stopped the run.
     pub(super) signal: Option<u8>,
 }
 
 pub(super) type Printed = (Printer, Result<(), Failure>);
 
 impl Control {
-    /// Waits until all is printed; gives up when that takes too long after all jobs were told to end.
+    /// Handles signals until the printer finishes. Returns `None` if the printer misses its deadline after the jobs were cancelled.
     pub(super) async fn until(&mut self, mut finished: oneshot::Receiver<Printed>) -> Result<Option<Printed>, Failure> {
         let reader = watch_stdout();
         let mut closed = false;
@@ -83,7 +83,7 @@ impl Control {
         }
     }
 
-    /// How long it may take until all jobs have been ended and whoever reads stdout has taken what they printed.
+    /// Returns the deadline for terminating all jobs and printing their output.
     fn patience(&self) -> Option<Instant> {
         let grace = self.work.limits.grace;
         Instant::now().checked_add(grace.saturating_mul(2).saturating_add(Duration::from_secs(1)))
@@ -98,8 +98,8 @@ impl Control {
     }
 }
 
-/// Stdout, if it is a pipe: jobs that run for long shall not do so for a reader that is gone. It is only watched, so it may
-/// block as it did.
+/// Returns a handle to stdout if it is a pipe, so that jobs can be cancelled when its reader exits. Nothing is written to the handle, so
+/// stdout can stay in blocking mode.
 fn watch_stdout() -> Option<pipe::Sender> {
     let stdout = File::from(io::stdout().as_fd().try_clone_to_owned().ok()?);
     let is_pipe = stdout.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo());

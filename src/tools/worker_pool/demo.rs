@@ -1,4 +1,4 @@
-//! `worker-pool demo`: the bounded pool with nothing around it.
+//! `worker-pool demo`: demonstrates the pool with jobs that double numbers.
 
 use std::num::NonZeroUsize;
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub(super) struct Options {
     job_time: Duration,
 }
 
-/// Doubles the numbers and says who did what. A signal lets the workers finish what they have.
+/// Doubles the numbers, and prints which worker ran each job. After a signal, the workers finish only their current jobs.
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
     let mut signals = Signals::new()?;
     let started = Instant::now();

@@ -1,4 +1,4 @@
-//! How one attempt of a job ended, on this machine or on another one.
+//! The result of one attempt to run a job, locally or remotely.
 
 use std::os::unix::process::ExitStatusExt;
 
@@ -9,7 +9,6 @@ use crate::pool::capture::{self, Capture};
 use crate::pool::process::{self, End, Outcome};
 use crate::pool::template;
 
-/// The result of an attempt.
 #[derive(Debug)]
 pub(crate) struct Ending {
     pub(super) status: Status,
@@ -21,7 +20,7 @@ pub(crate) struct Ending {
     pub(super) trouble: Option<Trouble>,
 }
 
-/// The status of a job in the results.
+/// The status of a job, as shown in the results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Status {
@@ -29,11 +28,11 @@ pub(super) enum Status {
     Failed,
     Timeout,
     Cancelled,
-    /// The connection to its host ended before its result arrived.
+    /// The connection to the host failed before the job's result arrived.
     Lost,
 }
 
-/// Why a job failed that has no exit code of its own.
+/// A reason for a job's failure other than the command's own exit code.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Trouble {
     #[error("line {0} is too long: a job can have at most {MAX_JOB_BYTES} bytes")]
@@ -48,13 +47,13 @@ pub(super) enum Trouble {
     Terminal,
     #[error("it is still running after SIGKILL")]
     Immortal,
-    /// One of the other cases on another machine.
+    /// The error message from a remote host.
     #[error("{0}")]
     Remote(String),
 }
 
 impl Ending {
-    /// An ending without an exit code and without output.
+    /// Creates a result without an exit code or output.
     pub(super) const fn new(status: Status, trouble: Option<Trouble>) -> Self {
         Self { status, exit: None, signal: None, printed: None, left_behind: false, trouble }
     }

@@ -1,4 +1,4 @@
-//! A job as a line of JSON.
+//! Formats the result of a job as JSON.
 
 use std::borrow::Cow;
 
@@ -11,7 +11,7 @@ use crate::pool::capture::{Capture, Spilled};
 use super::ending::Status;
 use super::job::Finished;
 
-/// A job as programs see it.
+/// The `job` event of `--json`.
 #[derive(Serialize)]
 pub(super) struct JobEvent {
     event: &'static str,
@@ -60,8 +60,8 @@ pub(super) struct JobEvent {
 }
 
 impl JobEvent {
-    /// The event of a job; where jobs may have several values, with each of them. Of output that is too long for a line it
-    /// names the file, which is to be kept.
+    /// Creates the event for `job`. With `has_multiple_values`, the event also lists each value separately. For long output, the event
+    /// names a temporary file, which the caller must keep.
     pub(super) fn new(job: &Finished, printed: Option<&(Capture, Capture)>, several: bool) -> Self {
         let (stdout, stderr) = printed.map_or((None, None), |(stdout, stderr)| (Some(stdout), Some(stderr)));
         let (stdout, stderr) = (Stream::new(stdout), Stream::new(stderr));
@@ -104,7 +104,7 @@ const fn is_false(flag: &bool) -> bool {
     !*flag
 }
 
-/// One stream of a job's output as programs see it.
+/// The JSON fields for a job's stdout or stderr.
 #[derive(Default)]
 struct Stream {
     text: Option<String>,
@@ -128,7 +128,7 @@ impl Stream {
     }
 }
 
-/// Each of them in the same form.
+/// Encodes all values as text if they are all UTF-8, and otherwise all as Base64.
 fn all_text_or_base64(values: &[Vec<u8>]) -> (Option<Vec<String>>, Option<Vec<String>>) {
     let text = values.iter().map(|value| std::str::from_utf8(value).map(str::to_owned));
     match text.collect() {
@@ -137,7 +137,7 @@ fn all_text_or_base64(values: &[Vec<u8>]) -> (Option<Vec<String>>, Option<Vec<St
     }
 }
 
-/// Text as it is, anything else in base64. Where it was cut, a character may have been cut, too; it is left out.
+/// Encodes `bytes` as text if they are UTF-8, otherwise as Base64. If `is_truncated`, an incomplete last character is dropped.
 fn text_or_base64(bytes: &[u8], cut: bool) -> (Option<Cow<'_, str>>, Option<String>) {
     match std::str::from_utf8(bytes) {
         Ok(text) => (Some(text.into()), None),

@@ -1,28 +1,29 @@
-//! When failed jobs end the others.
+//! Implements `--halt`, which stops the run after jobs fail.
 
-/// When failed jobs end the others, as it is written for GNU parallel.
+/// The value of `--halt`, which has the same syntax as in GNU parallel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Halt {
-    /// All are run.
+    /// Runs all jobs regardless of failures.
     Never,
-    /// After so many failures.
+    /// Stops the run when the number of failed jobs reaches `failures`.
     After {
         failures: Failures,
-        /// Whether those that run are ended, too; else no more are started.
+        /// If true, running jobs are terminated. If false, they can finish.
         now: bool,
     },
 }
 
-/// How many jobs have to fail.
+/// The number of failed jobs that stops the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Failures {
     Count(u64),
-    /// Of all jobs.
+    /// A percentage of all jobs.
     Percent(u64),
 }
 
 impl Halt {
-    /// `never`, `soon`, `now`, `soon,fail=3`, `now,fail=10%`; and the numbers that GNU parallel had for the first three.
+    /// Parses values such as `never`, `soon`, `now`, `soon,fail=3` and `now,fail=10%`. GNU parallel's old values 0, 1 and 2 mean `never`,
+    /// `soon` and `now`.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let wrong =
             || "it must be never, soon or now, or name the failures, as in soon,fail=3 or now,fail=10%".to_owned();
@@ -50,14 +51,14 @@ impl Halt {
         Ok(Self::After { failures, now })
     }
 
-    /// Whether it depends on how many jobs there are.
+    /// Returns true if the threshold is a percentage, which requires the total number of jobs.
     pub(super) const fn is_share(self) -> bool {
         matches!(self, Self::After { failures: Failures::Percent(_), .. })
     }
 }
 
 impl Failures {
-    /// Whether so many of all jobs are enough, if it is known how many those are.
+    /// Returns true if `failed` reaches the threshold. A percentage is never reached while the total (`all`) is unknown.
     pub(super) fn are_reached(self, failed: u64, all: Option<u64>) -> bool {
         match self {
             Self::Count(count) => failed >= count,
@@ -71,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_read_as_for_gnu_parallel() {
+    fn halt_option_accepts_gnu_parallel_syntax() {
         let after = |failures, now| Ok(Halt::After { failures, now });
         for (text, halt) in [
             ("never", Ok(Halt::Never)),
@@ -92,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_reached_only_once_all_jobs_are_known() {
+    fn percentage_threshold_requires_known_job_total() {
         let tenth = Failures::Percent(10);
         assert!(tenth.are_reached(2, Some(20)) && !tenth.are_reached(1, Some(20)) && !tenth.are_reached(9, None));
     }

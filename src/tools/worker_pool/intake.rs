@@ -1,31 +1,31 @@
-//! How far reading has come, as all may see it.
+//! Shares the progress of the job reader with the other threads.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use crate::cli::Failure;
 
-/// How far reading has come.
+/// The job reader's counters, and its error if reading failed.
 #[derive(Debug, Default)]
 pub(super) struct Intake {
     pub(super) submitted: AtomicU64,
     pub(super) skipped: AtomicU64,
-    /// How many of those had failed.
+    /// Number of skipped jobs that the job log lists as failed.
     pub(super) skipped_failed: AtomicU64,
     failure: Mutex<Option<String>>,
 }
 
 impl Intake {
-    /// How many jobs were read.
+    /// Returns the number of jobs read so far.
     pub(super) fn read(&self) -> u64 {
         self.submitted.load(Ordering::Relaxed) + self.skipped.load(Ordering::Relaxed)
     }
 
-    /// Why reading ended early.
+    /// Returns the error that stopped the reader, if any.
     pub(super) fn failure(&self) -> Option<Failure> {
         self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone().map(Failure::local)
     }
-    /// Reading ended early.
+    /// Records the error that stopped the reader.
     pub(super) fn fail(&self, why: String) {
         *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
     }

@@ -1,4 +1,4 @@
-//! One job on its worker: attempts, and what its outcome means for the others.
+//! Runs one job with its retries, and stops the other jobs if `--halt` or `--first` requires it.
 
 use std::borrow::Cow;
 use std::ffi::OsString;
@@ -27,91 +27,89 @@ use super::remote::hosts::{Hosts, Slot};
 use super::remote::link::Link;
 use super::workers::{Followed, Pace};
 
-/// A job as it was read.
 #[derive(Debug)]
 pub(super) struct Job {
-    /// Its number in the input, from 1.
+    /// Position in the input, starting at 1.
     pub(super) number: u64,
     pub(super) input: Input,
 }
 
-/// How jobs are done, the same for all.
+/// Settings and state that all jobs of a run share.
 #[derive(Debug)]
 pub(super) struct Work {
     pub(super) template: Template,
     pub(super) functions: Functions,
     /// The machines that run the jobs, with `-S`.
     pub(super) hosts: Option<Arc<Hosts>>,
-    /// With `-S`, a thread writes the messages, because the heartbeats must continue while stderr is full.
+    /// Thread that writes messages to stderr. Used with `-S`, because a blocked stderr must not delay the heartbeats.
     pub(super) notices: Option<Events>,
     pub(super) limits: Limits,
     pub(super) retries: u32,
     pub(super) backoff: Duration,
     pub(super) halt: Halt,
-    /// How many have failed.
+    /// Number of failed jobs.
     pub(super) failed: AtomicU64,
-    /// How many jobs there are, once that is known.
+    /// Total number of jobs, set as soon as it is known.
     pub(super) total: OnceLock<u64>,
-    /// How quickly commands may follow each other, if that is limited.
+    /// Enforces `--delay` between the starts of commands.
     pub(super) pace: Option<Pace>,
-    /// What says how many workers there shall be, if they may change.
+    /// The file that sets the number of workers, with `--workers FILE`.
     pub(super) followed: Option<Followed>,
     pub(super) printing: Printing,
-    /// Whether the first success ends the others.
+    /// True with `--first`: the first successful job cancels all others.
     pub(super) first: bool,
-    /// Starts no more jobs.
+    /// Cancelled to prevent new jobs from starting.
     pub(super) stop: CancellationToken,
-    /// Ends those that run.
+    /// Terminates the running jobs.
     pub(super) cancel: Cancel,
     pub(super) running: AtomicU64,
-    /// The processes that they are.
     pub(super) groups: Arc<Groups>,
-    /// In what the jobs' processes are marked with, this is the pool's part.
+    /// Random prefix of the marks that identify the processes of this pool's jobs.
     pub(super) mark: String,
     pub(super) places: Places,
-    /// Say nothing on stderr but errors.
+    /// True if only errors are printed to stderr.
     pub(super) quiet: bool,
     pub(super) halted: AtomicBool,
     pub(super) won: AtomicBool,
     /// True if the run stopped because all hosts were down.
     pub(super) has_no_hosts: AtomicBool,
-    /// Whether Ctrl-C has ended a job that has the terminal. We hear it, too, but maybe not before the next job would begin.
+    /// True if Ctrl-C killed a job that uses the terminal. The pool's own SIGINT may be handled too late to stop the next job.
     pub(super) typed: AtomicBool,
-    /// Whether nobody reads stdout any more.
+    /// True if the reader of stdout has closed the pipe.
     pub(super) unread: AtomicBool,
-    /// Whether the progress bar is on the terminal.
+    /// True while the progress bar is visible.
     pub(super) bar_shown: AtomicBool,
 }
 
-/// Where jobs print to.
+/// Destination of the jobs' output.
 #[derive(Debug)]
 pub(super) enum Printing {
-    /// To a place of their own, until they have ended.
+    /// Output is buffered until the job finishes.
     Collected,
-    /// There, line by line.
+    /// Output is sent to this channel line by line.
     Live(mpsc::Sender<Lines>),
-    /// To the terminal, which they have for themselves.
+    /// Jobs write directly to the terminal.
     Terminal,
 }
 
-/// Places for processes on this machine, which may have none left.
+/// State for spawning local commands, and for retrying when the system is out of processes or files.
 #[derive(Debug, Default)]
 pub(super) struct Places {
-    /// How many commands were started, which numbers them.
+    /// Number of spawn attempts so far. Makes the mark of each command unique.
     commands: AtomicU64,
-    /// Cancelled once one was.
+    /// Cancelled as soon as the first command has started.
     pub(super) one_started: CancellationToken,
-    /// Who waits for a place: one at a time tries again.
+    /// Ensures that only one waiting job retries at a time.
     turn: Mutex<()>,
-    /// The end of a command, which leaves a place.
+    /// Notified when a command exits and frees its resources.
     left: Notify,
-    /// It has been said that jobs wait.
+    /// True after the warning that jobs must wait for resources was printed.
     said: AtomicBool,
-    /// Why no job could be started any more.
+    /// Error message, set if the run stopped because no command could be spawned.
     pub(super) exhausted: OnceLock<String>,
 }
 
-/// A job that is over.
+/// The result of a finished job.
 #[derive(Debug)]
 pub(super) struct Finished {
     pub(super) number: u64,
@@ -127,7 +125,7 @@ pub(super) struct Finished {
 }
 
 impl Finished {
-    /// What the job was, in one piece: what a shell would read in the place of `{}`, without quotes.
+    /// Returns the job's values, joined with spaces and not quoted.
     pub(super) fn input(&self) -> Cow<'_, [u8]> {
         match self.values.as_slice() {
             [one] => Cow::Borrowed(one),
@@ -136,7 +134,7 @@ impl Finished {
     }
 }
 
-/// When an attempt began, for people and for measuring, and what came of it.
+/// The start time of an attempt, and the result of spawning its command.
 type Attempt = (Start, Result<Running, process::Error>);
 type Start = (SystemTime, Instant);
 
@@ -146,7 +144,7 @@ fn now() -> SystemTime {
 }
 
 impl Work {
-    /// Does a job, with all its attempts; `None` if it was never started.
+    /// Runs a job, including its retries. Returns `None` if the job was never started.
     pub(super) async fn run(&self, worker: usize, job: Job) -> Option<Finished> {
         self.running.fetch_add(1, Ordering::Relaxed);
         let mut begun = Instant::now();
@@ -189,9 +187,10 @@ impl Work {
         }
     }
 
-    /// Tries until it ends well, or often enough. A job that waits for its next attempt keeps its worker: when all jobs
-    /// fail, because something is down, then the whole pool slows down, and no number of them piles up. Gives the time of
-    /// its start.
+    /// Runs `command` until it succeeds or the retries are used up. Returns the start time of the first attempt.
+    ///
+    /// A job keeps its worker during the backoff. If all jobs fail because a service is down, the pool therefore slows down and retries do
+    /// not pile up.
     async fn attempts(&self, command: &[OsString], finished: &mut Finished) -> Instant {
         let (mut pause, mut begun) = (self.backoff, Instant::now());
         let streams = match &self.printing {
@@ -208,7 +207,7 @@ impl Work {
                 self.typed.store(true, Ordering::Relaxed);
                 self.stop.cancel();
             }
-            // If this machine cannot store its output, a remote command continues until the run ends.
+            // If storing its output failed, a remote command may still be running, so it must not be retried.
             let may_still_run = self.hosts.is_some() && matches!(ending.trouble, Some(Trouble::Output(_)));
             let again = !may_still_run
                 && matches!(ending.status, Status::Failed | Status::Timeout | Status::Lost)
@@ -222,7 +221,7 @@ impl Work {
         }
     }
 
-    /// Runs a command once, and notes its host. Returns `None` if it was not started.
+    /// Runs `command` once, and records the host in `finished`. Returns `None` if the command was not started.
     async fn attempt(
         &self,
         command: &[OsString],
@@ -257,7 +256,7 @@ impl Work {
         Some(attempt)
     }
 
-    /// Waits for a slot. Stops the run if all hosts are down.
+    /// Waits for a free slot on a host. Stops the run if all hosts are down.
     async fn slot<'a>(&self, hosts: &'a Hosts, last: Option<&str>) -> Option<Slot<'a>> {
         let slot = self.stop.run_until_cancelled(hosts.slot(last)).await?;
         if slot.is_none() {
@@ -278,8 +277,8 @@ impl Work {
         Some((at, outcome.into()))
     }
 
-    /// Starts a command, and says when; waits for a place while the machine has none. `None` when it shall not be started
-    /// any more, or never can be.
+    /// Spawns `command`, retrying while the system is out of resources. Returns `None` if the run stops first, which also happens if the
+    /// shortage persists while no other job is running.
     async fn start(&self, command: &[OsString], streams: &Streams) -> Option<Attempt> {
         let shortage = |tried: &Attempt| tried.1.as_ref().is_err_and(process::Error::is_shortage);
         let tried = self.try_start(command, streams);
@@ -305,7 +304,7 @@ impl Work {
                     "{error}; this lasted {waited} although no other job was running (raise the limit with ulimit -u or \
                      ulimit -n)"
                 );
-                let _ = self.places.exhausted.set(why); // one reason is enough
+                let _ = self.places.exhausted.set(why); // keep only the first error
                 self.stop.cancel();
             }
             let again = async {
@@ -333,7 +332,7 @@ impl Work {
         match ending.status {
             Status::Ok if self.first => {
                 if self.won.swap(true, Ordering::Relaxed) {
-                    ending.status = Status::Cancelled; // another one was quicker
+                    ending.status = Status::Cancelled; // another job succeeded first
                 }
                 self.end();
             }
@@ -344,13 +343,13 @@ impl Work {
                     self.end();
                 }
             }
-            // The next one would not find more space.
+            // Stop the run, because later jobs could not store their output either.
             _ if matches!(ending.trouble, Some(Trouble::Output(_))) => self.stop.cancel(),
             Status::Ok | Status::Failed | Status::Timeout | Status::Cancelled | Status::Lost => {}
         }
     }
 
-    /// Counts one more failure.
+    /// Counts a failure. Returns true if the `--halt` threshold is reached.
     fn has_failed_enough(&self) -> bool {
         let failed = self.failed.fetch_add(1, Ordering::Relaxed) + 1;
         match self.halt {
@@ -359,8 +358,9 @@ impl Work {
         }
     }
 
-    /// Says what happens, past the bar, whose lock the printer holds for as long as whoever reads stdout stands still. The bar
-    /// is one line, with the cursor on it: what is said takes its place, and it is drawn anew below.
+    /// Prints a message to stderr, overwriting the line of the progress bar. The bar is redrawn below the message.
+    ///
+    /// Does not take the bar's lock, because the printer holds that lock while stdout is blocked.
     pub(super) fn say(&self, what: &str) {
         if self.quiet {
             tracing::debug!("{what}");
@@ -373,7 +373,7 @@ impl Work {
         }
     }
 
-    /// Starts no more jobs and ends those that run.
+    /// Stops starting jobs, and terminates the running jobs.
     pub(super) fn end(&self) {
         self.stop.cancel();
         self.cancel.end.cancel();

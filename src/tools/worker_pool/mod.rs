@@ -1,11 +1,13 @@
 //! `worker-pool`: runs a command for each line of stdin, N at a time.
 //!
-//! - `options`: what can be said, and what it means for the jobs; of these, `workers` and `halt` have a form of their own;
-//! - `run`: how the parts are put together: `reader` (`intake`), pool (`sizing`), printer (`report`, `text`, `event`, `bar`),
-//!   `control` (`signals`);
-//! - `job`: one job on its worker: attempts, their `ending`, and what its outcome means for the others;
-//! - `remote`: jobs on other machines;
-//! - `demo`: the same pool, with numbers to double in place of commands.
+//! - `options` parses the command line, with `workers` for `--workers` and `halt` for `--halt`;
+//! - `run` connects the reader, the pool, the printer and the signal handlers;
+//! - `reader` submits jobs, `intake` counts them, and `sizing` fits the pool to the system's limits;
+//! - `job` runs one job with its retries, and `ending` holds the result of an attempt;
+//! - `report` prints results, using `text`, `event` (JSON) and `bar` (progress);
+//! - `control` and `signals` handle signals;
+//! - `remote` runs jobs on other machines;
+//! - `demo` runs the same pool with jobs that double numbers.
 
 use std::ffi::OsString;
 
@@ -89,7 +91,7 @@ impl Tool for Args {
     const TAKES_ALL_FILES: bool = false;
 
     fn tip(option: &str) -> Option<&'static str> {
-        // What people bring with them from xargs and GNU parallel.
+        // Hints for options that users know from xargs and GNU parallel.
         Some(match option {
             "--jobs" | "--max-procs" => "use -j N to run N jobs at the same time",
             "-l" | "--max-replace-args" => "use -n N to pass up to N lines to each command",
@@ -119,7 +121,7 @@ impl Tool for Args {
         })
     }
 
-    /// Removes the colon of `--header :`, which GNU parallel requires. It would be taken for the command.
+    /// Removes the colon from GNU parallel's `--header :`, because the colon would be parsed as the command.
     fn complete(mut arguments: Vec<OsString>) -> Vec<OsString> {
         if let Some(at) = arguments.windows(2).position(|pair| pair == ["--header", ":"]) {
             let before = Self::command().ignore_errors(true).try_get_matches_from(&arguments[..=at]);

@@ -1,4 +1,4 @@
-//! The options, and what each says about the jobs.
+//! Command-line options, and their conversion into the settings of a run.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -134,36 +134,35 @@ pub(super) struct Options {
     command: Vec<OsString>,
 }
 
-/// A number of jobs that wait.
+/// Parses the value of `--queue` or `--window`.
 fn places(text: &str) -> Result<NonZeroUsize, String> {
     let number = text.parse().ok().filter(|number: &NonZeroUsize| number.get() <= MAX_QUEUE);
     number.ok_or_else(|| format!("it must be a number from 1 to {MAX_QUEUE}"))
 }
 
-/// A number of lines to a command.
+/// Parses the value of `--max-args`.
 fn lines(text: &str) -> Result<usize, String> {
     text.parse().map_err(|_| format!("'{text}' is not a number of lines"))
 }
 
-/// A string that stands for the job.
+/// Parses the placeholder string of `-I`.
 fn replace(text: &str) -> Result<OsString, String> {
     if text.is_empty() { Err("it must not be empty".to_owned()) } else { Ok(text.into()) }
 }
 
-/// What is run, and with what.
+/// The command template and the inputs of a run.
 pub(super) struct Plan {
     pub(super) template: Template,
     pub(super) inputs: Inputs,
-    /// Whether jobs come from stdin.
     pub(super) reads_stdin: bool,
-    /// Whether a job may have several values.
+    /// True if a job can have several values.
     pub(super) several: bool,
-    /// What is worth a word if there are no jobs.
+    /// Hint to print if there are no jobs.
     pub(super) doubt: Option<String>,
 }
 
 impl Options {
-    /// What is run, and with what; the sources of jobs are open then.
+    /// Parses the command template, and opens the sources of jobs.
     pub(super) fn plan(&self) -> Result<Plan, Failure> {
         let behind_dashes = self.is_behind_dashes();
         let separator = self.command.iter().position(|word| is_separator(word));
@@ -182,10 +181,10 @@ impl Options {
             (false, false) => sources.len().max(1).saturating_mul(lines),
         };
         let places = Places { job: self.replace.clone().unwrap_or_else(|| "{}".into()), numbered };
-        // A wrong command is reported before a header is awaited.
+        // Check the command first, because reading the header can block.
         let mut template = self.template(command, &places)?;
 
-        // With -n 0, a line only counts, so a blank line is as good as any other.
+        // With -n 0, only the number of lines matters, so blank lines count too.
         let format = Format { skips_blank: !self.keep_blank && lines > 0, csv, has_header: self.header };
         let inputs = Inputs::open_as(&sources, Shape { separator: self.separator(), lines, columns }, format);
         let inputs = inputs.map_err(|error| Failure::local(error.to_string()))?;
@@ -198,7 +197,7 @@ impl Options {
         Ok(Plan { template, inputs, reads_stdin, several, doubt })
     }
 
-    /// Returns the separator of columns, or the delimiter of CSV.
+    /// Returns the pattern that separates columns or, with `--csv`, the field delimiter.
     fn columns(&self) -> Result<(Option<Regex>, Option<u8>), Failure> {
         if self.csv {
             return match self.colsep.as_deref().unwrap_or(",").as_bytes() {
@@ -209,13 +208,13 @@ impl Options {
                 _ => Err(Failure::usage(r"with --csv, --colsep must be one character, such as ';' or '\t'")),
             };
         }
-        // Lines are bytes, and so is what takes them apart.
+        // Disable Unicode, because the lines need not be UTF-8.
         let regex = |colsep| RegexBuilder::new(colsep).unicode(false).build();
         let columns = self.colsep.as_deref().or(self.header.then_some("\t")).map(regex).transpose();
         Ok((columns.map_err(|error| Failure::usage(format!("--colsep: {error}")))?, None))
     }
 
-    /// Returns the command with numbers in place of the names of columns.
+    /// Replaces the column names in `command` with column numbers.
     fn with_columns(&self, command: &[OsString], names: &[Vec<u8>]) -> Result<Vec<OsString>, Failure> {
         let numbered = command.iter().map(|word| number_columns(word, names, self.shell));
         numbered.collect::<Result<_, _>>().map_err(|unknown| {
@@ -247,7 +246,7 @@ impl Options {
         Limits { timeout: self.timeout, grace: self.grace, spill }
     }
 
-    /// Returns the hosts of `-S`, and how to use them.
+    /// Returns the options for remote execution, or `None` without `-S`.
     pub(super) fn wishes(&self) -> Result<Option<Wishes>, Failure> {
         let jobs = match self.workers {
             _ if self.hosts.is_empty() => return Ok(None),
@@ -277,7 +276,7 @@ impl Options {
         dir.map(|dir| open(dir).map_err(|error| no_workdir(dir, &error.into()))).transpose()
     }
 
-    /// Whether the command follows two dashes, and so is taken as it is.
+    /// Returns true if the command follows `--`. Words such as `:::` are then ordinary arguments.
     fn is_behind_dashes(&self) -> bool {
         let before = std::env::args_os().len().checked_sub(self.command.len() + 1);
         before.and_then(|before| std::env::args_os().nth(before)).is_some_and(|word| word == "--")
@@ -287,7 +286,7 @@ impl Options {
         if self.null { Separator::Nul } else { Separator::Newline }
     }
 
-    /// What the job log spares.
+    /// Returns which logged commands to skip, or `None` if the run is not resumed.
     pub(super) const fn skip(&self) -> Option<Skip> {
         match (self.resume, self.resume_failed) {
             (true, _) => Some(Skip::Finished),
@@ -313,7 +312,7 @@ fn no_workdir(dir: &Path, error: &io::Error) -> Failure {
     Failure::local(format!("--workdir {}: {error}", dir.display()))
 }
 
-/// Returns a likely reason why there will be no jobs.
+/// Returns a hint if the command line has a mistake that probably results in no jobs.
 fn doubt(has_separator_in_command: bool, sources: &[Source]) -> Option<String> {
     if has_separator_in_command {
         return Some(
@@ -324,12 +323,12 @@ fn doubt(has_separator_in_command: bool, sources: &[Source]) -> Option<String> {
     is_empty.then(|| "there are no jobs, because nothing follows :::".to_owned())
 }
 
-/// What GNU parallel has between its command and its jobs.
+/// Returns true if `word` is one of GNU parallel's separators between the command and its jobs.
 fn is_separator(word: &OsStr) -> bool {
     [":::", "::::", ":::+", "::::+"].iter().any(|separator| word == *separator)
 }
 
-/// The sources behind the command: words follow `:::`, files `::::`.
+/// Parses the job sources that follow the command. `:::` introduces values, and `::::` introduces files.
 fn sources_behind(words: &[OsString]) -> Result<Vec<Source>, Failure> {
     if words.last().is_some_and(|word| word == "::::") {
         return Err(Failure::usage(

@@ -1,4 +1,4 @@
-//! Reads jobs, and counts them ahead.
+//! Reads and submits jobs, and counts them in advance where possible.
 
 use std::fs;
 use std::io;
@@ -19,7 +19,6 @@ use super::bar::set_total;
 use super::intake::Intake;
 use super::job::{Job, Work};
 
-/// Reads jobs and submits them.
 pub(super) struct Reader {
     pub(super) jobs: Jobs<Job>,
     pub(super) inputs: Inputs,
@@ -28,7 +27,7 @@ pub(super) struct Reader {
     pub(super) intake: Arc<Intake>,
     pub(super) bar: ProgressBar,
     pub(super) runtime: Handle,
-    /// True until a job has got the warning about carriage returns, if the jobs are lines.
+    /// True if the next job that ends with a carriage return causes a warning. The warning is printed only once.
     pub(super) warns_of_returns: bool,
 }
 
@@ -82,19 +81,19 @@ pub(super) fn is_logged(seen: &mut Seen, template: &Template, values: &[Vec<u8>]
         || template.inlined(values, number).is_some_and(|script| seen.take(&script))
 }
 
-/// Tells all who want to know how many jobs there are, if that can be known ahead.
+/// Counts the jobs in advance, if the input allows it, and sets the total for the progress bar and `--halt`.
 pub(super) fn count_ahead(count: Count, bar: &ProgressBar, intake: &Arc<Intake>, work: &Arc<Work>) {
     let (bar, intake, on_thread) = (bar.clone(), Arc::clone(intake), Arc::clone(work));
     let counting = move || count.jobs().into_iter().for_each(|jobs| set_total(&bar, jobs, &intake, &on_thread));
     if work.halt.is_share() {
-        return counting(); // before a job can fail
+        return counting(); // count synchronously, because `--halt` needs the total before the first failure
     }
     if let Err(error) = threads::spawn("count", counting) {
         tracing::debug!("cannot count the jobs in advance: {error}");
     }
 }
 
-/// The standard library opens `/dev/null` in place of a stdin that was closed.
+/// Returns true if stdin is `/dev/null` or was closed. The standard library replaces a closed stdin with `/dev/null`.
 pub(super) fn stdin_is_nothing() -> bool {
     let stdin = rustix::fs::fstat(io::stdin());
     stdin.is_ok_and(|stdin| fs::metadata("/dev/null").is_ok_and(|null| stdin.st_rdev == null.rdev()))

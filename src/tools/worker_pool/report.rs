@@ -1,4 +1,4 @@
-//! What is printed, logged and counted, and the exit code.
+//! Prints, logs and counts the results of jobs, and determines the exit code.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -27,41 +27,41 @@ use super::intake::Intake;
 use super::job::{Finished, Work};
 use super::text::{Form, describe, shorten};
 
-/// A run that is over sooner needs no progress bar.
+/// Delay before the progress bar appears, so that short runs show no bar.
 const BAR_AFTER: Duration = Duration::from_millis(500);
-/// How often it is drawn anew.
+/// Interval between redraws of the progress bar.
 const BAR_TICK: Duration = Duration::from_millis(100);
 
-/// The summary names at most so many lost jobs.
+/// Maximum number of lost jobs that the summary lists.
 const LOST_NAMED: usize = 1000;
 
-/// Prints results as they come.
+/// Prints the results of jobs as they arrive.
 pub(super) struct Printer {
     pub(super) output: Output,
     pub(super) quiet: bool,
     pub(super) form: Form,
-    /// Whether jobs may have several values.
+    /// True if a job can have several values.
     pub(super) several: bool,
-    /// Output of jobs that still run.
+    /// Output lines of running jobs, with `--line-buffer`.
     pub(super) lines: mpsc::Receiver<Lines>,
     pub(super) work: Arc<Work>,
     pub(super) intake: Arc<Intake>,
     pub(super) joblog: Option<Joblog>,
     pub(super) bar: ProgressBar,
-    /// Whether the bar is to be shown.
+    /// True if the progress bar is enabled.
     pub(super) live: bool,
-    /// Asks how far it is.
+    /// Notified when a signal requests a progress report.
     pub(super) interval: Arc<Notify>,
     pub(super) started: Instant,
     pub(super) tally: Tally,
-    /// Numbers of the jobs that were lost with their hosts.
+    /// Numbers of the jobs whose connection failed before their result arrived.
     pub(super) lost: BTreeSet<u64>,
 }
 
-/// How many jobs came out how.
+/// Numbers of finished jobs by status.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Tally {
-    /// All that are over.
+    /// Total of all statuses.
     jobs: u64,
     ok: u64,
     failed: u64,
@@ -73,7 +73,7 @@ pub(super) struct Tally {
 }
 
 impl Printer {
-    /// Prints until all is done. What cannot be printed or logged ends the jobs.
+    /// Prints results until all jobs have finished. If printing or logging fails, cancels the remaining jobs.
     pub(super) async fn run(mut self, mut results: Results<Option<Finished>>) -> (Self, Result<(), Failure>) {
         let mut outcome = Ok(());
         let interval = Arc::clone(&self.interval);
@@ -113,7 +113,7 @@ impl Printer {
         !self.work.unread.load(Ordering::Relaxed)
     }
 
-    /// Prints what has come while jobs run: all that a job has printed before its end is there before its result.
+    /// Prints all queued output lines, so that a job's output appears before its result.
     fn print_lines_before(&mut self) -> Result<(), Failure> {
         for _ in 0..self.lines.len() {
             if let Ok(lines) = self.lines.try_recv() {
@@ -126,14 +126,14 @@ impl Printer {
     fn print_lines(&self, Lines { job, is_stderr, text }: &Lines) -> Result<(), Failure> {
         self.bar.suspend(|| {
             if *is_stderr {
-                let _ = self.form.write(job, text, &mut stdio::stderr()); // with stderr closed there is nobody to tell
+                let _ = self.form.write(job, text, &mut stdio::stderr()); // a failure of stderr cannot be reported
                 return Ok(());
             }
             self.output.write_with(|to| self.form.write(job, text, to))
         })
     }
 
-    /// Prints first and logs then: whoever is killed in between does the job again, and no output is lost.
+    /// Prints a job's result, then logs it. If the pool is killed in between, a resumed run repeats the job, so no output is lost.
     fn print(&mut self, mut job: Finished) -> Result<(), Failure> {
         self.tally.add(job.ending.status);
         if job.ending.status == Status::Lost && self.lost.len() < LOST_NAMED {
@@ -141,7 +141,7 @@ impl Printer {
         }
         let printed = job.ending.printed.take();
         let entry = self.joblog.is_some().then(|| self.entry(&job, printed.as_ref())).flatten();
-        // The bar would take the rest of an unfinished line for its own. (Asked within `suspend`, it would not answer.)
+        // Add missing newlines, because the bar would overwrite an incomplete line. `is_hidden` would deadlock inside `suspend`.
         let finish_lines = self.form.finish_lines || !self.bar.is_hidden() && io::stdout().is_terminal();
         let bar = self.bar.clone();
         bar.suspend(|| {
@@ -170,11 +170,11 @@ impl Printer {
     ) -> Result<(), Failure> {
         let (form, input) = (Form { finish_lines, ..self.form }, job.input());
         if let Some((stdout, stderr)) = printed {
-            // Whoever asked for the first success wants its output alone.
+            // With `--first`, print only the stdout of the successful job.
             if stdout.bytes() > 0 && (!self.work.first || job.ending.status == Status::Ok) {
                 self.output.write_with(|to| form.copy(&input, &stdout, to))?;
             }
-            let _ = form.copy(&input, &stderr, &mut stdio::stderr()); // with stderr closed there is nobody to tell
+            let _ = form.copy(&input, &stderr, &mut stdio::stderr()); // a failure of stderr cannot be reported
         }
         if !self.quiet {
             let mut stderr = stdio::stderr();
@@ -197,7 +197,7 @@ impl Printer {
 
     fn print_json(&self, job: &Finished, printed: Option<(Capture, Capture)>) -> Result<(), Failure> {
         self.output.result(&JobEvent::new(job, printed.as_ref(), self.several), String::new)?;
-        // Only now is there a line that names the files.
+        // Keep the temporary files only after the JSON line with their names was printed.
         for capture in printed.into_iter().flat_map(|(stdout, stderr)| [stdout, stderr]) {
             if let Some(Spilled::Named(file)) = capture.into_file() {
                 file.keep().map_err(|error| Failure::local(format!("cannot keep a job's output: {error}")))?;
@@ -206,12 +206,12 @@ impl Printer {
         Ok(())
     }
 
-    /// The line in the job log: none for a job that was cancelled, so that it is run by the next run.
+    /// Returns the job log entry for `job`. A cancelled job gets no entry, so that a resumed run repeats it.
     fn entry(&self, job: &Finished, printed: Option<&(Capture, Capture)>) -> Option<Entry<Vec<u8>>> {
         let command = self.work.template.identity(&job.values, job.number).ok()?;
         let (exit, signal) = match job.ending.status {
             Status::Cancelled => return None,
-            Status::Timeout => (-1, 15), // as GNU parallel has it
+            Status::Timeout => (-1, 15), // the values that GNU parallel logs
             Status::Lost => (255, 0),    // the exit code of ssh
             Status::Ok | Status::Failed => (job.ending.exit.unwrap_or(0), job.ending.signal.unwrap_or(0)),
         };
@@ -243,7 +243,7 @@ impl Printer {
         if self.output.is_json() {
             return self.output.result(&interval, String::new);
         }
-        // Stdout belongs to the jobs.
+        // Print to stderr, because stdout is reserved for the jobs' output.
         let text = format!("worker-pool: {} in {:.1} s, {running} running", self.tally, interval.seconds);
         self.bar.suspend(|| drop(writeln!(stdio::stderr(), "{text}")));
         Ok(())
@@ -261,7 +261,7 @@ impl Printer {
         }
     }
 
-    /// Returns the end of the last line, which names the lost jobs and hosts.
+    /// Returns the part of the summary line that lists the lost jobs and hosts.
     fn losses(&self) -> String {
         let mut text = String::new();
         if !self.lost.is_empty() {
@@ -278,12 +278,12 @@ impl Printer {
         text
     }
 
-    /// Whether stdin was empty.
+    /// Returns true if no job finished or was skipped.
     pub(super) fn saw_no_jobs(&self) -> bool {
         self.tally.jobs == 0 && self.intake.skipped.load(Ordering::Relaxed) == 0
     }
 
-    /// Ends the output, and tells the exit code: what went wrong on this machine comes first, then the signal.
+    /// Prints the summary, and returns the result that sets the exit code. A local error takes precedence over a signal.
     pub(super) fn conclude(&self, outcome: Result<(), Failure>, signal: Option<u8>) -> Result<(), Failure> {
         #[derive(Serialize)]
         struct Summary {
@@ -336,7 +336,7 @@ impl Printer {
                 counted(skipped, "job")
             );
         }
-        // For programs the summary has said it.
+        // With `--json`, omit the message, because the summary event has the same information.
         let say =
             |kind, text: String| Err(Failure::new(kind, if self.output.is_json() { String::new() } else { text }));
         let left = match summary.not_started {

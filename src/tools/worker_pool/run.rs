@@ -1,8 +1,7 @@
-//! How reader, pool, printer and signals are put together.
+//! Connects the reader, the pool, the printer and the signal handlers.
 //!
-//! The reader is a thread that waits for stdin and for a place in the queue; the workers are the pool's; the printer is a
-//! thread that waits for results and for whoever reads stdout. So none of them holds up the main thread, which hears
-//! signals whatever else stands still.
+//! The reader, the workers and the printer run on their own threads. The main thread can therefore handle signals even if stdin, the job
+//! queue or stdout is blocked.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -47,7 +46,6 @@ use super::sizing::pool_for;
 use super::text::Form;
 use super::workers::{Followed, Pace, Workers, processors};
 
-/// Runs the jobs.
 pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> Result<(), Failure> {
     let mut plan = options.plan()?;
     if options.dry_run {
@@ -70,9 +68,9 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     let (hosts, mut connections, signals) = connect(options, say).await?;
     let (workers, followed) = workers(options, hosts.as_deref())?;
     let (joblog, seen) = options.open_joblog()?;
-    // All files on the command line are open.
+    // Change the directory only after all files from the command line are open, because their paths can be relative.
     workdir.map(fchdir).transpose().map_err(|error| Failure::local(format!("--workdir: {error}")))?;
-    // From here on signals are heard; before, they would have ended us.
+    // Install the signal handlers. Before this point, a signal terminates the process.
     let signals = signals.map_or_else(Signals::patient, Ok)?;
     let urgent = Urgent::new()?;
     let pause = Pause::new()?;
@@ -140,11 +138,11 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         lost: BTreeSet::new(),
     };
     let runtime = Handle::current();
-    // Neither is waited for: one may stand in a read, the other in a write, for as long as others please.
+    // These two threads are never joined, because they can block indefinitely on stdin or stdout.
     let no_thread = |what| move |error| Failure::local(format!("cannot start the thread that {what}: {error}"));
     threads::spawn("printer", move || drop(tell.send(runtime.block_on(printer.run(results)))))
         .map_err(no_thread("prints results"))?;
-    // Last: once there are jobs, they take what places there are.
+    // Start the reader last, because running jobs could use up the process limit and leave none for other threads.
     threads::spawn("reader", move || reader.run()).map_err(no_thread("reads jobs"))?;
 
     let mut control = Control { work, signals, urgent, pause, interval, json: output.is_json(), signal: None };
@@ -169,7 +167,7 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     printer.conclude(outcome, control.signal)
 }
 
-/// Connects to the hosts of `-S`. Signals are handled from then on, because ssh ignores them.
+/// Connects to the hosts of `-S`. Installs the signal handlers first, because the ssh processes ignore signals and must be killed.
 async fn connect(
     options: &Options,
     say: impl Fn(&str),
@@ -183,7 +181,7 @@ async fn connect(
     Ok((Some(Arc::new(hosts)), connections, Some(signals)))
 }
 
-/// Jobs can have the terminal if there is one, and nobody else reads from it.
+/// Checks that `--tty` is possible: a terminal must exist, and the jobs must not be read from it.
 fn has_terminal(jobs_come_from_it: bool) -> Result<(), Failure> {
     if jobs_come_from_it {
         return Err(Failure::usage(
@@ -193,7 +191,7 @@ fn has_terminal(jobs_come_from_it: bool) -> Result<(), Failure> {
     File::open(TERMINAL).map(drop).map_err(|error| Failure::local(format!("--tty: there is no terminal: {error}")))
 }
 
-/// How many workers there are, and what may change that.
+/// Returns the initial number of workers, and the file that controls this number with `--workers FILE`.
 fn workers(options: &Options, hosts: Option<&Hosts>) -> Result<(NonZeroUsize, Option<Followed>), Failure> {
     if let Some(slots) = hosts.map(Hosts::slots) {
         let too_many = || {
@@ -215,7 +213,7 @@ fn workers(options: &Options, hosts: Option<&Hosts>) -> Result<(NonZeroUsize, Op
     })
 }
 
-/// What the jobs have in common.
+/// Creates the state that all jobs share.
 fn work(
     options: &Options,
     template: Template,
@@ -256,7 +254,7 @@ fn work(
     })
 }
 
-/// Prints what would be run.
+/// Prints the commands without running them.
 fn dry_run(Plan { template, inputs, .. }: Plan, mut seen: Option<Seen>, output: &Output) -> Result<(), Failure> {
     #[derive(Serialize)]
     struct Planned {

@@ -1,4 +1,4 @@
-//! The signals of a terminal that the jobs do not get, because each job has its own process group.
+//! Handles terminal signals on behalf of the jobs, which do not receive them because each job has its own process group.
 
 use std::time::Duration;
 use std::{fs, future};
@@ -12,21 +12,21 @@ use crate::pool::family::Process;
 use crate::pool::files;
 use crate::pool::groups::Groups;
 
-/// Signals that want an end at once: a lost terminal and Ctrl-\. The jobs do not get them, being in groups of their own.
+/// Listens for SIGHUP and SIGQUIT (`Ctrl-\`), which terminate all jobs immediately.
 pub(super) struct Urgent {
     hangup: Option<tokio::signal::unix::Signal>,
     quit: tokio::signal::unix::Signal,
 }
 
 impl Urgent {
-    /// Hears them from now on; SIGHUP not when `nohup` or the like has asked that we outlive the terminal.
+    /// Installs the handlers. SIGHUP stays ignored if it was ignored at start-up, as under `nohup`.
     pub(super) fn new() -> Result<Self, Failure> {
         let handler = |kind| signal(kind).map_err(|error| Failure::local(format!("cannot handle signals: {error}")));
         let hangup = if ignores(Signal::HUP) { None } else { Some(handler(SignalKind::hangup())?) };
         Ok(Self { hangup, quit: handler(SignalKind::quit())? })
     }
 
-    /// The number of the next one.
+    /// Waits for SIGHUP or SIGQUIT, and returns the signal number.
     pub(super) async fn next(&mut self) -> u8 {
         let hangup = async {
             match &mut self.hangup {
@@ -41,7 +41,7 @@ impl Urgent {
     }
 }
 
-/// Whether a signal was ignored before there was anybody in here to handle it.
+/// Returns true if this process ignores `signal`. Call this before installing a handler, to get the inherited setting.
 fn ignores(signal: Signal) -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
@@ -49,14 +49,14 @@ fn ignores(signal: Signal) -> bool {
     mask.is_some_and(|mask| mask & (1 << (signal.as_raw() - 1)) != 0)
 }
 
-/// Ctrl-Z, and the shell's `fg` and `bg`. The jobs do not get them either, and stop and go on with us.
+/// Handles Ctrl-Z, `fg` and `bg`, so that the jobs pause and resume together with the pool.
 pub(super) struct Pause {
-    /// Nothing, where it was ignored when we were started.
+    /// Listeners for SIGTSTP and SIGCONT. `None` if SIGTSTP was ignored at start-up.
     signals: Option<(tokio::signal::unix::Signal, tokio::signal::unix::Signal)>,
 }
 
 impl Pause {
-    /// Hears them from now on.
+    /// Installs the handlers, unless SIGTSTP is ignored.
     pub(super) fn new() -> Result<Self, Failure> {
         let handler = |kind: Signal| {
             let handled = signal(SignalKind::from_raw(kind.as_raw()));
@@ -73,29 +73,29 @@ impl Pause {
         }
     }
 
-    /// Stops the jobs, then this process, until it is continued, and lets them go on.
+    /// Pauses the jobs and suspends this process. Resumes the jobs after SIGCONT.
     pub(super) async fn take(&mut self, jobs: &Groups) {
         let Some((stop, go_on)) = &mut self.signals else { return };
-        // Read from /proc: the system calls answer 0 for what is outside the container, which rustix takes for impossible.
+        // Use /proc, because the system calls return ID 0 for a group or session outside the container, which rustix cannot handle.
         if files::opening(|| Process::read(getpid())).is_none_or(|us| us.is_orphaned()) {
-            return; // nobody is there who could continue us: the system itself would not stop us either
+            return; // no shell could resume an orphaned group, so the kernel would also ignore Ctrl-Z
         }
         let since = Instant::now();
         // Wait for jobs that are starting, so that they pause, too. The wait is limited, because a disk can hang.
         while !jobs.pause() && since.elapsed() < Duration::from_secs(1) {
             sleep(Duration::from_millis(2)).await;
         }
-        tokio::task::yield_now().await; // the connections pass the pause on to the hosts
+        tokio::task::yield_now().await; // let the connections forward the pause to the hosts
         forget(go_on).await;
         if kill_process(getpid(), Signal::STOP).is_ok() {
             go_on.recv().await;
         }
-        forget(stop).await; // pressed twice
+        forget(stop).await; // in case Ctrl-Z was pressed twice
         jobs.go_on(since.elapsed());
     }
 }
 
-/// Drops what has been heard.
+/// Discards a pending signal, if there is one.
 async fn forget(signal: &mut tokio::signal::unix::Signal) {
     tokio::select! {
         biased;

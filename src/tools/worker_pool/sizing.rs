@@ -1,4 +1,4 @@
-//! The size of the pool: its workers, threads and window, within the limits of files and processes.
+//! Fits the pool's workers, threads and window to the limits of open files and processes.
 
 use std::num::NonZeroUsize;
 
@@ -10,13 +10,13 @@ use crate::pool::{Pool, files, process};
 use super::job::Work;
 use super::options::Options;
 
-/// Threads that start together with the workers: the reader and the printer.
+/// Number of threads that start in addition to the worker threads: the reader and the printer.
 const HELPERS: usize = 2;
 
-/// Returns a pool of so many workers, or of as many as the limits of this machine allow.
+/// Configures a pool that runs `workers` jobs at a time, or fewer if the system's limits require it.
 pub(super) fn pool_for(options: &Options, workers: NonZeroUsize, work: &Work) -> Result<Pool, Failure> {
     let (pool, threads) = within_files(pool(options, workers, work), workers, options, work)?;
-    // Jobs on other machines need no processes here.
+    // Remote jobs need no local processes.
     let Some(share) = work.hosts.is_none().then(|| Share::of(workers, HELPERS)).flatten() else {
         return Ok(pool.threads(threads));
     };
@@ -30,7 +30,7 @@ pub(super) fn pool_for(options: &Options, workers: NonZeroUsize, work: &Work) ->
     Ok(pool.open_at_most(jobs))
 }
 
-/// A pool of so many workers; where a file may ask for more, those are there, and wait.
+/// Configures the pool from the options. With `--workers FILE`, adds idle workers in case the number in the file increases.
 fn pool(options: &Options, workers: NonZeroUsize, work: &Work) -> Pool {
     let mut pool = match &work.followed {
         Some(followed) => Pool::new(workers.max(MOST)).size(followed.size.clone()).queue(workers.saturating_mul(TWO)),
@@ -48,12 +48,13 @@ fn pool(options: &Options, workers: NonZeroUsize, work: &Work) -> Pool {
     }
 }
 
-/// Files of a worker's thread: those of its runtime, and of the command that it starts.
+/// File descriptors per worker thread: three for its runtime, plus those needed to spawn a command.
 const FILES_PER_THREAD: u64 = 3 + process::FILES_TO_START;
-/// Files that are open now and then: stdout to watch its reader, stdin to count jobs, `/proc`.
+/// File descriptors reserved for watching stdout, counting the jobs on stdin, and reading `/proc`.
 const OTHER_FILES: u64 = 4;
 
-/// Fits the pool to how many files may be open, and returns the number of threads that fit. A job may have long output, which takes files until it is printed.
+/// Fits the pool to the limit of open files, and also returns the number of threads that fit. A finished job still counts, because long
+/// output stays in temporary files until it is printed.
 fn within_files(
     pool: Pool,
     workers: NonZeroUsize,
@@ -61,10 +62,10 @@ fn within_files(
     work: &Work,
 ) -> Result<(Pool, NonZeroUsize), Failure> {
     let ever = if work.followed.is_some() { workers.max(MOST) } else { workers };
-    // The threads leave most of the files to the jobs.
+    // The threads may use at most a quarter of the available file descriptors.
     let most = usize::try_from(files::left() / (4 * FILES_PER_THREAD)).unwrap_or(usize::MAX);
     let threads = Pool::threads_for(ever).min(NonZeroUsize::new(most).unwrap_or(NonZeroUsize::MIN));
-    // Without an order, a worker has one result in its hands, one on its way, and a job.
+    // Without `--keep-order`, allow three jobs per worker: one running job and two results that wait to be printed.
     let window = if options.keep_order { options.window } else { Some(ever.saturating_mul(THREE)) };
     let open = window.unwrap_or(ever.saturating_mul(WINDOW)).get() as u64;
     let files = |jobs: u64, threads: NonZeroUsize| {
@@ -92,7 +93,7 @@ fn within_files(
 
 const TWO: NonZeroUsize = NonZeroUsize::new(2).unwrap();
 const THREE: NonZeroUsize = NonZeroUsize::new(3).unwrap();
-/// Where a file says how many workers there are, results are held back as for so many at least: it may say more later.
+/// With `--workers FILE`, the window is sized for at least this many workers, because the number can increase later.
 const MANY: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 const MOST: NonZeroUsize = NonZeroUsize::new(FOLLOWED_WORKERS).unwrap();
 const WINDOW: NonZeroUsize = NonZeroUsize::new(WINDOW_PER_WORKER).unwrap();

@@ -1,4 +1,4 @@
-//! What jobs print, and what is said about them, for people.
+//! Formats the output and status messages of jobs as text.
 
 use std::io::{self, Read, Seek, Write};
 use std::time::Duration;
@@ -9,22 +9,22 @@ use crate::pool::quote;
 use super::ending::Status;
 use super::job::Finished;
 
-/// How the output of jobs is printed.
+/// Options for printing the output of jobs.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Form {
-    /// Each line begins with its job and a tab.
+    /// Prefixes each line with the job's input and a tab.
     pub(super) tag: bool,
-    /// A last line without an end gets one.
+    /// Adds a newline to an unterminated last line.
     pub(super) finish_lines: bool,
 }
 
 impl Form {
-    /// Writes some output of a job.
+    /// Writes a chunk of a job's output.
     pub(super) fn write(self, job: &[u8], text: &[u8], to: &mut impl Write) -> io::Result<()> {
         Lines { form: self, job, at_start: true, to }.write(text)
     }
 
-    /// Writes all of a stream.
+    /// Writes the whole captured stream.
     pub(super) fn copy(self, job: &[u8], capture: &Capture, to: &mut impl Write) -> io::Result<()> {
         let mut lines = Lines { form: self, job, at_start: true, to };
         match capture.file().map(Spilled::as_file) {
@@ -41,7 +41,7 @@ impl Form {
     }
 }
 
-/// A stream of a job, as it is written.
+/// Writes one output stream of a job, and adds tags and a final newline if enabled.
 struct Lines<'a, W> {
     form: Form,
     job: &'a [u8],
@@ -75,7 +75,7 @@ impl<W: Write> Lines<'_, W> {
     }
 }
 
-/// What people are told about a job that did not simply end well.
+/// Returns the messages to print for a job that did not succeed or that left processes running.
 pub(super) fn describe(job: &Finished, timeout: Option<Duration>, won: bool) -> Vec<String> {
     let mut all = Vec::new();
     let attempts = match job.attempts {
@@ -84,7 +84,7 @@ pub(super) fn describe(job: &Finished, timeout: Option<Duration>, won: bool) -> 
     };
     let what = match (job.ending.status, &job.ending.trouble, job.ending.signal) {
         (Status::Ok, ..) => None,
-        (Status::Cancelled, None, _) if won => None, // as it should be
+        (Status::Cancelled, None, _) if won => None, // expected with `--first`
         (_, Some(trouble), _) => Some(trouble.to_string()),
         (Status::Timeout, ..) => {
             Some(format!("timed out after {}", humantime::format_duration(timeout.unwrap_or_default())))
@@ -101,7 +101,7 @@ pub(super) fn describe(job: &Finished, timeout: Option<Duration>, won: bool) -> 
     all
 }
 
-/// A job for people: quoted, and not longer than a part of a line.
+/// Quotes a job's input for a message, and truncates it to 60 characters.
 pub(super) fn shorten(input: &[u8]) -> String {
     let quoted = quote::quote(&input[..input.len().min(100)]);
     match quoted.char_indices().nth(60) {

@@ -1,4 +1,4 @@
-//! How many jobs run at the same time, which a file may say, and change; and how quickly they follow each other.
+//! Implements `--workers`, which sets the number of concurrent jobs, and `--delay`, which limits how fast they start.
 
 use std::fs::File;
 use std::io::Read;
@@ -14,16 +14,16 @@ use crate::defaults::MAX_WORKERS;
 use crate::pool::files;
 use crate::pool::size::Size;
 
-/// How many jobs run at the same time.
+/// The value of `--workers`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Workers {
     Number(Relative),
-    /// What this file says at the time.
+    /// A file that contains the number. The file is read again after each job.
     File(PathBuf),
 }
 
 impl Workers {
-    /// `8`, `200%`, `+1`, `-1`, or the name of a file that holds one of them.
+    /// Parses `8`, `200%`, `+1`, `-1`, or the name of a file that contains such a value.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         match Relative::parse(text) {
             Err(_) if PathBuf::from(text).is_file() => Ok(Self::File(text.into())),
@@ -33,7 +33,7 @@ impl Workers {
     }
 }
 
-/// A number of jobs, which can depend on the processors of a machine.
+/// A number of concurrent jobs, either absolute or relative to the number of processors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Relative {
     Exactly(usize),
@@ -60,7 +60,7 @@ impl Relative {
         })
     }
 
-    /// Returns the number for a machine with so many processors.
+    /// Returns the number of jobs for a machine with `processors` processors.
     pub(super) fn on(self, processors: NonZeroUsize) -> NonZeroUsize {
         NonZeroUsize::new(self.unlimited(processors).min(MAX_WORKERS)).unwrap_or(NonZeroUsize::MIN)
     }
@@ -79,24 +79,24 @@ pub(super) fn processors() -> NonZeroUsize {
     available_parallelism().unwrap_or(NonZeroUsize::MIN)
 }
 
-/// Reads a number of jobs for this machine.
+/// Parses a number of jobs, and resolves it for this machine's processors.
 pub(super) fn number(text: &str) -> Result<NonZeroUsize, String> {
     Relative::parse(text).map(|number| number.on(processors()))
 }
 
-/// A file that says how many workers there shall be, and the pool that follows it.
+/// The file of `--workers FILE`, and the pool size that it controls.
 #[derive(Debug)]
 pub(super) struct Followed {
     /// The path as the user wrote it.
     name: PathBuf,
     path: PathBuf,
-    /// What it said last.
+    /// Contents of the file at the last read.
     said: Mutex<String>,
     pub(super) size: Size,
 }
 
 impl Followed {
-    /// Reads it for the first time; gives the number, too.
+    /// Reads the file, and also returns the initial number of workers.
     pub(super) fn new(path: &Path) -> Result<(Self, NonZeroUsize), String> {
         let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned()); // --workdir changes the directory
         let said = read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
@@ -107,7 +107,7 @@ impl Followed {
         ))
     }
 
-    /// Reads it again. While it is gone, or being written, the number stays; and when it makes no sense, which is said once.
+    /// Reads the file again and resizes the pool. A missing or empty file is ignored. An invalid value is reported only once.
     pub(super) fn look(&self) -> Result<(), String> {
         let Ok(now) = read(&self.path) else { return Ok(()) };
         let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
@@ -122,17 +122,16 @@ impl Followed {
     }
 }
 
-/// Its beginning, without blanks around it: a number is short.
+/// Reads the first 64 bytes of the file, which is enough for a number, and trims whitespace.
 fn read(path: &Path) -> std::io::Result<String> {
     let mut text = Vec::new();
     files::opening(|| File::open(path))?.take(64).read_to_end(&mut text)?;
     Ok(String::from_utf8_lossy(&text).trim().to_owned())
 }
 
-/// How quickly commands follow each other.
+/// Enforces a minimum delay between the starts of commands.
 #[derive(Debug)]
 pub(super) struct Pace {
-    /// From the start of one to that of the next.
     delay: Duration,
     last: tokio::sync::Mutex<Option<Instant>>,
 }
@@ -142,7 +141,7 @@ impl Pace {
         Self { delay, last: tokio::sync::Mutex::default() }
     }
 
-    /// Waits until one more may be started.
+    /// Waits until the next command may start.
     pub(super) async fn turn(&self) {
         let mut last = self.last.lock().await;
         if let Some(last) = *last {
@@ -157,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_may_go_by_the_processors() {
+    fn worker_count_can_be_relative_to_processor_count() {
         let processors = available_parallelism().unwrap().get();
         for (text, workers) in
             [("3", 3), ("100%", processors), ("200%", 2 * processors), ("1%", 1), ("+2", processors + 2), ("-1000", 1)]

@@ -1,7 +1,7 @@
 //! `worker-pool --remote`: runs the jobs that arrive on stdin, and reports them on stdout.
 //!
-//! When the connection ends or is silent, the agent ends its jobs with all their processes. It reports nothing about them, so the pool
-//! counts them as lost.
+//! If the connection closes or times out, the agent terminates its jobs and their descendants. It sends no results for these jobs, so the
+//! pool counts them as lost.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{BufRead, Read, Write};
@@ -50,9 +50,9 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
                     break Err(failure);
                 }
             }
-            // A pool that is paused sends no heartbeats.
+            // A paused pool sends no heartbeats, so do not count them as missed.
             _ = heartbeat.tick(), if agent.has_heartbeats && agent.paused_at.is_none() => {
-                let _ = agent.runner.events.try_send(messages::line(&Event::Heartbeat)); // a full queue has other signs of life
+                let _ = agent.runner.events.try_send(messages::line(&Event::Heartbeat)); // if the queue is full, the queued events serve as heartbeats
                 missed += 1;
                 if agent.patience.is_some_and(|patience| missed > patience) {
                     break Err(Failure::new(Kind::Deadline, "the pool has sent no heartbeat"));
@@ -74,9 +74,9 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
 struct Agent {
     runner: Runner,
     jobs: JoinSet<()>,
-    /// See [`Setup::patience`].
+    /// Heartbeat timeout, from [`Setup::patience`].
     patience: Option<u64>,
-    /// False while the pool waits for other hosts.
+    /// True after the first heartbeat. The pool sends none while it connects to other hosts.
     has_heartbeats: bool,
     paused_at: Option<Instant>,
 }
@@ -114,7 +114,7 @@ impl Agent {
         match order {
             Order::Heartbeat => self.has_heartbeats = true,
             Order::Pause => {
-                groups.pause(); // it cannot fail, because this thread also starts the jobs
+                groups.pause(); // always succeeds, because jobs are spawned on this same thread
                 self.paused_at.get_or_insert_with(Instant::now);
             }
             Order::Continue => self.paused_at.take().into_iter().for_each(|since| groups.go_on(since.elapsed())),
@@ -124,7 +124,7 @@ impl Agent {
     }
 }
 
-/// What each job needs.
+/// Runs one job, and sends its output and result to the pool.
 #[derive(Clone)]
 struct Runner {
     limits: Limits,
@@ -133,7 +133,7 @@ struct Runner {
     events: mpsc::Sender<Vec<u8>>,
     /// Cancelled when the connection has ended.
     closed: CancellationToken,
-    /// See [`Setup::is_live`]. Otherwise a slow link would slow the jobs down, and use up their time limit.
+    /// See [`Setup::is_live`]. Output is buffered by default, because a slow link would block the jobs and could make them time out.
     is_live: bool,
 }
 
@@ -170,7 +170,7 @@ impl Runner {
         self.send(&Event::Job { job, status, exit, signal, left_behind, error }).await;
     }
 
-    /// Sends the output that is left after the end of a job, in parts.
+    /// Sends the buffered output of a finished job in chunks.
     async fn send_capture(&self, job: u64, is_stderr: bool, capture: &Capture) -> std::io::Result<()> {
         let (mut part, mut at) = (capture.head().to_vec(), 0);
         while !part.is_empty() && !self.closed.is_cancelled() {
@@ -184,7 +184,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Starts a command. At a limit of processes or files, waits while other jobs run.
+    /// Spawns a command, retrying while the system is out of resources. Fails if the shortage persists while no other job is running.
     async fn start(&self, command: &[OsString], mark: &str, streams: &Streams) -> Result<Running, process::Error> {
         let (mut pause, mut alone) = (*START_PAUSE.start(), Duration::ZERO);
         loop {
@@ -203,7 +203,7 @@ impl Runner {
     }
 }
 
-/// Starts the thread that reads the requests. It ends at the end of stdin.
+/// Starts the thread that reads requests until stdin is closed.
 fn start_reader() -> std::io::Result<mpsc::Receiver<Result<Request, Failure>>> {
     let (requests, received) = mpsc::channel(OUTPUT_QUEUE);
     threads::spawn("requests", move || {
@@ -219,7 +219,7 @@ fn start_reader() -> std::io::Result<mpsc::Receiver<Result<Request, Failure>>> {
     Ok(received)
 }
 
-/// Starts the thread that writes the events. It blocks while the link is cut, so the main thread must not do this work.
+/// Starts the thread that writes events. Writes block during a network partition, so they must not run on the main thread.
 fn start_writer(closed: CancellationToken) -> std::io::Result<mpsc::Sender<Vec<u8>>> {
     let (events, mut queue) = mpsc::channel::<Vec<u8>>(OUTPUT_QUEUE / 4);
     threads::spawn("events", move || {

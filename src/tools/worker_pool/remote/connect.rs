@@ -1,4 +1,4 @@
-//! From the name of a host to an agent that accepts jobs.
+//! Connects to a host with ssh, and starts the agent on it.
 
 use std::num::NonZeroUsize;
 use std::process::Command;
@@ -17,9 +17,9 @@ use crate::wire::hex;
 
 /// Seconds between the keepalive messages of ssh, unless the user's configuration sets them.
 const ALIVE_INTERVAL: u64 = 5;
-/// Seconds that a login may take. This is enough to type a password.
+/// Login timeout in seconds, long enough to type a password.
 const LOGIN_PATIENCE: u64 = 60;
-/// Lines that the start-up files of a remote shell may print.
+/// Maximum number of lines to skip that the start-up files of a remote shell print.
 const MAX_NOISE: usize = 1000;
 /// The exit code of a shell that cannot find a command.
 const NOT_FOUND: i32 = 127;
@@ -33,17 +33,17 @@ pub(super) struct Connector {
     /// Options for ssh.
     options: Vec<String>,
     binary: Option<Arc<Binary>>,
-    /// True if ssh may ask for a password, or whether to trust the host.
+    /// True if ssh may prompt for a password or for confirmation of the host key.
     pub(super) may_ask: bool,
-    /// Missed heartbeats after which the agent ends its jobs.
+    /// Number of missed heartbeats after which the agent terminates its jobs.
     pub(super) patience: u64,
 }
 
-/// This program, for `--bring`.
+/// This program's executable, which `--bring` copies to the hosts.
 #[derive(Debug)]
 pub(super) struct Binary {
     bytes: Vec<u8>,
-    /// Its path on a host, for a shell.
+    /// Destination path on a host. The remote shell expands its `~`.
     path: String,
     /// The output of `uname -sm` on this machine.
     system: String,
@@ -58,7 +58,8 @@ impl Binary {
         Ok(Self { bytes, path, system })
     }
 
-    /// Returns a command for any login shell that stores its stdin as this program. The file gets its name only when it is complete.
+    /// Returns a command, valid in any login shell, that installs the executable from stdin. The command writes a temporary file and
+    /// renames it, so an incomplete copy is never run.
     fn install_command(&self) -> String {
         let Self { path, system, .. } = self;
         let size = self.bytes.len();
@@ -71,7 +72,7 @@ impl Binary {
 }
 
 impl Connector {
-    /// Asks ssh for the user's configuration of the host, and adds the time limits that it lacks.
+    /// Reads the user's ssh configuration for `host` (`ssh -G`), and adds defaults for any missing timeouts.
     pub(super) async fn new(host: &str, binary: Option<Arc<Binary>>) -> Result<Self, Failure> {
         let mut ssh = Ssh::start(&["-G", host]).map_err(|error| no_ssh(&error))?;
         let mut configuration = Vec::new();
@@ -89,17 +90,17 @@ impl Connector {
         let interval = number("serveraliveinterval ");
         options.extend(interval.is_none().then(|| format!("-oServerAliveInterval={ALIVE_INTERVAL}")));
         options.extend(number("connecttimeout ").is_none().then(|| "-oConnectTimeout=10".to_owned()));
-        // ssh disconnects one interval later. The jobs on a lost host are thus told to end before they are retried on another one.
+        // The agent times out one interval before ssh disconnects, so its jobs get SIGTERM before another host retries them.
         let patience = interval.unwrap_or(ALIVE_INTERVAL).saturating_mul(number("serveralivecountmax ").unwrap_or(3));
         Ok(Self { host: host.to_owned(), options, binary, may_ask: false, patience: patience.max(3) })
     }
 
-    /// Starts an agent. `setup` gets the number of the host's processors.
+    /// Starts an agent on the host. `setup` builds the agent's settings from the host's number of processors.
     ///
-    /// The failure has the kind `Unreachable` if ssh cannot log in.
+    /// Fails with `Kind::Unreachable` if ssh cannot log in.
     pub(super) async fn connect(&self, setup: impl FnOnce(NonZeroUsize) -> Setup) -> Result<(Ssh, Setup), Failure> {
         let (mut ssh, processors) = match (self.start_agent().await?, &self.binary) {
-            // The copy is missing or damaged.
+            // The host's copy of the executable is missing or damaged.
             (Err(Exit { code: Some(..SSH_FAILED), .. }), Some(binary)) => {
                 self.install(binary).await?;
                 self.start_agent().await?
@@ -108,7 +109,7 @@ impl Connector {
         }
         .map_err(|exit| self.no_agent(exit))?;
         let setup = setup(processors);
-        let _ = ssh.input.write_all(&messages::line(&Request::Setup { setup: setup.clone() })).await; // the answer shows a failure
+        let _ = ssh.input.write_all(&messages::line(&Request::Setup { setup: setup.clone() })).await; // a write error shows up as a missing response
         match next_event(&mut ssh).await {
             Ok(Event::Accepted) => Ok((ssh, setup)),
             Ok(_) | Err(_) => Err(self.failure(ssh.close().await, "cannot run jobs on", "")),
@@ -117,7 +118,7 @@ impl Connector {
 
     async fn start_agent(&self) -> Result<Result<(Ssh, NonZeroUsize), Exit>, Failure> {
         let program = self.binary.as_ref().map_or("worker-pool", |binary| &binary.path);
-        // With `exit`, the remote shell reports a crash of the copy as an exit code, which ssh passes on.
+        // `exit` makes the remote shell turn a crash of the copied executable into an exit code, which ssh passes on.
         let mut ssh = self.ssh(&format!("{program} --remote{}", if self.binary.is_some() { "; exit" } else { "" }))?;
         match next_event(&mut ssh).await {
             Ok(Event::Ready { version, processors }) if version == VERSION => {
@@ -183,7 +184,7 @@ impl Connector {
     }
 }
 
-/// Returns the next event. Skips the text that the start-up files of a remote shell print, which may lack its newline.
+/// Returns the agent's next event. Skips any output of the remote shell's start-up files, even on the same line as the event.
 async fn next_event(ssh: &mut Ssh) -> Result<Event, NoLine> {
     for _ in 0..MAX_NOISE {
         let line = ssh.output.line(LOGIN_PATIENCE).await?;

@@ -1,4 +1,4 @@
-//! All hosts of a pool: their free slots, and new connections after a loss.
+//! Assigns jobs to free slots on the hosts, and reconnects to lost hosts.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -26,38 +26,38 @@ use crate::pool::groups::Groups;
 use crate::pool::process::{Cancel, Limits, TERMINAL};
 use crate::tools::worker_pool::workers::{Relative, processors};
 
-/// Pauses before the attempts to connect again. The last one repeats.
+/// Delays in seconds before each reconnection attempt. The last delay repeats.
 const RECONNECT_PAUSES: [u64; 6] = [1, 1, 2, 5, 10, 30];
-/// After so many failed attempts, jobs stop waiting for a host.
+/// Number of failed reconnection attempts after which a host counts as down, so that jobs stop waiting for it.
 const ATTEMPTS_AWAITED: usize = 3;
-/// A login that fails later than this has timed out, so a password would not help.
+/// A login that fails after this time has timed out, so it is not retried with a password prompt.
 const PROMPT_REFUSAL: Duration = Duration::from_secs(9);
 /// After this time, the pool reports the hosts that are still connecting.
 const SLOW_LOGIN: Duration = Duration::from_secs(3);
-/// Heartbeats for which the pool waits longer than the agent, which needs time to end its jobs.
+/// Extra heartbeat intervals that the pool waits beyond the agent's timeout, so that the agent can terminate its jobs first.
 const HEAD_START: u64 = 5;
 
-/// Held while ssh may use the terminal.
+/// Held while ssh may prompt on the terminal.
 static ASKING: Mutex<()> = Mutex::const_new(());
 
-/// What the command line says about the hosts.
+/// The command-line options for running jobs on hosts.
 #[derive(Clone, Debug)]
 pub(crate) struct Wishes {
     pub(crate) logins: Vec<Login>,
-    /// Jobs on a host whose login has no number.
+    /// Number of concurrent jobs for hosts that are given without `/JOBS`.
     pub(crate) jobs: Relative,
     pub(crate) bring: bool,
-    /// See `--line-buffer`.
+    /// True with `--line-buffer`.
     pub(crate) is_live: bool,
     pub(crate) workdir: Option<PathBuf>,
     pub(crate) limits: Limits,
 }
 
-/// The hosts, as the workers see them.
+/// The state and free slots of all hosts, shared by the workers.
 #[derive(Debug)]
 pub(crate) struct Hosts {
     all: watch::Sender<Vec<Host>>,
-    /// Jobs get slots in the order in which they ask.
+    /// Makes waiting jobs get their slots in FIFO order.
     turn: Mutex<()>,
 }
 
@@ -78,7 +78,7 @@ enum State {
     Down,
 }
 
-/// The right to run one job on a host, until it is dropped.
+/// A reservation for one job on a host. Dropping it frees the slot.
 #[derive(Debug)]
 pub(crate) struct Slot<'a> {
     hosts: &'a Hosts,
@@ -88,7 +88,7 @@ pub(crate) struct Slot<'a> {
     pub(crate) link: Option<Link>,
 }
 
-/// The connections of the hosts.
+/// The connections to all hosts, and the tasks that serve them.
 #[derive(Debug, Default)]
 pub(crate) struct Connections {
     unused: Vec<(usize, Connection)>,
@@ -103,7 +103,7 @@ struct Connection {
     setup: Setup,
 }
 
-/// Connects to all hosts at the same time. A host that cannot be reached is reported with `say` and left out, unless it is the last one.
+/// Connects to all hosts concurrently. An unreachable host is reported through `print_notice` and skipped. Fails if no host is left.
 pub(crate) async fn connect(wishes: &Wishes, say: impl Fn(&str)) -> Result<(Hosts, Connections), Failure> {
     let binary = wishes.bring.then(|| Binary::own().map(Arc::new)).transpose();
     let binary = binary.map_err(|error| Failure::local(format!("--bring cannot read this program: {error}")))?;
@@ -127,7 +127,7 @@ pub(crate) async fn connect(wishes: &Wishes, say: impl Fn(&str)) -> Result<(Host
             () = &mut slow, if !is_told => {
                 is_told = true;
                 let names: Vec<_> = awaited.iter().map(|index| &*all[*index].name).collect();
-                // A question of ssh on the terminal must stay the last line.
+                // Print nothing while ssh may be prompting, so that its prompt stays on the last line.
                 ASKING.try_lock().iter().for_each(|_| say(&format!("waiting for {}", names.join(", "))));
                 continue;
             }
@@ -165,7 +165,7 @@ impl Wishes {
         };
         let began = Instant::now();
         let (ssh, setup) = match connector.connect(setup).await {
-            // ssh may have failed because it could not ask. The questions of several hosts must not mix.
+            // ssh may have failed because it needs a password. Retry with prompts enabled, for one host at a time.
             Err(failure)
                 if failure.kind == Kind::Unreachable
                     && began.elapsed() < PROMPT_REFUSAL
@@ -177,13 +177,13 @@ impl Wishes {
             }
             connected => connected?,
         };
-        connector.may_ask = false; // a later question would appear among the output of jobs
+        connector.may_ask = false; // on a reconnect, a prompt would mix with the output of jobs
         Ok(Connection { connector, ssh, setup })
     }
 }
 
 impl Hosts {
-    /// Returns the number of jobs that all hosts together run at the same time.
+    /// Returns the total number of slots on all hosts.
     pub(crate) fn slots(&self) -> usize {
         self.all.borrow().iter().map(|host| host.slots).sum()
     }
@@ -195,9 +195,9 @@ impl Hosts {
 
     /// Waits for a free slot on the host with the least load. Returns `None` if all hosts are down.
     ///
-    /// A retry avoids the host of the `last` attempt while another host is connected.
+    /// A retry avoids `last`, the host of its previous attempt, if another host is connected.
     pub(crate) async fn slot(&self, last: Option<&str>) -> Option<Slot<'_>> {
-        // A retry does not take the turn, because it would keep other jobs from the host that it avoids.
+        // A retry skips the queue. While it waited, it would otherwise block other jobs from using the host that it avoids.
         let _turn = if last.is_none() { Some(self.turn.lock().await) } else { None };
         let mut changes = self.all.subscribe();
         loop {
@@ -209,7 +209,7 @@ impl Hosts {
                     let link = if let State::Connected(link) = &host.state { Some(link.clone()) } else { None };
                     Slot { hosts: self, index, host: Arc::clone(&host.name), link }
                 });
-                false // a slot that is taken helps no other job
+                false // do not wake the waiting jobs, because no slot became free
             });
             if slot.is_some() || self.all.borrow().iter().all(|host| matches!(host.state, State::Down)) {
                 return slot;
@@ -245,7 +245,7 @@ impl Drop for Slot<'_> {
 }
 
 impl Connections {
-    /// Starts to carry jobs. The jobs on the hosts are cancelled and paused together with the local ones.
+    /// Starts one task per connection to send jobs. Remote jobs are cancelled and paused together with the local jobs.
     pub(crate) fn serve(
         &mut self,
         hosts: &Arc<Hosts>,
@@ -267,7 +267,7 @@ impl Connections {
     }
 }
 
-/// Keeps one host connected.
+/// Serves the connection to one host, and reconnects if it fails.
 struct Keeper<S> {
     hosts: Arc<Hosts>,
     index: usize,

@@ -1,4 +1,4 @@
-//! The jobs on one connection to an agent.
+//! Sends jobs to an agent and receives their results, all on one connection.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -17,11 +17,11 @@ use crate::pool::groups::Pause;
 use crate::pool::process::Cancel;
 use crate::tools::worker_pool::ending::{Ending, Status, Trouble};
 
-/// The side of a connection that the workers use.
+/// Handle that workers use to run jobs on a connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Link(mpsc::Sender<Submission>);
 
-/// The side of a connection that talks to ssh. When it is dropped, the jobs that run on the connection are lost.
+/// Moves the jobs and results of a connection through ssh. Dropping it marks the connection's running jobs as lost.
 #[derive(Debug)]
 pub(super) struct Carrier {
     /// Dropped first, so that the retry of a lost job cannot choose this connection.
@@ -36,7 +36,7 @@ struct Submission {
     events: mpsc::Sender<Event>,
 }
 
-/// Returns both sides of a connection for at most `jobs` jobs at a time.
+/// Creates both halves of a connection that runs at most `jobs` jobs at a time.
 pub(super) fn open(jobs: usize) -> (Link, Carrier) {
     let (link, queue) = mpsc::channel(jobs);
     (Link(link), Carrier { queue, running: RefCell::default() })
@@ -47,7 +47,7 @@ impl Link {
         !self.0.is_closed()
     }
 
-    /// Runs a command on the host, and collects its stdout and stderr in `printed`.
+    /// Runs a command on the host, and collects its stdout and stderr in `output`.
     pub(crate) async fn run(&self, job: u64, command: &[OsString], mut printed: (Capture, Capture)) -> Ending {
         let argv_base64 = command.iter().map(|word| Base64(word.as_bytes().to_vec())).collect();
         let request = messages::line(&Request::Run { job, argv_base64 });
@@ -55,7 +55,7 @@ impl Link {
             return Ending::new(Status::Failed, Some(Trouble::Remote("the command is too long".to_owned())));
         }
         let (events, mut received) = mpsc::channel(2);
-        let _ = self.0.send(Submission { job, request, events }).await; // if the connection has ended, no event follows
+        let _ = self.0.send(Submission { job, request, events }).await; // on a closed connection, the job is reported as lost below
         while let Some(event) = received.recv().await {
             match event {
                 Event::Output { is_stderr, base64, .. } => {
@@ -82,7 +82,7 @@ impl Link {
 }
 
 impl Carrier {
-    /// Carries jobs and results until the connection fails, or is silent for `patience` heartbeats.
+    /// Sends jobs and receives results until the connection fails, or no data arrives for `max_missed` heartbeat intervals.
     pub(super) async fn run(
         mut self,
         ssh: &mut Ssh,
@@ -101,7 +101,7 @@ impl Carrier {
     }
 }
 
-/// Sends jobs and orders until ssh takes no more.
+/// Sends jobs and control messages until a write to ssh fails.
 async fn send(
     queue: &mut mpsc::Receiver<Submission>,
     running: &RefCell<HashMap<u64, mpsc::Sender<Event>>>,
@@ -137,7 +137,7 @@ async fn send(
     }
 }
 
-/// Passes each event to its job. A job whose output is not printed makes all jobs of the host wait.
+/// Routes each event to its job. If one job's output cannot be printed yet, the events of all jobs on this host are delayed.
 async fn receive(running: &RefCell<HashMap<u64, mpsc::Sender<Event>>>, from: &mut Output, patience: u64) -> NoLine {
     loop {
         let event = match from.line(patience).await.map(|line| serde_json::from_slice(&line)) {
@@ -151,7 +151,7 @@ async fn receive(running: &RefCell<HashMap<u64, mpsc::Sender<Event>>>, from: &mu
             Event::Ready { .. } | Event::Accepted | Event::Heartbeat => None,
         };
         if let Some(job) = job {
-            let _ = job.send(event).await; // a job whose output cannot be stored has failed already
+            let _ = job.send(event).await; // fails only if the job already ended because its output could not be stored
         }
     }
 }

@@ -1,11 +1,11 @@
-//! A host as `-S` names it.
+//! Parses the hosts of `-S`.
 
 use std::num::NonZeroUsize;
 
 use crate::defaults::MAX_WORKERS;
 use crate::pool::joblog::LOCAL_HOST;
 
-/// A host, and how many jobs it runs at the same time.
+/// A host name, and optionally the number of concurrent jobs on that host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Login {
     pub(super) name: String,
@@ -13,7 +13,7 @@ pub(crate) struct Login {
 }
 
 impl Login {
-    /// Reads `HOST`, `HOST/JOBS`, or `JOBS/HOST` as in GNU parallel.
+    /// Parses `HOST`, `HOST/JOBS`, or GNU parallel's `JOBS/HOST`.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
@@ -37,7 +37,7 @@ impl Login {
         Ok(Self { name: name.to_owned(), jobs: jobs.transpose()? })
     }
 
-    /// Returns true for this machine.
+    /// Returns true if the host is the local machine (`:`).
     pub(crate) fn is_local(&self) -> bool {
         self.name == LOCAL_HOST
     }
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn login_has_a_host_and_never_an_option() {
+    fn login_parser_accepts_hosts_and_rejects_ssh_options() {
         for (text, name, jobs) in [
             ("web1", "web1", 0),
             ("a@b/8", "a@b", 8),

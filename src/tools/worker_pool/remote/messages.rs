@@ -1,7 +1,7 @@
-//! The JSON lines between a pool and its agent.
+//! The messages between a pool and its agent, sent as one JSON object per line.
 //!
-//! The agent sends `ready`. The pool checks the version and sends a `setup`, which the agent confirms. When all hosts are ready, the
-//! pool sends its first heartbeat. From then on, both sides send one each second, because a link that is cut gives no other sign.
+//! The agent sends `ready`. The pool checks the version and sends `setup`, which the agent confirms. When all hosts are ready, the pool
+//! sends its first heartbeat. Both sides then send one heartbeat per second, because a network partition cannot be detected otherwise.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::tools::worker_pool::ending::Status;
 
-/// Both sides must have the same. The number at its end changes whenever the messages change.
+/// Protocol version, which must match on both sides. Increase the final number whenever the messages change.
 pub(super) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+1");
 pub(super) const HEARTBEAT: Duration = Duration::from_secs(1);
-/// Longest line: the longest command that Linux can start (6 MiB), in Base64.
+/// Maximum length of a message. It fits the longest command that Linux can start (6 MiB) after Base64 encoding.
 pub(super) const MAX_LINE: usize = 16 << 20;
 
-/// From the pool to the agent.
+/// A message from the pool to the agent.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(untagged)]
 pub(super) enum Request {
@@ -26,7 +26,7 @@ pub(super) enum Request {
     Setup { setup: Setup },
 }
 
-/// Applies to all jobs of the agent.
+/// A control message that applies to the agent and all its jobs.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Order {
@@ -40,18 +40,18 @@ pub(super) enum Order {
 /// The options that the agent applies itself.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(super) struct Setup {
-    /// Most jobs at the same time.
+    /// Maximum number of concurrent jobs.
     pub(super) jobs: usize,
     pub(super) timeout: Option<Duration>,
     pub(super) grace: Duration,
     pub(super) workdir_base64: Option<Base64>,
-    /// Sends lines as they come, instead of all output after the end of a job.
+    /// If true, the agent sends output line by line. If false, it sends the output after the job finishes.
     pub(super) is_live: bool,
-    /// Number of missed heartbeats after which the agent ends its jobs.
+    /// Number of missed heartbeats after which the agent terminates its jobs.
     pub(super) patience: u64,
 }
 
-/// From the agent to the pool.
+/// A message from the agent to the pool.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(tag = "event", rename_all = "lowercase")]
 pub(super) enum Event {
@@ -61,13 +61,13 @@ pub(super) enum Event {
     },
     Accepted,
     Heartbeat,
-    /// A part of a job's output, of at most 1 MiB and one read.
+    /// A chunk of a job's output. Its size is at most 1 MiB plus one read from the pipe.
     Output {
         job: u64,
         is_stderr: bool,
         base64: Base64,
     },
-    /// The job has ended, and all its output was sent.
+    /// The job has finished, and all its output was sent.
     Job {
         job: u64,
         status: Status,
@@ -78,7 +78,7 @@ pub(super) enum Event {
     },
 }
 
-/// Bytes that are a string in JSON.
+/// Bytes that are serialised as a Base64 string.
 #[derive(Clone, Debug)]
 pub(super) struct Base64(pub(super) Vec<u8>);
 
@@ -94,7 +94,7 @@ impl<'de> Deserialize<'de> for Base64 {
     }
 }
 
-/// Returns a message with its newline.
+/// Serialises `message` as one line of JSON, including the newline.
 pub(super) fn line(message: &impl Serialize) -> Vec<u8> {
     let mut line = serde_json::to_vec(message).expect("messages have string keys");
     line.push(b'\n');

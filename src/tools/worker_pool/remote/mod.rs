@@ -1,11 +1,12 @@
-//! Jobs on other machines. Each host has one `ssh HOST worker-pool --remote`, whose stdin carries jobs and whose stdout carries results.
+//! Runs jobs on other machines. The pool starts `ssh HOST worker-pool --remote` once per host, writes jobs to its stdin and reads results
+//! from its stdout.
 //!
-//! - `messages`: the JSON lines in both directions. A command travels as a list of arguments, so no remote shell reads it;
-//! - `agent`: the side on the host. It ends its jobs when the connection ends or is silent;
-//! - `login`: a host on the command line;
-//! - `ssh`: one ssh process; `connect`: from a host's name to an agent that accepts jobs;
-//! - `link`: the jobs on one connection;
-//! - `hosts`: all hosts, their free slots, and new connections after a loss.
+//! - `messages` defines the JSON protocol. A command is sent as a list of arguments, so no remote shell parses it;
+//! - `agent` runs on the host, and terminates its jobs if the connection closes or times out;
+//! - `login` parses a host from the command line;
+//! - `ssh` wraps one ssh process, and `connect` uses it to start an agent;
+//! - `link` sends jobs and receives results on one connection;
+//! - `hosts` assigns jobs to hosts, and reconnects to lost hosts.
 
 pub(super) mod agent;
 mod connect;

@@ -1,4 +1,4 @@
-//! One ssh process with pipes for its three streams.
+//! Runs an ssh process with pipes for stdin, stdout and stderr.
 
 use std::io;
 use std::process::{Child, Command};
@@ -13,15 +13,17 @@ use tokio::time::{Instant, sleep, timeout};
 use super::messages::{HEARTBEAT, MAX_LINE};
 use crate::pool::files;
 
-/// ssh stays in the process group of the pool, so that it can ask for a password. It must outlive the signals that this group gets,
-/// because the pool reports the running jobs after them. ssh handles no signal that is ignored at its start.
+/// Shell script that starts ssh with terminal and termination signals ignored. ssh installs no handlers for ignored signals.
+///
+/// ssh shares the pool's process group so that it can prompt for a password. It must survive signals to that group, because the pool still
+/// needs the results of the running jobs.
 const START: &str = r#"trap '' HUP INT QUIT TERM TSTP; exec ssh "$@""#;
-/// How long ssh may take to exit after its input or output has ended.
+/// Maximum wait for ssh to exit after its input or output was closed.
 const EXIT_PATIENCE: Duration = Duration::from_secs(2);
 /// Number of bytes that are kept from the end of stderr, where ssh reports its error.
 const KEPT: usize = 1024;
 
-/// A running ssh.
+/// A running ssh process.
 #[derive(Debug)]
 pub(super) struct Ssh {
     pub(super) input: pipe::Sender,
@@ -33,7 +35,7 @@ pub(super) struct Ssh {
 #[derive(Debug)]
 pub(super) struct Output(BufReader<pipe::Receiver>);
 
-/// Why no line arrived.
+/// The reason why no line could be read from ssh.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NoLine {
     #[error("the connection was closed")]
@@ -44,12 +46,12 @@ pub(super) enum NoLine {
     Invalid,
 }
 
-/// How ssh has ended.
+/// The exit code and error message of ssh.
 #[derive(Debug)]
 pub(super) struct Exit {
     /// The exit code of the remote command, or 255 for an error of ssh.
     pub(super) code: Option<i32>,
-    /// The last lines of stderr, as one line.
+    /// The last two lines of stderr, joined into one line.
     pub(super) message: Option<String>,
 }
 
@@ -81,14 +83,14 @@ impl Ssh {
         Ok(Self { input, output, process: Process { child, stderr, stderr_reader } })
     }
 
-    /// Closes the input, and waits for a short time until ssh exits.
+    /// Closes stdin, and waits briefly for ssh to exit.
     pub(super) async fn close(self) -> Exit {
         let Self { input, output: _output, process } = self;
         drop(input);
         process.exit().await
     }
 
-    /// Closes the input, and waits up to `patience` heartbeats for the remote command to end.
+    /// Closes stdin, and waits for the remote command to exit. Times out after `max_missed` heartbeat intervals without output.
     pub(super) async fn finish(self, patience: u64) -> Exit {
         let Self { input, mut output, process } = self;
         drop(input);
@@ -98,8 +100,8 @@ impl Ssh {
 }
 
 impl Output {
-    /// Reads a line. Fails after `patience` heartbeats without data. They are counted one by one, so that a time in which this process was
-    /// stopped counts as one.
+    /// Reads a line. Times out after `max_missed` heartbeat intervals without data. Each interval has its own timer, so suspending this
+    /// process (Ctrl-Z) costs only one interval.
     pub(super) async fn line(&mut self, patience: u64) -> Result<Vec<u8>, NoLine> {
         let (mut line, mut missed) = (Vec::new(), 0);
         while !line.ends_with(b"\n") {
@@ -151,7 +153,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         self.stderr_reader.abort();
-        let _ = self.child.kill().and_then(|()| self.child.wait()); // it may have exited
+        let _ = self.child.kill().and_then(|()| self.child.wait()); // fails if ssh has already exited
     }
 }
 
