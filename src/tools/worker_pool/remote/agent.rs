@@ -52,7 +52,8 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
             }
             // A paused pool sends no heartbeats, so do not count them as missed.
             _ = heartbeat.tick(), if agent.has_heartbeats && agent.paused_at.is_none() => {
-                let _ = agent.runner.events.try_send(messages::line(&Event::Heartbeat)); // if the queue is full, the queued events serve as heartbeats
+                // If the queue is full, the queued events serve as heartbeats.
+                let _ = agent.runner.events.try_send(messages::line(&Event::Heartbeat));
                 missed += 1;
                 if agent.patience.is_some_and(|patience| missed > patience) {
                     break Err(Failure::new(Kind::Deadline, "the pool has sent no heartbeat"));

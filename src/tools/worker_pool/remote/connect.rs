@@ -109,7 +109,8 @@ impl Connector {
         }
         .map_err(|exit| self.no_agent(exit))?;
         let setup = setup(processors);
-        let _ = ssh.input.write_all(&messages::line(&Request::Setup { setup: setup.clone() })).await; // a write error shows up as a missing response
+        // A write error shows up as a missing response.
+        let _ = ssh.input.write_all(&messages::line(&Request::Setup { setup: setup.clone() })).await;
         match next_event(&mut ssh).await {
             Ok(Event::Accepted) => Ok((ssh, setup)),
             Ok(_) | Err(_) => Err(self.failure(ssh.close().await, "cannot run jobs on", "")),
