@@ -1,4 +1,4 @@
-//! A backup: a file that holds a [snapshot](crate::kv::snapshot), and shows when it was cut short or damaged.
+//! The backup file format: a [snapshot](crate::kv::snapshot) with checksums that detect truncation and corruption. The header is:
 //!
 //! | bytes | meaning |
 //! |---|---|
@@ -6,23 +6,23 @@
 //! | 1 | format, [`FORMAT`] |
 //! | 1, 8 | whether the cluster has an id, and the id or 0 |
 //! | 8 | version of the store |
-//! | 4 | CRC-32C of the bytes so far |
+//! | 4 | CRC-32C of the preceding bytes |
 //!
-//! then each chunk,
+//! Each chunk is stored as:
 //!
 //! | bytes | meaning |
 //! |---|---|
-//! | 4 | its length, at least 1 |
-//! | 4 | its CRC-32C |
+//! | 4 | length of the chunk, at least 1 |
+//! | 4 | CRC-32C of the chunk |
 //! | n | the chunk |
 //!
-//! then the end,
+//! The file ends with a trailer:
 //!
 //! | bytes | meaning |
 //! |---|---|
 //! | 4 | 0 |
-//! | 8 | how many chunks there were |
-//! | 4 | CRC-32C of these 8 bytes after all chunks' checksums |
+//! | 8 | number of chunks |
+//! | 4 | CRC-32C of the checksums of all chunks, followed by the number of chunks |
 //!
 //! Numbers are big-endian.
 
@@ -34,46 +34,46 @@ use crate::defaults::{CHUNK_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES};
 /// The first bytes of every backup.
 pub const MAGIC: [u8; 8] = *b"netbelt\x1a";
 
-/// The format that this netbelt writes.
+/// The backup format that this version of netbelt writes.
 pub const FORMAT: u8 = 1;
 
 const HEADER: usize = 30;
 
-/// A chunk is cut after the record that fills it.
+/// Maximum length of a chunk. A chunk can exceed `CHUNK_BYTES` by one record, because records are never split.
 const MAX_CHUNK: usize = CHUNK_BYTES + MAX_KEY_BYTES + MAX_VALUE_BYTES + 1024;
 
-/// What a backup is of.
+/// Identifies the state that a backup contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// The cluster's id, if it had one.
+    /// The cluster id, or `None` if the cluster was not initialised.
     pub cluster: Option<u64>,
-    /// The version of its store.
+    /// Version of the store at the time of the backup.
     pub version: u64,
 }
 
-/// A file that is no whole backup.
+/// The reason why a file is not a valid backup.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum BackupError {
-    /// It begins otherwise.
+    /// The file does not start with the magic bytes.
     #[error("it is not a backup of netbelt")]
     Magic,
-    /// Written by another version of netbelt.
+    /// The file was written by another version of netbelt.
     #[error(
         "it is a backup of format {0}, and this netbelt reads format {FORMAT}. Use the netbelt that wrote it, or a newer one"
     )]
     Format(u8),
-    /// It ends in the middle.
+    /// The file ends before the end of the trailer.
     #[error("it is incomplete: it ends after {0} bytes")]
     Truncated(u64),
-    /// A checksum does not fit.
+    /// A checksum or a length is wrong.
     #[error("it is damaged before byte {0}")]
     Damaged(u64),
-    /// Something follows the end.
+    /// Data follows the trailer.
     #[error("it has further data after its end, at byte {0}")]
     TooLong(u64),
 }
 
-/// Puts a backup together. What it returns is to be written in this order.
+/// Encodes a backup. The caller must write the returned bytes in the order of the calls.
 #[derive(Debug)]
 pub struct Writer {
     chunks: u64,
@@ -81,7 +81,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Begins a backup.
+    /// Starts a backup. Returns the writer and the encoded header.
     pub fn begin(header: Header) -> (Self, Bytes) {
         let mut out = BytesMut::with_capacity(HEADER);
         out.put_slice(&MAGIC);
@@ -93,7 +93,7 @@ impl Writer {
         (Self { chunks: 0, checksum: 0 }, out.freeze())
     }
 
-    /// What goes before this chunk.
+    /// Returns the length and checksum that must be written before `chunk`.
     pub fn chunk(&mut self, chunk: &[u8]) -> Bytes {
         let checksum = crc32c::crc32c(chunk);
         self.chunks += 1;
@@ -104,7 +104,7 @@ impl Writer {
         out.freeze()
     }
 
-    /// The end.
+    /// Returns the trailer that ends the backup.
     pub fn end(self) -> Bytes {
         let mut out = BytesMut::with_capacity(16);
         out.put_u32(0);
@@ -117,19 +117,18 @@ impl Writer {
 /// A part of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// The header, first.
+    /// Always the first part.
     Header(Header),
-    /// A chunk.
     Chunk(Bytes),
-    /// The end, last.
+    /// The trailer, which is always the last part.
     End,
 }
 
-/// Takes a backup apart, as it comes.
+/// Decodes a backup incrementally.
 #[derive(Debug, Default)]
 pub struct Reader {
     buffer: BytesMut,
-    /// Where in the file the buffer begins.
+    /// File offset of the start of `buffer`.
     offset: u64,
     chunks: u64,
     checksum: u32,
@@ -145,15 +144,15 @@ enum Place {
 }
 
 impl Reader {
-    /// Adds what has come.
+    /// Appends the next bytes of the file to the buffer.
     pub fn push(&mut self, bytes: &[u8]) {
         self.buffer.put_slice(bytes);
     }
 
-    /// The next part, once all of it has come.
+    /// Returns the next part, or `None` if the buffer does not hold a complete part.
     ///
     /// # Errors
-    /// When the bytes are no backup. It cannot be read on after that.
+    /// Fails if the bytes are not a valid backup. The reader must not be used after an error.
     pub fn next_part(&mut self) -> Result<Option<Part>, BackupError> {
         match self.place {
             Place::Header => self.header(),
@@ -163,10 +162,10 @@ impl Reader {
         }
     }
 
-    /// Nothing more comes.
+    /// Checks at the end of the input that the backup was complete.
     ///
     /// # Errors
-    /// When the end has not come.
+    /// Fails if the trailer has not been read.
     pub fn finish(&self) -> Result<(), BackupError> {
         match self.place {
             Place::Header | Place::Chunks => Err(BackupError::Truncated(self.offset + self.buffer.len() as u64)),
@@ -272,7 +271,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_backup_comes_back_however_it_is_split(header in header(), chunks in chunks(), split in 1usize..100) {
+        fn backup_round_trips_with_any_read_size(header in header(), chunks in chunks(), split in 1usize..100) {
             let mut expected = vec![Part::Header(header)];
             expected.extend(chunks.iter().map(|chunk| Part::Chunk(Bytes::from(chunk.clone()))));
             expected.push(Part::End);
@@ -280,7 +279,7 @@ mod tests {
         }
 
         #[test]
-        fn every_truncation_and_every_flipped_bit_is_noticed(header in header(), chunks in chunks()) {
+        fn truncation_and_bit_flips_are_detected(header in header(), chunks in chunks()) {
             let whole = backup(header, &chunks);
             for cut in 0..whole.len() {
                 prop_assert_eq!(read(&whole[..cut], 64), Err(BackupError::Truncated(cut as u64)));
@@ -294,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_that_is_left_out_is_noticed() {
+    fn missing_chunk_is_detected() {
         let header = Header { cluster: None, version: 1 };
         let [first, both] = [&[vec![1u8]][..], &[vec![1], vec![2]]].map(|chunks| backup(header, chunks));
         let without = [&first[..HEADER + 9], &both[HEADER + 18..]].concat();
@@ -302,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_format_is_refused_naming_both_and_another_file_as_none() {
+    fn newer_format_and_non_backup_files_are_rejected() {
         let mut bytes = backup(Header { cluster: None, version: 1 }, &[]);
         bytes[8] = 2;
         let error = read(&bytes, 64).unwrap_err();

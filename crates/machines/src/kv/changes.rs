@@ -1,5 +1,4 @@
-//! The latest changes of the store, for those who watch it. A node keeps them for itself: they are no part of the
-//! replicated state, and a node that has just started has none.
+//! The latest changes of the store, for watchers. They are local to a node and not replicated, so a node starts with none.
 
 use std::collections::VecDeque;
 
@@ -10,46 +9,45 @@ use crate::defaults::{MAX_CHANGES, MAX_CHANGES_BYTES};
 /// A change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// The version it gave the store.
+    /// Version of the store after this change.
     pub version: u64,
-    /// The key.
     pub key: Bytes,
-    /// Its value now; None when it was deleted.
+    /// The new value, or `None` if the key was deleted.
     pub value: Option<Bytes>,
 }
 
 impl Change {
-    /// Bytes of the key and the value.
+    /// Returns the combined length of the key and the value.
     pub fn size(&self) -> usize {
         self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
     }
 }
 
-/// The latest changes: at most [`MAX_CHANGES`] of them and [`MAX_CHANGES_BYTES`] bytes, and always the last one.
+/// The latest changes, limited to [`MAX_CHANGES`] changes and [`MAX_CHANGES_BYTES`] bytes. The newest change is always kept.
 #[derive(Clone, Debug, Default)]
 pub struct Changes {
-    /// One of each version, without a gap.
+    /// One change per version, without gaps.
     ring: VecDeque<Change>,
     bytes: usize,
-    /// The version before the first change kept.
+    /// Version of the store before the oldest change in `ring`.
     before: u64,
 }
 
-/// The changes asked for are not kept any more.
+/// Error for a request for changes that have already been discarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("changes before version {oldest} are not stored. Read the keys again, and watch from there")]
 pub struct Gone {
-    /// The oldest change that is kept, or would be.
+    /// The oldest version whose change can still be requested.
     pub oldest: u64,
 }
 
 impl Changes {
-    /// None yet, of a store that has `version`.
+    /// Creates an empty list for a store that is at `version`.
     pub const fn starting_after(version: u64) -> Self {
         Self { ring: VecDeque::new(), bytes: 0, before: version }
     }
 
-    /// Adds the next change.
+    /// Appends the change of the next version, and discards the oldest changes that exceed the limits.
     pub fn push(&mut self, change: Change) {
         assert_eq!(change.version, self.latest() + 1, "every version has one change");
         self.bytes += change.size();
@@ -61,15 +59,15 @@ impl Changes {
         }
     }
 
-    /// The version of the latest change.
+    /// Returns the version of the latest change.
     pub fn latest(&self) -> u64 {
         self.ring.back().map_or(self.before, |change| change.version)
     }
 
-    /// Every change after version `after`, oldest first; none yet for who is ahead of this node.
+    /// Returns the changes after version `after`, oldest first. The result is empty if this node has not yet reached `after`.
     ///
     /// # Errors
-    /// When some of them are not kept any more.
+    /// Fails if some of these changes have been discarded.
     pub fn after(&self, after: u64) -> Result<impl Iterator<Item = &Change>, Gone> {
         let Some(skip) = after.checked_sub(self.before) else { return Err(Gone { oldest: self.before + 1 }) };
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
@@ -90,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_is_too_far_behind_is_told_where_the_changes_begin() {
+    fn reading_discarded_changes_reports_oldest_version() {
         let mut changes = Changes::starting_after(5);
         assert_eq!(versions(&changes, 4), Err(Gone { oldest: 6 }));
         assert_eq!(versions(&changes, 5), Ok(vec![]));
@@ -106,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn large_changes_push_old_ones_out_but_the_last_one_stays() {
+    fn byte_limit_evicts_old_changes_but_keeps_newest() {
         let mut changes = Changes::default();
         let value = Bytes::from(vec![0; MAX_CHANGES_BYTES / 2]);
         for version in 1..=3 {
@@ -119,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_ahead_of_a_node_that_is_behind_waits() {
+    fn reading_from_future_version_returns_no_changes() {
         assert_eq!(versions(&Changes::default(), 7), Ok(vec![]));
     }
 }

@@ -1,22 +1,22 @@
-//! Requests to change the replicated state, and their form in a log entry.
+//! Requests that change the replicated state, and their encoding in a log entry.
 //!
 //! | bytes | meaning |
 //! |---|---|
 //! | 1 | format, [`FORMAT`] |
-//! | 1 | length of the session's client, 0 without a session |
-//! | n, 8 | the client and the sequence, with a session |
+//! | 1 | length of the client name, or 0 without a session |
+//! | n, 8 | client name and sequence number (only with a session) |
 //! | 1 | 1 set, 2 delete, 3 init cluster, 4 init cluster and keep forgotten names |
 //!
-//! then, of a set or a delete,
+//! A set or a delete continues with:
 //!
 //! | bytes | meaning |
 //! |---|---|
 //! | 1 | condition: 0 none, 1 absent, 2 value, 3 version |
-//! | 4 + n | key, its length first |
+//! | 4 + n | key, prefixed with its length |
 //! | 4 + n | value (set only) |
 //! | 4 + n, or 8 | the condition's value, or its version |
 //!
-//! and of an init cluster the cluster's id, 8 bytes. Numbers are big-endian.
+//! An init cluster continues with the 8-byte cluster id. Numbers are big-endian.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use thiserror::Error;
@@ -27,64 +27,59 @@ use crate::wire::{put_sized, take, take_sized};
 /// The first byte of every encoded request.
 pub const FORMAT: u8 = 2;
 
-// The kinds of operations in bytes.
+// The byte that encodes each kind of operation.
 const SET: u8 = 1;
 const DELETE: u8 = 2;
 const INIT_CLUSTER: u8 = 3;
 const INIT_CLUSTER_KEEP_FORGOTTEN: u8 = 4;
 
-/// An operation, with the name under which it is carried out at most once.
+/// An operation with an optional id. An operation with an id is applied at most once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionRequest {
-    /// The name, when it has one: then it may be sent again, through any node.
+    /// Id of the request. A request with an id can safely be retried through any node.
     pub session: Option<SessionId>,
-    /// What is to be done.
     pub operation: Operation,
 }
 
-/// Names one request of one client (thesis §6.3). A client gives each request a sequence of its own, higher than those
-/// before, and has at most [`SESSION_WINDOW`](crate::defaults::SESSION_WINDOW) of them under way.
+/// Identifies one request of one client (Raft thesis §6.3). A client numbers its requests in increasing order, and has at most
+/// [`SESSION_WINDOW`](crate::defaults::SESSION_WINDOW) requests in flight.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId {
-    /// 1 to [`MAX_CLIENT_BYTES`] bytes that no other client has.
+    /// Unique name of the client, 1 to [`MAX_CLIENT_BYTES`] bytes long.
     pub client: Bytes,
-    /// The request's number.
     pub sequence: u64,
 }
 
 /// A change of the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Sets a key to a value.
     Set {
         /// 1 to [`MAX_KEY_BYTES`] bytes.
         key: Bytes,
         /// At most [`MAX_VALUE_BYTES`] bytes.
         value: Bytes,
-        /// Only if this holds.
+        /// If present, the key is set only if this condition holds.
         condition: Option<Condition>,
     },
-    /// Removes a key.
     Delete {
-        /// The key.
         key: Bytes,
-        /// Only if this holds.
+        /// If present, the key is deleted only if this condition holds.
         condition: Option<Condition>,
     },
-    /// Gives the cluster its id, unless it has one.
+    /// Sets the cluster id, unless the cluster already has an id.
     InitCluster {
-        /// The id, drawn at random by the first leader.
+        /// Random id chosen by the first leader.
         cluster: u64,
-        /// From now on, the names of clients that are [forgotten](super::forgotten) are kept. A netbelt that does not know
-        /// how goes no further.
+        /// If true, nodes start to record the names of [evicted clients](super::forgotten). A netbelt version without this feature stops at
+        /// this entry.
         keep_forgotten: bool,
     },
 }
 
-/// What must hold for a command to take effect.
+/// A precondition of a set or a delete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// The key is not there.
+    /// The key does not exist.
     Absent,
     /// The key has this value.
     Value(Bytes),
@@ -94,53 +89,45 @@ pub enum Condition {
 
 /// A value and the version at which it was written.
 ///
-/// Versions count the changes of the whole store, from 1: each is used once, so that a key that was deleted and
-/// written again never has an old version.
+/// Versions count the changes of the whole store, starting at 1. No version is used twice, even if a key is deleted and written again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Versioned {
-    /// The value.
     pub value: Bytes,
-    /// Its version.
     pub version: u64,
 }
 
-/// What became of a command.
+/// The result of applying a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Set, at this version.
+    /// The key was set.
     Set {
-        /// The key's version now.
+        /// New version of the key.
         version: u64,
     },
-    /// Deleted, if it was there.
-    Deleted {
-        /// Whether it was.
-        existed: bool,
-    },
+    /// The key was deleted, or did not exist.
+    Deleted { existed: bool },
     /// The condition did not hold; nothing changed.
     ConditionFailed {
-        /// What the key holds.
+        /// Current value of the key, or `None` if the key does not exist.
         current: Option<Versioned>,
     },
-    /// A request that was sent again: its condition did not hold when it first came, and nothing changed then or now.
-    /// What the key held then is not remembered.
+    /// The request is a retry, and its condition failed on the first attempt. Neither attempt changed anything. The value that the key had
+    /// at the first attempt is not stored.
     FailedEarlier,
-    /// A request whose sequence is at or below one whose outcome is not remembered any more: it may have been carried
-    /// out long ago, and is not carried out now.
+    /// The sequence number is too old for its outcome to be still stored. The request is rejected because it may already have been applied.
     Forgotten,
-    /// A request of a client that may have been forgotten: the same holds for it.
+    /// The client's session may have been evicted. The request is rejected because it may already have been applied.
     NameForgotten,
-    /// A request whose name was that of another command before: it is not carried out.
+    /// The request is rejected because its id was already used for a different operation.
     NameTaken,
-    /// The cluster has this id.
     ClusterInitialized {
-        /// That of the first [`Operation::InitCluster`].
+        /// The id from the first [`Operation::InitCluster`] that was applied.
         cluster: u64,
     },
 }
 
 impl Outcome {
-    /// Whether it can be that of an operation of this kind.
+    /// Returns true if an operation of this `kind` can produce this outcome.
     const fn is_of(&self, kind: u8) -> bool {
         match self {
             Self::Set { .. } => kind == SET,
@@ -155,19 +142,19 @@ impl Outcome {
     }
 }
 
-/// Bytes that are no request.
+/// The reason why bytes could not be decoded as a request.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum DecodeError {
-    /// Written by another version of netbelt.
+    /// The request was encoded by another version of netbelt.
     #[error("a request of format {0}, and this netbelt reads format {FORMAT}. Run the same version on all nodes")]
     Format(u8),
-    /// Ends too early, or too late.
+    /// The request is truncated or has trailing bytes.
     #[error("a request of the wrong length")]
     Length,
-    /// A kind that does not exist.
+    /// The kind of operation or condition is unknown.
     #[error("a request of unknown kind {0}")]
     Kind(u8),
-    /// A key or value outside its limits.
+    /// The key is empty, or the key or the value is too long.
     #[error("a key of {key} or a value of {value} bytes is outside the limits")]
     Limit {
         /// Length of the key.
@@ -175,7 +162,7 @@ pub enum DecodeError {
         /// Length of the value.
         value: usize,
     },
-    /// A client's name outside its limits.
+    /// The client name is too long.
     #[error("a client's name of {0} bytes is outside the limits")]
     Client(usize),
 }
@@ -187,12 +174,12 @@ impl From<TryGetError> for DecodeError {
 }
 
 impl SessionRequest {
-    /// An operation without a session.
+    /// Creates a request without a session.
     pub const fn once(operation: Operation) -> Self {
         Self { session: None, operation }
     }
 
-    /// As bytes for a log entry.
+    /// Encodes the request for a log entry.
     pub fn encode(&self) -> EncodedRequest {
         let client = self.session.as_ref().map_or(0, |session| session.client.len());
         let mut out = BytesMut::with_capacity(10 + client + self.operation.size());
@@ -206,15 +193,15 @@ impl SessionRequest {
         EncodedRequest(out.freeze())
     }
 
-    /// Whether these bytes begin as an [`Operation::InitCluster`] does that begins to keep forgotten names.
+    /// Returns true if `bytes` start like an encoded [`Operation::InitCluster`] with `keep_forgotten` set.
     pub const fn is_to_keep_forgotten(bytes: &[u8]) -> bool {
         matches!(bytes, [FORMAT, 0, INIT_CLUSTER_KEEP_FORGOTTEN, ..])
     }
 
-    /// From the bytes of a log entry, sharing their memory.
+    /// Decodes the bytes of a log entry without copying them.
     ///
     /// # Errors
-    /// When the bytes are no request of this format or are outside the limits.
+    /// Fails if the bytes are malformed, have another format, or exceed a size limit.
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         let format = bytes.try_get_u8()?;
         if format != FORMAT {
@@ -231,17 +218,16 @@ impl SessionRequest {
     }
 }
 
-/// A [`SessionRequest`] as bytes, which can be decoded for certain.
+/// An encoded [`SessionRequest`] that is known to be valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncodedRequest(Bytes);
 
 impl EncodedRequest {
-    /// Whether it has a session.
     pub fn has_session(&self) -> bool {
         self.0[1] > 0
     }
 
-    /// Whether that can have become of it.
+    /// Returns true if this request can produce `outcome`.
     pub fn can_have(&self, outcome: &Outcome) -> bool {
         let (client, sequence) = match usize::from(self.0[1]) {
             0 => (0, 0),
@@ -250,13 +236,12 @@ impl EncodedRequest {
         outcome.is_of(self.0[2 + client + sequence])
     }
 
-    /// The bytes, for a log entry.
     pub fn into_bytes(self) -> Bytes {
         self.0
     }
 }
 
-/// From anywhere.
+/// Validates bytes from an untrusted source.
 impl TryFrom<Bytes> for EncodedRequest {
     type Error = DecodeError;
 
@@ -266,7 +251,7 @@ impl TryFrom<Bytes> for EncodedRequest {
 }
 
 impl Operation {
-    /// The key it concerns.
+    /// Returns the key that the operation changes, if any.
     pub const fn key(&self) -> Option<&Bytes> {
         match self {
             Self::Set { key, .. } | Self::Delete { key, .. } => Some(key),
@@ -274,7 +259,7 @@ impl Operation {
         }
     }
 
-    /// What stands for its kind in bytes.
+    /// Returns the byte that encodes the kind of this operation.
     const fn kind(&self) -> u8 {
         match self {
             Self::Set { .. } => SET,
@@ -284,19 +269,19 @@ impl Operation {
         }
     }
 
-    /// Whether that can have become of it.
+    /// Returns true if this operation can produce `outcome`.
     pub(super) fn can_have(&self, outcome: &Outcome) -> bool {
         outcome.is_of(self.kind())
     }
 
-    /// Tells it from another command, but for a chance of one in four billion.
+    /// Returns the CRC-32C of the encoded operation. Two different operations collide with a chance of one in four billion.
     pub(super) fn checksum(&self) -> u32 {
         let mut bytes = BytesMut::with_capacity(self.size());
         self.encode(&mut bytes);
         crc32c::crc32c(&bytes)
     }
 
-    /// About how many bytes it takes.
+    /// Returns the approximate encoded size in bytes.
     fn size(&self) -> usize {
         match self {
             Self::Set { key, value, .. } => 24 + key.len() + value.len(),
@@ -397,7 +382,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_request_survives_its_encoding(request in request()) {
+        fn request_encoding_round_trips(request in request()) {
             let encoded = request.encode();
             prop_assert_eq!(encoded.has_session(), request.session.is_some());
             prop_assert_eq!(EncodedRequest::try_from(encoded.clone().into_bytes()), Ok(encoded.clone()));
@@ -405,7 +390,7 @@ mod tests {
         }
 
         #[test]
-        fn a_shortened_or_lengthened_request_is_refused(request in request(), cut in 0usize..400) {
+        fn truncated_or_extended_request_is_rejected(request in request(), cut in 0usize..400) {
             let bytes = request.encode().into_bytes();
             if cut < bytes.len() {
                 prop_assert!(SessionRequest::decode(bytes.slice(..cut)).is_err());
@@ -415,7 +400,7 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_bytes_are_refused_or_canonical(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
+        fn arbitrary_bytes_are_rejected_or_round_trip(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
             let bytes = Bytes::from([&[FORMAT][..], &bytes].concat());
             if let Ok(request) = SessionRequest::decode(bytes.clone()) {
                 prop_assert_eq!(request.encode().into_bytes(), bytes);
@@ -424,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_of_another_format_is_refused_naming_both() {
+    fn unknown_request_format_error_names_both_formats() {
         let error = SessionRequest::decode(Bytes::from_static(&[1, 1, 0])).unwrap_err();
         assert_eq!(error, DecodeError::Format(1));
         assert!(error.to_string().contains("format 1") && error.to_string().contains("format 2"));

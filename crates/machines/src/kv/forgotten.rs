@@ -1,15 +1,15 @@
-//! The names of clients whose sessions are remembered no more. A write under one of them may be a copy of one that was
-//! carried out long ago, so it must not be carried out again.
+//! Forgotten names: the names of clients whose sessions were evicted. A write from such a client must be rejected, because it may be a
+//! retry of a write that was already applied.
 //!
-//! A name that says since when it has been in use, `NAME;since=VERSION`, needs no memory: names in use since the same
-//! version of the store as a forgotten one, or an earlier one, are taken for forgotten, for ever. Whoever is refused
-//! wrongly takes a name since now. As long as the version stands still there is no later one to take, and such names are
-//! told apart as all others are.
+//! A name of the form `NAME;since=VERSION` states the store version at which the client started to use it. Such names need no memory,
+//! because only the highest evicted `since` version is stored. Every unknown name with this version or a lower one counts as forgotten for
+//! ever. A client that is rejected wrongly chooses a new name with the current version. If `since` is not below the current version, the
+//! client cannot choose a later one, so the name is handled like a plain name.
 //!
-//! Of any other name 64 bits of its SHA-256 are kept. Two names that have them in common, one pair in 2^64, only cost the
-//! other one a refusal. The latest [`FORGOTTEN_GENERATION`] times [`FORGOTTEN_GENERATIONS`] names are known, and up to a
-//! generation more; of older ones nothing is. It takes 8 bytes a name, and some three times that of the names of the youngest
-//! generation: 16 MiB at most, 10 of them in every snapshot.
+//! A plain name is stored as a fingerprint: 64 bits of its SHA-256. A collision (one pair in 2^64) only causes a wrong rejection. The
+//! latest [`FORGOTTEN_GENERATION`] times [`FORGOTTEN_GENERATIONS`] names are stored, plus up to one more generation. Older names are
+//! discarded. A name takes 8 bytes, or about three times as much in the youngest generation. The total is at most 16 MiB in memory and 10
+//! MiB in a snapshot.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -18,28 +18,28 @@ use sha2::{Digest, Sha256};
 
 use crate::defaults::{FORGOTTEN_GENERATION, FORGOTTEN_GENERATIONS};
 
-/// What stands between a name and the version since which it has been in use.
+/// Separates a client name from the store version at which the client started to use the name.
 const SINCE: &str = ";since=";
 
-/// What is known of forgotten names.
+/// The names of evicted clients, in compact form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Forgotten {
-    /// The latest version since which one of them had been in use.
+    /// Highest `since` version among the evicted names.
     since: Option<u64>,
-    /// Fingerprints, the oldest generation first: ascending, big-endian. Views share them.
+    /// Full generations, oldest first. Each holds sorted big-endian fingerprints, and is shared with open views.
     sealed: VecDeque<Bytes>,
     young: BTreeSet<u64>,
 }
 
 impl Forgotten {
-    /// What a snapshot holds: [`Forgotten::since`], and fingerprints in the order of [`Forgotten::fingerprints`].
+    /// Rebuilds the set from a snapshot's [`Forgotten::since`] and its fingerprints, which are in the order of [`Forgotten::fingerprints`].
     pub(super) fn restore(since: Option<u64>, fingerprints: &[u64]) -> Self {
         let generations = fingerprints.chunks_exact(FORGOTTEN_GENERATION);
         let young = generations.remainder().iter().copied().collect();
         Self { since, sealed: generations.map(|generation| sealed(generation.iter().copied())).collect(), young }
     }
 
-    /// Adds a name, of which the store at this version will not remember what it did.
+    /// Records the name of an evicted client. `version` is the current version of the store.
     pub(super) fn add(&mut self, name: &[u8], version: u64) {
         if let Some(since) = since(name).filter(|since| *since <= version) {
             self.since = self.since.max(Some(since));
@@ -56,7 +56,7 @@ impl Forgotten {
         }
     }
 
-    /// Whether a name that is not remembered may be one of these, while the store is at this version.
+    /// Returns true if `name`, which has no session, may belong to an evicted client. `version` is the current version of the store.
     pub(super) fn may_have(&self, name: &[u8], version: u64) -> bool {
         if since(name).is_some_and(|since| since < version && Some(since) <= self.since) {
             return true;
@@ -65,17 +65,17 @@ impl Forgotten {
         self.young.contains(&fingerprint) || self.sealed.iter().any(|generation| is_in(generation, fingerprint))
     }
 
-    /// The latest version since which a forgotten name had been in use.
+    /// Returns the highest `since` version among the evicted names.
     pub(super) const fn since(&self) -> Option<u64> {
         self.since
     }
 
-    /// The fingerprints as bytes: generations that change no more, and the youngest.
+    /// Returns the encoded full generations, and the fingerprints of the youngest generation.
     pub(super) fn fingerprints(&self) -> (impl Iterator<Item = &Bytes>, impl Iterator<Item = u64>) {
         (self.sealed.iter(), self.young.iter().copied())
     }
 
-    /// How many fingerprints there are.
+    /// Returns the number of stored fingerprints.
     pub(super) fn len(&self) -> usize {
         self.sealed.len() * FORGOTTEN_GENERATION + self.young.len()
     }
@@ -87,13 +87,13 @@ fn sealed(generation: impl IntoIterator<Item = u64>) -> Bytes {
     bytes.freeze()
 }
 
-/// Whether it is in a generation that is sealed.
+/// Returns true if the sealed `generation` contains `fingerprint`.
 fn is_in(generation: &Bytes, fingerprint: u64) -> bool {
     let (fingerprints, _) = generation.as_chunks::<8>();
     fingerprints.binary_search_by_key(&fingerprint, |bytes| u64::from_be_bytes(*bytes)).is_ok()
 }
 
-/// The version since which a name says it has been in use.
+/// Parses the version in a name of the form `NAME;since=VERSION`.
 fn since(name: &[u8]) -> Option<u64> {
     let (_, version) = std::str::from_utf8(name).ok()?.rsplit_once(SINCE)?;
     version.parse().ok().filter(|_| version.bytes().all(|byte| byte.is_ascii_digit()))
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_latest_million_forgotten_names_are_known_and_memory_stays_bounded() {
+    fn latest_million_names_are_kept_and_older_are_dropped() {
         let mut forgotten = Forgotten::default();
         let most = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1);
         let name = |number: usize| format!("client-{number}").into_bytes();
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_says_since_when_it_has_been_in_use_needs_no_memory() {
+    fn name_with_since_version_needs_no_fingerprint() {
         let mut forgotten = Forgotten::default();
         forgotten.add(b"a;since=7", 9);
         assert_eq!((forgotten.len(), forgotten.since()), (0, Some(7)));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn while_the_version_stands_still_names_since_now_are_told_apart() {
+    fn names_with_current_since_version_are_distinguished() {
         let mut forgotten = Forgotten::default();
         forgotten.add(b"a;since=7", 7);
         assert!(forgotten.may_have(b"a;since=7", 7));
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_since_a_version_that_is_yet_to_come_is_one_like_any_other() {
+    fn name_with_future_since_version_is_treated_as_plain() {
         let mut forgotten = Forgotten::default();
         forgotten.add(b"a;since=18446744073709551615", 7);
         assert!(forgotten.may_have(b"a;since=18446744073709551615", 8));

@@ -1,57 +1,51 @@
-//! Keys as the store keeps them: in order, and found without a look at each one's bytes.
+//! Keys for the store's ordered map, with an inline prefix that makes comparisons fast.
 //!
-//! A key's bytes lie anywhere in memory, and to fetch them costs more than all else that a search does: some twenty times
-//! a search among ten thousand keys. So a key carries its first 16 bytes with it. Only where these are equal are the
-//! others looked at.
+//! A search among ten thousand keys compares about twenty of them, and most of its cost is fetching their bytes from memory. Each key
+//! therefore stores its first 16 bytes inline. The remaining bytes are compared only if these prefixes are equal.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-/// How many bytes a key carries with it.
+/// Length of the prefix that a key stores inline.
 const HEAD: usize = 16;
 
-/// A key of a map, ordered as its bytes are.
+/// A map key that sorts in the order of its bytes.
 #[derive(Clone, Debug)]
 pub(super) struct Key {
     head: u128,
     bytes: Bytes,
 }
 
-/// Something to look for among [`Key`]s.
+/// A borrowed key for lookups in a map of [`Key`]s.
 pub(super) struct Probe<'a> {
     head: u128,
     bytes: &'a [u8],
 }
 
-/// What a [`Key`] and a [`Probe`] have in common.
+/// Common interface of [`Key`] and [`Probe`], so that they can be compared with each other.
 pub(super) trait Keyed {
-    /// The first bytes as a number, zeros behind them where there are fewer: smaller where the bytes come earlier.
+    /// Returns the first 16 bytes, padded with zeros, as a big-endian number that sorts like the bytes.
     fn head(&self) -> u128;
-    /// All bytes.
     fn bytes(&self) -> &[u8];
 }
 
 impl Key {
-    /// The key with these bytes.
     pub(super) fn new(bytes: Bytes) -> Self {
         Self { head: head_of(&bytes), bytes }
     }
 
-    /// Its bytes.
     pub(super) const fn get(&self) -> &Bytes {
         &self.bytes
     }
 
-    /// Its bytes, taken out.
     pub(super) fn into_bytes(self) -> Bytes {
         self.bytes
     }
 }
 
 impl<'a> Probe<'a> {
-    /// Looks for these bytes.
     pub(super) fn new(bytes: &'a [u8]) -> Self {
         Self { head: head_of(bytes), bytes }
     }
@@ -136,14 +130,14 @@ mod tests {
 
     use super::*;
 
-    /// Few different bytes, so that many keys begin alike, and zeros, which look like the end of a short key.
+    /// Generates keys from only three byte values, so that many share a prefix. Zero is included because it also pads short keys.
     fn bytes() -> impl Strategy<Value = Vec<u8>> {
         proptest::collection::vec(prop_oneof![Just(0), Just(b'a'), Just(0xff)], 0..20)
     }
 
     proptest! {
         #[test]
-        fn keys_and_probes_are_ordered_as_their_bytes_are(a in bytes(), b in bytes()) {
+        fn keys_and_probes_sort_in_byte_order(a in bytes(), b in bytes()) {
             let (x, y) = (Key::new(a.clone().into()), Key::new(b.clone().into()));
             prop_assert_eq!(x.cmp(&y), a.cmp(&b));
             let (x, y): (&dyn Keyed, &dyn Keyed) = (&Probe::new(&a), &y);

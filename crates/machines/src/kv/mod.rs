@@ -1,12 +1,12 @@
 //! A replicated key-value store.
 //!
-//! - [`command`]: what can be asked of it, and how a request travels in a log entry;
-//! - [`state`]: the replicated state, pure: same requests, same answers. It is the [`store`] and the [`sessions`], which
-//!   make a repeated request harmless, also of a client that they have [`forgotten`];
-//! - [`view`], [`snapshot`], [`restore`]: the state as it was at one moment, read while it goes on changing, as bytes, and back;
-//! - [`changes`]: the latest changes, for those who watch.
+//! - [`command`]: the requests, and their encoding in a log entry.
+//! - [`state`]: the deterministic replicated state. It consists of the [`store`] and the [`sessions`], which detect retried requests.
+//! - [`forgotten`]: the names of clients whose sessions were evicted.
+//! - [`view`], [`snapshot`], [`restore`]: reading the state as of one moment while writes continue, encoding it, and decoding it.
+//! - [`changes`]: the latest changes, for watchers.
 //!
-//! [`raft_kv`](crate::raft_kv) joins Raft and this state to one machine.
+//! [`raft_kv`](crate::raft_kv) combines Raft and this state into one machine.
 
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 

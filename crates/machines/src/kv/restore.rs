@@ -1,4 +1,4 @@
-//! A state from the chunks of a [snapshot](super::snapshot).
+//! Rebuilds a state from the chunks of a [snapshot](super::snapshot).
 
 use bytes::Bytes;
 
@@ -9,7 +9,7 @@ use super::snapshot::{Reader, SnapshotError};
 use super::state::State;
 use super::store::Store;
 
-/// Puts a state together from its chunks. It takes as much memory as they do, and no more on the word of a header.
+/// Builds a state from snapshot chunks. Memory use depends only on the chunks received, never on the counts in the header.
 #[derive(Debug, Default)]
 pub struct Restorer {
     reader: Reader,
@@ -17,18 +17,18 @@ pub struct Restorer {
 }
 
 impl Restorer {
-    /// Takes the next chunk.
+    /// Decodes the next chunk.
     ///
     /// # Errors
-    /// When it cannot follow what came before. The restorer is of no use after that.
+    /// Fails if the chunk is malformed or out of order. The restorer must not be used after an error.
     pub fn push(&mut self, chunk: Bytes) -> Result<(), SnapshotError> {
         self.reader.read(chunk, |key, versioned| self.items.push((key, versioned)))
     }
 
-    /// The state, once all chunks have come.
+    /// Returns the restored state.
     ///
     /// # Errors
-    /// When some have not, or when two clients have one name.
+    /// Fails if chunks are missing, or if two clients have the same name.
     pub fn finish(self) -> Result<State, SnapshotError> {
         let header = self.reader.whole()?;
         let forgotten = header.forgotten.map(|header| Forgotten::restore(header.since, &self.reader.forgotten));

@@ -1,14 +1,13 @@
-//! Exactly-once (thesis §6.3): what became of the requests that clients named, so that one that is sent again is
-//! answered and not carried out again. It is part of the replicated state, and so survives a failover and a snapshot.
+//! Client sessions for exactly-once semantics (Raft thesis §6.3). The outcomes of requests with an id are stored, so that a retry gets the
+//! stored outcome and is not applied again. Sessions are part of the replicated state, so they survive failovers and snapshots.
 //!
-//! Its size is bounded: [`SESSION_WINDOW`] outcomes a client, [`MAX_CLIENTS`] clients. Who leaves is decided by the
-//! order of entries alone, so that all nodes agree. A client that has been [forgotten](super::forgotten), and sends a
-//! request again, is refused.
+//! At most [`SESSION_WINDOW`] outcomes per client and [`MAX_CLIENTS`] clients are stored. Eviction depends only on the order of log
+//! entries, so all nodes evict the same clients. The names of evicted clients are [recorded](super::forgotten), and their requests are
+//! rejected.
 //!
-//! An older netbelt has it carried out again. Nodes of both kinds must not apply the same entries, so in a cluster that an
-//! older one has initialised, forgotten names are kept from a point of the log on: a
-//! [`Operation::InitCluster`](super::command::Operation::InitCluster) that says so, which older ones do not get past. (Before it is initialised,
-//! a cluster takes less than [`MAX_CLIENTS`] writes, and forgets nobody.)
+//! Older versions of netbelt apply such requests again, so old and new nodes would diverge. A cluster that an older version initialised
+//! therefore records names only after an [`Operation::InitCluster`](super::command::Operation::InitCluster) with `keep_forgotten` set.
+//! Older nodes stop at this entry. Before a cluster is initialised, it accepts fewer than [`MAX_CLIENTS`] writes, so it evicts no client.
 
 use std::collections::BTreeMap;
 
@@ -19,42 +18,41 @@ use super::forgotten::Forgotten;
 use crate::defaults::{MAX_CLIENTS, SESSION_WINDOW};
 use crate::mutant;
 
-/// The clients that are remembered.
+/// The sessions of the most recently active clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sessions {
-    /// How many at most: [`MAX_CLIENTS`], but in a simulation.
+    /// Always [`MAX_CLIENTS`], except in simulations.
     most: usize,
     clients: BTreeMap<Bytes, Client>,
-    /// The same clients, the one that has not been heard for longest first.
+    /// Client names by `last_used`, so the least recently used client comes first.
     by_age: BTreeMap<u64, Bytes>,
-    /// How many named requests there have been.
+    /// Logical clock that counts the outcomes recorded so far.
     clock: u64,
-    /// The names of those that are remembered no more, if they are kept.
+    /// Names of evicted clients, or `None` if the cluster does not record them.
     forgotten: Option<Forgotten>,
 }
 
-/// What is remembered of one client.
+/// The session of one client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Client {
-    /// The clock when it was last heard.
+    /// Value of the logical clock at the client's last recorded request.
     pub(super) heard: u64,
-    /// Nothing is known of this sequence and those below.
+    /// Highest sequence number whose outcome has been discarded.
     pub(super) forgotten: Option<u64>,
-    /// The latest requests, by sequence.
+    /// The latest requests, sorted by sequence number.
     pub(super) outcomes: Vec<Answered>,
 }
 
-/// A request that was carried out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Answered {
     pub(super) sequence: u64,
-    /// Of the command, so that a name that is used for another one is noticed.
+    /// Checksum of the operation. It detects an id that is reused for a different operation.
     pub(super) checksum: u32,
     pub(super) outcome: Remembered,
 }
 
-/// An outcome, without what may be large. That a condition failed must be remembered, too: a copy of the request may
-/// arrive after the client has been told so, when the condition would hold.
+/// An outcome without the key's value, which may be large. Failed conditions must be stored too, because a delayed duplicate may arrive
+/// when the condition holds, after the client has already received the failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Remembered {
     Set { version: u64 },
@@ -62,20 +60,20 @@ pub(super) enum Remembered {
     ConditionFailed,
 }
 
-/// What is known of a request before it is carried out.
+/// The result of looking up a request id in the sessions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Known {
-    /// Nothing: it is to be carried out.
+    /// The request is new and must be applied.
     New,
-    /// It has had this outcome.
+    /// The request was already applied, with this outcome.
     Answered(Outcome),
-    /// Its condition did not hold. It must not be carried out; if the condition does not hold now either, that may be told.
+    /// The request's condition failed on the first attempt, so the request must not be applied.
     Failed,
-    /// Whatever was known of it has been forgotten.
+    /// The sequence number is too old for its outcome to be still stored.
     Forgotten,
-    /// Its client may have been forgotten.
+    /// The client's session may have been evicted.
     NameForgotten,
-    /// It was the name of another command.
+    /// The id was already used for a different operation.
     Taken,
 }
 
@@ -92,17 +90,16 @@ impl Default for Sessions {
 }
 
 impl Sessions {
-    /// From now on no more clients than so many are remembered. All nodes must say the same.
+    /// Sets the maximum number of sessions. All nodes must use the same value.
     pub(super) const fn limit(&mut self, most: usize) {
         self.most = most;
     }
 
-    /// How many clients are remembered at most.
     pub(super) const fn most(&self) -> usize {
         self.most
     }
 
-    /// What is known of `id`, which names a command with this checksum, while the store is at this version.
+    /// Looks up the request `id`. `checksum` is the checksum of its operation, and `version` is the current version of the store.
     pub fn look_up(&self, id: &SessionId, checksum: u32, version: u64) -> Known {
         let Some(client) = self.clients.get(&id.client) else {
             let forgotten = self.forgotten.as_ref().filter(|_| !mutant!("forgotten_name_runs_again"));
@@ -121,7 +118,7 @@ impl Sessions {
         }
     }
 
-    /// Remembers the outcome of `id`, which was [`Known::New`]; it left the store at this version.
+    /// Records the outcome of a request that was [`Known::New`]. `version` is the version of the store after the request.
     pub fn remember(&mut self, id: &SessionId, checksum: u32, outcome: &Outcome, version: u64) {
         let outcome = match outcome {
             Outcome::Set { version } => Remembered::Set { version: *version },
@@ -137,7 +134,7 @@ impl Sessions {
         self.clock += 1;
         let name = match self.clients.get(&id.client) {
             Some(client) => self.by_age.remove(&client.heard).expect("every client has its place by age"),
-            // What a request holds shares the memory of a whole batch.
+            // Copy the name, because a reference would keep the buffer of the whole batch alive.
             None => Bytes::copy_from_slice(&id.client),
         };
         let client = self.clients.entry(name.clone()).or_default();
@@ -158,53 +155,52 @@ impl Sessions {
         }
     }
 
-    /// From now on the names of clients that are forgotten are kept.
+    /// Starts to record the names of evicted clients.
     pub fn keep_forgotten(&mut self) {
         self.forgotten.get_or_insert_default();
     }
 
-    /// Their names are not kept, as an older netbelt would have it.
+    /// Stops recording the names of evicted clients and discards them, to match older versions of netbelt.
     pub fn forget_names(&mut self) {
         self.forgotten = None;
     }
 
-    /// The names that were forgotten since they have been kept, if they are.
+    /// Returns the names of evicted clients, or `None` if they are not recorded.
     pub(super) const fn forgotten(&self) -> Option<&Forgotten> {
         self.forgotten.as_ref()
     }
 
-    /// Whether the names of clients that are forgotten are kept.
+    /// Returns true if the names of evicted clients are recorded.
     pub const fn keeps_forgotten(&self) -> bool {
         self.forgotten.is_some()
     }
 
-    /// How many such names are known one by one.
+    /// Returns the number of evicted clients whose name is stored as a fingerprint.
     pub fn forgotten_names(&self) -> usize {
         self.forgotten.as_ref().map_or(0, Forgotten::len)
     }
 
-    /// The sessions with these clients, by age.
+    /// Rebuilds the sessions from the contents of a snapshot.
     pub(super) fn restore(clock: u64, clients: Vec<(Bytes, Client)>, forgotten: Option<Forgotten>) -> Self {
         let by_age = clients.iter().map(|(name, client)| (client.heard, name.clone())).collect();
         Self { most: MAX_CLIENTS, clients: clients.into_iter().collect(), by_age, clock, forgotten }
     }
 
-    /// The clients, the one that has not been heard for longest first.
+    /// Returns the clients, least recently used first.
     pub(super) fn by_age(&self) -> impl Iterator<Item = (&Bytes, &Client)> {
         self.by_age.values().map(|name| (name, &self.clients[name]))
     }
 
-    /// How many named requests there have been.
+    /// Returns the number of outcomes recorded so far.
     pub(super) const fn clock(&self) -> u64 {
         self.clock
     }
 
-    /// How many clients are remembered.
+    /// Returns the number of clients that have a session.
     pub fn len(&self) -> usize {
         self.clients.len()
     }
 
-    /// Whether none is.
     pub fn is_empty(&self) -> bool {
         self.clients.is_empty()
     }
@@ -223,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_sequence_has_the_first_outcome_and_other_clients_have_their_own() {
+    fn outcomes_are_stored_per_client_and_sequence() {
         let mut sessions = Sessions::default();
         sessions.remember(&id("a", 7), 0, &set(1), 0);
         sessions.remember(&id("a", 5), 0, &Outcome::Deleted { existed: true }, 0);
@@ -235,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sequence_below_what_is_remembered_is_not_taken_for_a_new_one() {
+    fn sequence_below_window_is_not_treated_as_new() {
         let mut sessions = Sessions::default();
         let last = SESSION_WINDOW as u64 + 1;
         for sequence in 1..=last {
@@ -248,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn the_client_that_has_not_written_for_longest_is_forgotten_first() {
+    fn least_recently_used_client_is_evicted_first() {
         let mut sessions = Sessions::default();
         for client in 0..MAX_CLIENTS {
             sessions.remember(&id(&client.to_string(), 1), 0, &set(1), 0);

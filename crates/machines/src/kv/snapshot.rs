@@ -1,36 +1,36 @@
-//! The replicated state as bytes: what goes into a snapshot, to a follower that is too far behind, and into a backup.
+//! The encoding of the replicated state. It is used for snapshots, for followers that are too far behind, and for backups.
 //!
-//! It is a sequence of records, cut into chunks between them. The same state makes the same chunks. First the header:
+//! A snapshot is a sequence of records, split into chunks at record boundaries. Equal states produce equal chunks. The header is:
 //!
 //! | bytes | meaning |
 //! |---|---|
-//! | 1 | format, [`FORMAT`]; 1 as long as forgotten names are not kept |
+//! | 1 | format: [`FORMAT`], or 1 if forgotten names are not recorded |
 //! | 8 | version of the store |
-//! | 1, 8 | 0; or 1 and the cluster's id |
-//! | 8 | clock of the sessions |
-//! | 4 | how many clients follow |
-//! | 8 | how many keys follow |
-//! | 1, 8 | from format 2 on: 0; or 1 and the latest version since which a forgotten name had been in use |
-//! | 4 | from format 2 on: how many forgotten names follow |
+//! | 1, 8 | 0; or 1 and the cluster id |
+//! | 8 | logical clock of the sessions |
+//! | 4 | number of clients |
+//! | 8 | number of keys |
+//! | 1, 8 | since format 2: 0; or 1 and the highest `since` version of any forgotten name |
+//! | 4 | since format 2: number of forgotten names |
 //!
-//! then each client, the one that has not been heard for longest first,
-//!
-//! | bytes | meaning |
-//! |---|---|
-//! | 1 + n | name, its length first |
-//! | 8 | when it was last heard |
-//! | 1, 8 | 0; or 1 and the highest sequence that is forgotten |
-//! | 1 | how many sequences follow, ascending |
-//! | 21 each | sequence; the command's checksum; 1 set, 2 deleted, 3 condition failed; its version, or whether it existed, or 0 |
-//!
-//! then 8 bytes for each [forgotten name](super::forgotten), ascending within each full generation and the youngest, then each
-//! key, ascending,
+//! The clients follow, least recently used first:
 //!
 //! | bytes | meaning |
 //! |---|---|
-//! | 2 + n | key, its length first |
-//! | 8 | its version |
-//! | 4 + n | value, its length first |
+//! | 1 + n | name, prefixed with its length |
+//! | 8 | logical clock at the client's last request |
+//! | 1, 8 | 0; or 1 and the highest sequence number whose outcome was discarded |
+//! | 1 | number of outcomes, which follow in ascending order of sequence number |
+//! | 21 each | sequence number; operation checksum; 1 set, 2 deleted, 3 condition failed; version, or whether the key existed, or 0 |
+//!
+//! Each [forgotten name](super::forgotten) follows as an 8-byte fingerprint, in ascending order within each generation. The keys come last,
+//! in ascending order:
+//!
+//! | bytes | meaning |
+//! |---|---|
+//! | 2 + n | key, prefixed with its length |
+//! | 8 | version of the key |
+//! | 4 + n | value, prefixed with its length |
 //!
 //! Numbers are big-endian.
 
@@ -46,28 +46,28 @@ use crate::defaults::{
 };
 use crate::wire::take;
 
-/// The first byte of every snapshot, the newest that is known.
+/// The newest snapshot format. The format is the first byte of a snapshot.
 pub const FORMAT: u8 = 2;
 
-/// The format without forgotten names.
+/// The older snapshot format, which has no forgotten names.
 const WITHOUT_FORGOTTEN: u8 = 1;
 
-/// The youngest generation is sealed when it is full.
+/// Maximum number of forgotten names. The youngest generation is always at least one name short of full, because a full one is sealed.
 const MAX_FORGOTTEN: usize = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1) - 1;
 
-/// What a header takes.
+/// Size of the header, without the fields of format 2.
 pub(super) const HEADER_BYTES: usize = 1 + 8 + 9 + 8 + 4 + 8;
 
-/// What a client takes at most.
+/// Maximum encoded size of one client.
 pub(super) const CLIENT_BYTES: usize = 1 + MAX_CLIENT_BYTES + 8 + 9 + 1 + 21 * SESSION_WINDOW;
 
-/// What a key takes beside its name and value.
+/// Encoded size of one item, excluding the bytes of its key and value.
 pub(super) const ITEM_BYTES: usize = 2 + 8 + 4;
 
-/// Chunks that are no snapshot.
+/// The reason why chunks are not a valid snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum SnapshotError {
-    /// Written by another version of netbelt.
+    /// The snapshot was written by another version of netbelt.
     #[error(
         "a snapshot of format {0}, and this netbelt reads format {FORMAT}. Use the netbelt that wrote it, or a newer one"
     )]
@@ -75,18 +75,18 @@ pub enum SnapshotError {
     /// A chunk ends within a record.
     #[error("a chunk of the snapshot ends too early")]
     Truncated,
-    /// More follows than the header says.
+    /// Data follows the last record that the header declares.
     #[error("{0} bytes follow the snapshot's last key")]
     TooLong(usize),
-    /// A field that no snapshot has.
+    /// A field has an invalid value.
     #[error("bad {0} in the snapshot")]
     Bad(&'static str),
-    /// The chunks end too early.
+    /// Some records that the header declares are missing.
     #[error("the snapshot ends after {keys} of {all} keys")]
     Incomplete {
-        /// Keys that came.
+        /// Number of keys read.
         keys: u64,
-        /// Keys that the header promised.
+        /// Number of keys that the header declares.
         all: u64,
     },
 }
@@ -97,7 +97,7 @@ impl From<TryGetError> for SnapshotError {
     }
 }
 
-/// Reads chunks, an item at a time. It keeps the clients and the forgotten names, and of the items only the last key.
+/// Decodes a snapshot chunk by chunk. It stores the clients and the forgotten names, and passes the items to a callback.
 #[derive(Debug, Default)]
 pub struct Reader {
     header: Option<Header>,
@@ -130,10 +130,10 @@ impl Header {
 }
 
 impl Reader {
-    /// Reads the next chunk, and hands each key in it to `take`.
+    /// Decodes the next chunk, and calls `take` with each key and its value.
     ///
     /// # Errors
-    /// When the chunk cannot follow what came before. The reader is of no use after that.
+    /// Fails if the chunk is malformed or out of order. The reader must not be used after an error.
     pub fn read(&mut self, mut chunk: Bytes, mut take: impl FnMut(Bytes, Versioned)) -> Result<(), SnapshotError> {
         let header = match self.header {
             Some(header) => header,
@@ -169,10 +169,10 @@ impl Reader {
         Ok(())
     }
 
-    /// How many keys there are, once all chunks have been read.
+    /// Checks that the snapshot is complete, and returns the number of keys.
     ///
     /// # Errors
-    /// When some have not.
+    /// Fails if chunks are missing.
     pub fn finish(&self) -> Result<u64, SnapshotError> {
         self.whole().map(|header| header.keys)
     }
@@ -187,7 +187,6 @@ impl Reader {
     }
 }
 
-/// Appends the header of `state`.
 pub(super) fn put_header(out: &mut BytesMut, store: &Store, sessions: &Sessions, cluster: Option<u64>) {
     out.put_u8(if sessions.keeps_forgotten() { FORMAT } else { WITHOUT_FORGOTTEN });
     out.put_u64(store.version());
@@ -227,7 +226,6 @@ fn take_forgotten_header(from: &mut Bytes, version: u64) -> Result<ForgottenHead
     Ok(ForgottenHeader { since, names })
 }
 
-/// Appends a client.
 pub(super) fn put_client(out: &mut BytesMut, name: &Bytes, client: &Client) {
     out.put_u8(u8::try_from(name.len()).expect("a client's name has at most 128 bytes"));
     out.put_slice(name);
@@ -323,7 +321,7 @@ fn take_option(from: &mut Bytes) -> Result<Option<u64>, SnapshotError> {
     }
 }
 
-/// The next bytes, in memory of their own: one key must not keep a whole chunk.
+/// Copies the next `len` bytes, so that one key does not keep the buffer of a whole chunk alive.
 fn take_copy(from: &mut Bytes, len: usize) -> Result<Bytes, TryGetError> {
     Ok(Bytes::copy_from_slice(&take(from, len)?))
 }

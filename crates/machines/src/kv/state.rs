@@ -1,5 +1,5 @@
-//! The replicated state: the store, the sessions, the cluster's id. Same requests in the same order, same answers and
-//! same state, on every node.
+//! The replicated state: the store, the sessions and the cluster id. The same requests in the same order produce the same outcomes and the
+//! same state on every node.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::store::Store;
 use super::view::{View, ViewId};
 use crate::mutant;
 
-/// What all nodes agree on, and the views that are open on this one.
+/// The replicated state, plus the views that are open on this node.
 #[derive(Clone, Debug, Default)]
 pub struct State {
     store: Store,
@@ -24,12 +24,12 @@ pub struct State {
 }
 
 impl State {
-    /// A state that was put together from a snapshot.
+    /// Builds a state from the contents of a snapshot.
     pub(super) const fn restore(store: Store, sessions: Sessions, cluster: Option<u64>) -> Self {
         Self { store, sessions, cluster, views: BTreeMap::new(), next_view: 0 }
     }
 
-    /// Carries out a request, unless that has been done before. Also tells the change of the store, if there is one.
+    /// Applies a request unless it is a retry. Returns the outcome and the change to the store, if any.
     pub fn apply(&mut self, request: SessionRequest) -> (Outcome, Option<Change>) {
         let SessionRequest { session, operation } = request;
         let session = session.filter(|_| !mutant!("retry_applied_twice"));
@@ -42,7 +42,7 @@ impl State {
                 (outcome, change)
             }
             Known::Answered(outcome) if operation.can_have(&outcome) => (outcome, None),
-            Known::Answered(_) => (Outcome::NameTaken, None), // another request, whose checksum is the same
+            Known::Answered(_) => (Outcome::NameTaken, None), // a different operation with the same checksum
             Known::Failed => (self.fail_again(&operation), None),
             Known::Forgotten => (Outcome::Forgotten, None),
             Known::NameForgotten => (Outcome::NameForgotten, None),
@@ -60,7 +60,7 @@ impl State {
             Operation::InitCluster { cluster, keep_forgotten } => {
                 match self.cluster {
                     _ if keep_forgotten => self.sessions.keep_forgotten(),
-                    None => self.sessions.forget_names(), // it is one of older nodes
+                    None => self.sessions.forget_names(), // an older version of netbelt initialised the cluster
                     Some(_) => {}
                 }
                 let cluster = *self.cluster.get_or_insert(cluster);
@@ -69,8 +69,8 @@ impl State {
         }
     }
 
-    /// The answer to a command whose condition did not hold when it first came. If it does not hold now either, this
-    /// moment explains the answer as well as that one, and what the key holds can be told.
+    /// Returns the outcome for a retry of an operation whose condition failed on the first attempt. If the condition still fails, the
+    /// outcome includes the key's current value, because this value explains the failure equally well.
     fn fail_again(&self, operation: &Operation) -> Outcome {
         let (Operation::Set { key, condition, .. } | Operation::Delete { key, condition }) = operation else {
             return Outcome::FailedEarlier;
@@ -78,42 +78,40 @@ impl State {
         self.store.check(key, condition.as_ref()).unwrap_or(Outcome::FailedEarlier)
     }
 
-    /// Takes back the latest change: `key` holds what it held before, and the store has the version it had.
+    /// Undoes the latest change: restores `key` to `before`, and resets the store to `version`.
     pub fn take_back(&mut self, key: &Bytes, before: Option<Versioned>, version: u64) {
         self.views.values_mut().for_each(|view| view.keep(key, &self.store));
         self.store.take_back(key, before, version);
     }
 
-    /// The store.
     pub const fn store(&self) -> &Store {
         &self.store
     }
 
-    /// The sessions.
     pub const fn sessions(&self) -> &Sessions {
         &self.sessions
     }
 
-    /// The cluster's id, once it has one.
+    /// Returns the cluster id, or `None` if the cluster is not initialised yet.
     pub const fn cluster(&self) -> Option<u64> {
         self.cluster
     }
 
-    /// How many bytes a snapshot of it takes at most.
+    /// Returns an upper bound on the size of a snapshot of this state.
     pub fn snapshot_bytes(&self) -> u64 {
         let names = self.sessions.forgotten_names() * size_of::<u64>();
         let items = self.store.bytes() + self.store.len() * ITEM_BYTES;
         (items + self.sessions.len() * CLIENT_BYTES + names + HEADER_BYTES) as u64
     }
 
-    /// The same in another cluster. Its writes get versions that the old cluster cannot have used for later writes.
+    /// Returns this state with a new cluster id. The version jumps ahead, so that new writes cannot reuse versions of the old cluster.
     #[must_use]
     pub fn moved_to(mut self, cluster: u64) -> Self {
         self.store.skip_versions();
         Self { cluster: Some(cluster), ..self }
     }
 
-    /// Opens a view of the state as it is now. It costs memory until it is closed.
+    /// Opens a view of the current state. The view uses memory until it is closed.
     pub fn open_view(&mut self) -> ViewId {
         let id = ViewId(self.next_view);
         self.next_view += 1;
@@ -121,35 +119,35 @@ impl State {
         id
     }
 
-    /// The next chunk of a view, of about [`CHUNK_BYTES`](crate::defaults::CHUNK_BYTES); None at its end, or when it is
-    /// not open.
+    /// Returns the next chunk of a view, about [`CHUNK_BYTES`](crate::defaults::CHUNK_BYTES) long. Returns `None` if the view is exhausted
+    /// or closed.
     pub fn next_chunk(&mut self, id: ViewId) -> Option<Bytes> {
         self.views.get_mut(&id)?.next_chunk(&self.store)
     }
 
-    /// From now on no more clients than so many are remembered.
+    /// Sets the maximum number of client sessions.
     pub(crate) const fn limit_clients(&mut self, most: usize) {
         self.sessions.limit(most);
     }
 
-    /// Becomes `restored`. Views of what it was are closed, and their names not used again.
+    /// Replaces this state with `restored`. All open views are closed, and their ids are not reused.
     pub fn replace(&mut self, mut restored: Self) {
         restored.limit_clients(self.sessions.most());
         *self = Self { next_view: self.next_view, views: BTreeMap::new(), ..restored };
     }
 
-    /// Closes a view; one that is not open stays so.
+    /// Closes a view. Does nothing if the view is not open.
     pub fn close_view(&mut self, id: ViewId) {
         self.views.remove(&id);
     }
 
-    /// How many views are open.
+    /// Returns the number of open views.
     pub fn open_views(&self) -> usize {
         self.views.len()
     }
 }
 
-/// Views are this node's own affair.
+/// Ignores views, because they are local to a node.
 impl PartialEq for State {
     fn eq(&self, other: &Self) -> bool {
         self.store == other.store && self.sessions == other.sessions && self.cluster == other.cluster

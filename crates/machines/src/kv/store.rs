@@ -1,4 +1,4 @@
-//! The store: an ordered map with a version a key. Same commands in the same order, same answers, on every node.
+//! The store: a deterministic ordered map in which each key has a value and a version.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -10,16 +10,17 @@ use super::command::{Condition, Outcome, Versioned};
 use super::key::{Key, Keyed, Probe};
 use crate::defaults::MAX_LIST_BYTES;
 
-/// More writes than a cluster can have accepted after the data that is left: ten thousand per second for more than a day.
+/// Number of versions to skip when the data moves to a new cluster. It exceeds the number of writes that the old cluster can have accepted
+/// since this data: ten thousand per second for more than a day.
 const VERSION_GAP: u64 = 1_000_000_000;
 
 /// Keys in order, each with its value and version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store {
     map: BTreeMap<Key, Versioned>,
-    /// How often the store has changed; the version of the latest change.
+    /// Version of the latest change. Each change increments it.
     version: u64,
-    /// What keys and values take.
+    /// Total length of all keys and values.
     bytes: usize,
 }
 
@@ -28,24 +29,24 @@ pub struct Store {
 pub struct Page {
     /// Keys in order.
     pub items: Vec<(Bytes, Versioned)>,
-    /// Whether keys follow that are not on this page.
+    /// True if more keys follow this page.
     pub more: bool,
 }
 
 impl Store {
-    /// A store with these items, in the order of their keys, whose latest change had `version`.
+    /// Builds a store at `version` from `items`, which are sorted by key.
     pub(super) fn restore(version: u64, items: Vec<(Bytes, Versioned)>) -> Self {
         let bytes = items.iter().map(|(key, versioned)| key.len() + versioned.value.len()).sum();
         Self { map: items.into_iter().map(|(key, versioned)| (Key::new(key), versioned)).collect(), version, bytes }
     }
 
-    /// Sets a key, if the condition holds. Also tells the change, if there is one.
+    /// Sets a key if the condition holds. Returns the outcome and the change, if any.
     pub fn set(&mut self, key: &[u8], value: &[u8], condition: Option<&Condition>) -> (Outcome, Option<Change>) {
         if let Some(failed) = self.check(key, condition) {
             return (failed, None);
         }
         self.version += 1;
-        // What a request holds shares the memory of a whole batch, which must not stay for the sake of one key.
+        // Copy the value, because a reference would keep the buffer of the whole batch alive.
         let (version, value) = (self.version, Bytes::copy_from_slice(value));
         let versioned = Versioned { value: value.clone(), version };
         self.bytes += value.len();
@@ -59,7 +60,7 @@ impl Store {
         (Outcome::Set { version }, Some(Change { version, key: Bytes::copy_from_slice(key), value: Some(value) }))
     }
 
-    /// Removes a key, if the condition holds. Also tells the change, if there is one.
+    /// Removes a key if the condition holds. Returns the outcome and the change, if any.
     pub fn delete(&mut self, key: &[u8], condition: Option<&Condition>) -> (Outcome, Option<Change>) {
         if let Some(failed) = self.check(key, condition) {
             return (failed, None);
@@ -72,12 +73,12 @@ impl Store {
         (Outcome::Deleted { existed: true }, Some(Change { version: self.version, key: key.into_bytes(), value: None }))
     }
 
-    /// Leaves a gap between the versions of earlier and later changes.
+    /// Advances the version by `VERSION_GAP` without changing any key.
     pub(super) const fn skip_versions(&mut self) {
         self.version += VERSION_GAP;
     }
 
-    /// Takes back the latest change: `key` holds what it held before, and the store has the version it had.
+    /// Undoes the latest change: restores `key` to `before`, and resets the store to `version`.
     pub(super) fn take_back(&mut self, key: &[u8], before: Option<Versioned>, version: u64) {
         self.version = version;
         if let Some((key, versioned)) = self.map.remove_entry::<dyn Keyed>(&Probe::new(key)) {
@@ -89,7 +90,7 @@ impl Store {
         }
     }
 
-    /// The outcome of a command whose condition does not hold.
+    /// Returns the failure outcome if `condition` does not hold for `key`, and `None` otherwise.
     pub fn check(&self, key: &[u8], condition: Option<&Condition>) -> Option<Outcome> {
         let condition = condition?;
         let current = self.get(key);
@@ -102,12 +103,11 @@ impl Store {
         if holds { None } else { Some(Outcome::ConditionFailed { current: current.cloned() }) }
     }
 
-    /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Option<&Versioned> {
         self.map.get::<dyn Keyed>(&Probe::new(key))
     }
 
-    /// Keys that begin with `prefix` and come after `after`, in order.
+    /// Returns the items whose keys start with `prefix` and sort after `after`, in order.
     pub fn with_prefix<'a>(
         &'a self,
         prefix: &'a [u8],
@@ -120,7 +120,7 @@ impl Store {
         self.from(from).take_while(move |(key, _)| key.starts_with(prefix))
     }
 
-    /// Keys that begin with `prefix` and come after `after`, at most `limit` of them and about
+    /// Returns one page of the items whose keys start with `prefix` and sort after `after`. A page holds at most `limit` items and about
     /// [`MAX_LIST_BYTES`] bytes.
     pub fn list(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Page {
         let mut rest = self.with_prefix(prefix, after);
@@ -134,7 +134,7 @@ impl Store {
         Page { items, more: rest.next().is_some() }
     }
 
-    /// The items whose keys come after `key`, in order; all of them without one.
+    /// Returns the items whose keys sort after `key`, in order. Returns all items if `key` is `None`.
     pub(super) fn after(&self, key: Option<&[u8]>) -> impl Iterator<Item = (&Bytes, &Versioned)> {
         self.from(key.map_or(Bound::Unbounded, Bound::Excluded))
     }
@@ -145,27 +145,26 @@ impl Store {
         self.map.range::<dyn Keyed, _>((from, Bound::Unbounded)).map(|(key, versioned)| (key.get(), versioned))
     }
 
-    /// The first keys, in order, so many at most.
+    /// Returns the first keys in order, up to a count of `most`.
     pub fn first_keys(&self, most: usize) -> impl Iterator<Item = &Bytes> {
         self.from(Bound::Unbounded).map(|(key, _)| key).take(most)
     }
 
-    /// How many keys there are.
+    /// Returns the number of keys.
     pub fn len(&self) -> usize {
         self.map.len()
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.map.is_empty()
     }
 
-    /// What all keys and values take, in bytes.
+    /// Returns the total length of all keys and values.
     pub const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The version of the latest change.
+    /// Returns the version of the latest change.
     pub const fn version(&self) -> u64 {
         self.version
     }
@@ -188,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_is_never_used_twice_even_when_a_key_comes_back() {
+    fn recreated_key_gets_new_version() {
         let mut store = Store::default();
         assert_eq!(set(&mut store, "a", "1", None), Outcome::Set { version: 1 });
         assert_eq!(delete(&mut store, "a"), Outcome::Deleted { existed: true });
@@ -213,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_of_a_listing_join_without_gap_or_repetition() {
+    fn list_pages_have_no_gaps_or_duplicates() {
         let mut store = Store::default();
         for key in ["a", "b/1", "b/2", "b/3", "b0", "c"] {
             set(&mut store, key, "x", None);
@@ -230,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_a_store_are_those_of_its_keys_and_values() {
+    fn byte_count_is_total_length_of_keys_and_values() {
         let mut store = Store::default();
         set(&mut store, "a", "12345", None);
         set(&mut store, "bc", "1", None);
@@ -244,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_of_large_values_ends_early_and_says_that_more_follows() {
+    fn list_page_stops_at_byte_limit_and_sets_more() {
         let mut store = Store::default();
         let value = Bytes::from(vec![b'x'; 1 << 20]);
         for number in 0..8 {

@@ -1,4 +1,4 @@
-//! The state, its views and its snapshots, under arbitrary writes.
+//! Tests of the state, its views and its snapshots, including property tests with random writes.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -40,7 +40,7 @@ fn restore(chunks: impl IntoIterator<Item = Bytes>) -> Result<State, SnapshotErr
     restorer.finish()
 }
 
-/// Requests about few keys and clients, so that they meet; values are large at times, so that there are several chunks.
+/// Generates requests on few keys and clients, so that they conflict. Some values are large, so that snapshots have several chunks.
 fn request() -> impl Strategy<Value = SessionRequest> {
     let condition = proptest::option::weighted(
         0.3,
@@ -81,7 +81,7 @@ fn state_after(requests: Vec<SessionRequest>) -> State {
 
 proptest! {
     #[test]
-    fn a_view_is_the_state_at_its_opening_whatever_is_written_while_it_is_read(
+    fn view_is_unaffected_by_later_writes(
         before in requests(60),
         during in proptest::collection::vec((request(), any::<bool>(), any::<bool>()), 0..100),
     ) {
@@ -109,7 +109,7 @@ proptest! {
     }
 
     #[test]
-    fn a_restored_state_answers_every_further_request_as_the_original(before in requests(60), after in requests(40)) {
+    fn restored_state_behaves_like_original(before in requests(60), after in requests(40)) {
         let mut state = state_after(before);
         let mut restored = restore(snapshot(&mut state)).unwrap();
         for request in after {
@@ -119,10 +119,10 @@ proptest! {
     }
 
     #[test]
-    fn a_request_that_is_sent_again_any_time_changes_nothing(
+    fn retried_request_changes_nothing(
         requests in proptest::collection::vec((0u8..30, 0u64..8, any::<bool>()), 1..30),
     ) {
-        // Eight numbers: as many as are remembered.
+        // The test uses only eight sequence numbers, so that all outcomes fit into the session window.
         let mut state = State::default();
         let (mut first, mut applied) = (std::collections::BTreeMap::new(), Vec::new());
         for (key, sequence, conditional) in requests {
@@ -145,7 +145,7 @@ proptest! {
     }
 
     #[test]
-    fn a_snapshot_that_lacks_its_end_is_refused(before in requests(30), cut in any::<prop::sample::Index>()) {
+    fn truncated_or_extended_snapshot_is_rejected(before in requests(30), cut in any::<prop::sample::Index>()) {
         let chunks = snapshot(&mut state_after(before));
         let whole: Vec<u8> = chunks.concat();
         let cut = cut.index(whole.len());
@@ -156,7 +156,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_are_refused_or_canonical(
+    fn corrupted_snapshot_is_rejected_or_round_trips(
         before in requests(6),
         changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..3),
     ) {
@@ -172,7 +172,7 @@ proptest! {
 }
 
 #[test]
-fn a_condition_that_failed_once_does_not_hold_for_a_late_copy_of_the_request() {
+fn retry_of_failed_request_fails_even_if_condition_holds() {
     let mut state = State::default();
     let if_red = Some(Condition::Value(Bytes::from_static(b"red")));
     let command =
@@ -185,7 +185,7 @@ fn a_condition_that_failed_once_does_not_hold_for_a_late_copy_of_the_request() {
     assert_eq!(state.store().get(b"k").unwrap().value, "red", "the client was told that nothing was done");
 }
 
-/// A state that has forgotten the clients `names` gives, in this order.
+/// Returns a state that has evicted the sessions of the clients in `names`, in this order.
 fn forgetful(names: impl IntoIterator<Item = String>) -> State {
     let mut state = State::default();
     state.apply(SessionRequest::once(Operation::InitCluster { cluster: 1, keep_forgotten: true }));
@@ -197,7 +197,7 @@ fn forgetful(names: impl IntoIterator<Item = String>) -> State {
 }
 
 #[test]
-fn a_request_of_a_client_that_was_forgotten_does_not_run_again_over_a_newer_value() {
+fn retry_from_evicted_client_does_not_overwrite_newer_value() {
     let mut state = forgetful(["plain".to_owned(), "versioned;since=0".to_owned()]);
     state.apply(SessionRequest::once(set("k", "new")));
     let (chunks, version) = (snapshot(&mut state), state.store().version());
@@ -217,7 +217,7 @@ fn a_request_of_a_client_that_was_forgotten_does_not_run_again_over_a_newer_valu
 }
 
 #[test]
-fn clients_that_only_fail_are_forgotten_without_keeping_new_ones_out() {
+fn evicting_clients_at_same_version_does_not_block_new_clients() {
     let mut state = State::default();
     state.apply(SessionRequest::once(Operation::InitCluster { cluster: 1, keep_forgotten: true }));
     state.apply(SessionRequest::once(set("lock", "somebody")));
@@ -234,9 +234,9 @@ fn clients_that_only_fail_are_forgotten_without_keeping_new_ones_out() {
     assert!(matches!(state.apply(named("new;since=1", 1, take())).0, Outcome::ConditionFailed { .. }));
 }
 
-/// What an older netbelt wrote is read, and does what it did there: some nodes may still run it.
+/// Some nodes may still run an older netbelt, so its log entries must have the same effect on newer nodes.
 #[test]
-fn until_the_cluster_says_so_forgotten_names_are_not_kept_and_snapshots_are_of_the_old_format() {
+fn old_cluster_uses_old_format_until_keep_forgotten_is_set() {
     let mut state = State::default();
     state.apply(SessionRequest::once(Operation::InitCluster { cluster: 1, keep_forgotten: false }));
     for number in 0..=MAX_CLIENTS {
@@ -258,14 +258,14 @@ fn until_the_cluster_says_so_forgotten_names_are_not_kept_and_snapshots_are_of_t
 }
 
 #[test]
-fn a_name_that_is_used_for_another_command_is_refused() {
+fn id_reused_for_different_operation_is_rejected() {
     let mut state = State::default();
     state.apply(named("c", 1, set("k", "1")));
     assert_eq!(state.apply(named("c", 1, set("k", "2"))), (Outcome::NameTaken, None));
     assert_eq!(state.store().get(b"k").unwrap().value, "1");
 }
 
-/// A deletion whose checksum is that of `wanted`: CRC-32 is linear, so four bytes of the key can be solved for.
+/// Returns a delete operation whose checksum is `wanted`. CRC-32 is linear, so Gaussian elimination finds four suitable key bytes.
 fn deletion_with(wanted: u32) -> Operation {
     let deletion = |end: u32| {
         let key = [b"k".as_slice(), &end.to_be_bytes()].concat();
@@ -292,9 +292,9 @@ fn deletion_with(wanted: u32) -> Operation {
     deletion(end)
 }
 
-/// Its answer was that of the other kind of request, which whoever had asked took for impossible and panicked.
+/// Otherwise the delete would get the stored outcome of the set, and a caller could panic on this impossible outcome.
 #[test]
-fn a_name_that_is_used_for_another_kind_of_command_is_refused_even_if_their_checksums_are_the_same() {
+fn id_reused_for_delete_is_rejected_despite_equal_checksum() {
     let mut state = State::default();
     let first = set("k", "1");
     let deletion = deletion_with(first.checksum());
@@ -304,7 +304,7 @@ fn a_name_that_is_used_for_another_kind_of_command_is_refused_even_if_their_chec
 }
 
 #[test]
-fn a_snapshot_of_a_newer_format_is_refused_naming_both() {
+fn newer_snapshot_format_error_names_both_formats() {
     let mut bytes = snapshot(&mut State::default()).concat();
     bytes[0] = FORMAT + 1;
     let error = restore([Bytes::from(bytes)]).unwrap_err();
@@ -313,15 +313,15 @@ fn a_snapshot_of_a_newer_format_is_refused_naming_both() {
 }
 
 #[test]
-fn a_header_that_promises_more_than_comes_takes_no_memory() {
+fn huge_key_count_in_header_allocates_no_memory() {
     let mut bytes = snapshot(&mut State::default()).concat();
-    let keys = bytes.len() - 13; // what follows is of forgotten names
+    let keys = bytes.len() - 13; // offset of the key count, which is followed by 5 bytes about forgotten names
     bytes[keys..keys + 8].fill(0xff);
     assert_eq!(restore([Bytes::from(bytes)]), Err(SnapshotError::Incomplete { keys: 0, all: u64::MAX }));
 }
 
 #[test]
-fn chunks_are_of_the_size_they_should_be_and_a_closed_view_has_none() {
+fn chunks_have_expected_size_and_closed_view_returns_none() {
     let mut state = State::default();
     for key in 0..4000 {
         state.apply(SessionRequest::once(set(&format!("key {key}"), &"x".repeat(256))));
@@ -337,7 +337,7 @@ fn chunks_are_of_the_size_they_should_be_and_a_closed_view_has_none() {
 }
 
 #[test]
-fn forgotten_names_of_every_generation_come_back_from_a_snapshot() {
+fn snapshot_restores_all_generations_of_forgotten_names() {
     let mut forgotten = Forgotten::default();
     let names = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1) + 70_000;
     (0..names).for_each(|number| forgotten.add(&number.to_be_bytes(), 0));
@@ -352,7 +352,7 @@ fn forgotten_names_of_every_generation_come_back_from_a_snapshot() {
 }
 
 #[test]
-fn what_the_store_keeps_does_not_keep_the_batch_it_came_in() {
+fn stored_value_does_not_keep_batch_buffer_alive() {
     let mut state = State::default();
     let batch = Bytes::from(
         [SessionRequest::once(set("k", "v")).encode().into_bytes(), Bytes::from(vec![0; 1 << 20])].concat(),
@@ -363,7 +363,7 @@ fn what_the_store_keeps_does_not_keep_the_batch_it_came_in() {
 }
 
 #[test]
-fn a_snapshot_takes_no_more_than_a_state_says() {
+fn snapshot_size_does_not_exceed_estimate() {
     let mut state = State::default();
     for number in 0..200 {
         let name = format!("a client with quite a long name, number {number}");

@@ -1,8 +1,7 @@
-//! A view: the state as it was at one moment, read a chunk at a time while the state goes on changing.
+//! Views: the state as of one moment, read one chunk at a time while writes continue.
 //!
-//! Nothing is copied when a view is opened but the sessions, and the youngest of the forgotten names. From then on, whoever changes a key first keeps its old
-//! value in every view whose reading has not come that far (copy on write). So a view holds what has changed under it,
-//! and at most the state as it was.
+//! Opening a view copies only the sessions and the youngest generation of forgotten names. Keys are copied on write: before a key changes,
+//! its old value is saved in every view that has not yet read this key. A view therefore never holds more than the original state.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -16,17 +15,16 @@ use super::store::Store;
 use crate::defaults::CHUNK_BYTES;
 use crate::mutant;
 
-/// Names an open view of one state.
+/// Identifies an open view within one state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ViewId(pub u64);
 
-/// An open view.
 #[derive(Clone, Debug)]
 pub(super) struct View {
-    /// Header, clients and forgotten names, in chunks.
+    /// Unread chunks that precede the keys. They hold the header, the clients and the forgotten names.
     head: VecDeque<Bytes>,
     place: Place,
-    /// Keys after the place that have changed since, with what they held.
+    /// Old values of the unread keys that changed after the view was opened. `None` means that the key did not exist.
     kept: BTreeMap<Bytes, Option<Versioned>>,
 }
 
@@ -39,7 +37,7 @@ enum Place {
 }
 
 impl View {
-    /// A view of what `store`, `sessions` and `cluster` are now.
+    /// Opens a view of the current `store`, `sessions` and `cluster`.
     pub(super) fn open(store: &Store, sessions: &Sessions, cluster: Option<u64>) -> Self {
         let none = Sessions::default();
         let sessions = if mutant!("snapshot_forgets_sessions") { &none } else { sessions };
@@ -69,7 +67,7 @@ impl View {
         Self { head, place: Place::Start, kept: BTreeMap::new() }
     }
 
-    /// `key` is about to change in `store`.
+    /// Saves the value of `key` if the view has not read this key yet. Must be called before the key changes in `store`.
     pub(super) fn keep(&mut self, key: &[u8], store: &Store) {
         let is_ahead = match &self.place {
             Place::Start => true,
@@ -81,7 +79,7 @@ impl View {
         }
     }
 
-    /// The next chunk; None at the end.
+    /// Returns the next chunk, or `None` at the end.
     pub(super) fn next_chunk(&mut self, store: &Store) -> Option<Bytes> {
         if let Some(chunk) = self.head.pop_front() {
             return Some(chunk);
