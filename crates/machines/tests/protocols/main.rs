@@ -1,4 +1,4 @@
-//! The protocols as a whole: conformance with others, every order of events, and simulated faults.
+//! Tests of whole protocols: conformance with other implementations, model checking, fuzzing and simulated faults.
 
 mod bully_model;
 mod conformance;
@@ -9,7 +9,7 @@ mod simulation;
 
 use std::path::{Path, PathBuf};
 
-/// A file or folder of the project, by its path from the repository's root.
+/// Resolves a path that is relative to the repository's root.
 fn in_repository(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
 }

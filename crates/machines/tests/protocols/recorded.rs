@@ -1,5 +1,5 @@
-//! What the nodes of netbelt 0.1.0 send each other, byte by byte. A cluster is upgraded node by node, so old nodes must understand new
-//! ones, and new nodes old ones. If a message must change, give the protocol a new number and let nodes support both.
+//! The exact bytes that netbelt 0.1.0 nodes send each other. A cluster is upgraded node by node, so old and new nodes must understand each
+//! other. If a message must change, give the protocol a new number and let nodes support both numbers.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -41,7 +41,7 @@ const fn after(nanos: u64) -> Time {
 }
 
 #[test]
-fn messages_of_raft_node() {
+fn raft_message_encoding_is_unchanged() {
     use raft::{Append, AppendOutcome, Ballot, Body, Entry, InstallSnapshot, Message, Payload, Position, Round, Term};
     let at = |term, index| Position { term: Term(term), index: Index(index) };
     let says = |body| Message { term: Term(7), body };
@@ -96,7 +96,7 @@ fn messages_of_raft_node() {
 }
 
 #[test]
-fn requests_that_raft_nodes_forward() {
+fn forwarded_request_encoding_is_unchanged() {
     use raft_kv::{Message, RequestId};
     let (id, term) = (RequestId(3), raft::Term(7));
     let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));
@@ -138,7 +138,7 @@ fn requests_that_raft_nodes_forward() {
 }
 
 #[test]
-fn messages_of_replica_node() {
+fn replica_message_encoding_is_unchanged() {
     use replica::{Append, Base, Body, Chunk, Entry, Epoch, Message, Offset, Payload, Position, StateHash, Term};
     let epoch = Epoch { term: Term(2), history: 0xabc };
     let at = |offset| Position { epoch, offset: Offset(offset) };
@@ -204,7 +204,7 @@ fn messages_of_replica_node() {
 }
 
 #[test]
-fn messages_of_bully_elect() {
+fn bully_message_encoding_is_unchanged() {
     use bully::{Body, Message, Reason, Term};
     let says = |body| Message { term: Term(7), body };
     let sent = after(1000);

@@ -1,4 +1,4 @@
-//! A few nodes as a `stateright` model: everything that may happen next, in every state.
+//! A small Bully cluster as a `stateright` model, which lists the possible actions in each state.
 
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -9,7 +9,7 @@ use stateright::{Model, Property};
 
 use crate::bully_model::node::{Node, Output, is_greeting};
 
-/// What is explored: nodes 1, 2, .. and the bounds of their states.
+/// The cluster to explore, and the bounds on its states. Node ids start at 1.
 #[derive(Clone, Debug)]
 pub(crate) struct Scope {
     pub(crate) name: &'static str,
@@ -17,27 +17,27 @@ pub(crate) struct Scope {
     pub(crate) quorum: bool,
     pub(crate) sticky: bool,
     pub(crate) rule: Rule,
-    /// What the first says never reaches the second.
+    /// Links `(from, to)` on which every message is lost.
     pub(crate) cuts: &'static [(u64, u64)],
-    /// Every message arrives, once, and nobody takes another node for silent while one is on its way. Otherwise what was said
-    /// once may arrive at any later time, any number of times, or never.
+    /// If true, every message arrives exactly once, and no timeout fires while a message is in flight. If false, a message may arrive at
+    /// any later time, any number of times, or never.
     pub(crate) prompt: bool,
-    /// Greetings of those who do not lead are heard.
+    /// If true, the `Alive` messages of non-leaders are delivered. Otherwise they are lost.
     pub(crate) greetings: bool,
-    /// No term beyond this one.
+    /// Highest term to explore.
     pub(crate) terms: u64,
     pub(crate) budget: Budget,
 }
 
-/// What would go on for ever.
+/// Maximum number of actions of each kind in one run. Without these limits, the state space would be infinite.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Hash)]
 pub(crate) struct Budget {
     pub(crate) crashes: u8,
     pub(crate) heartbeats: u8,
-    /// Times that somebody waits in vain.
+    /// Timeouts of a node that waits for a message from another node.
     pub(crate) silences: u8,
     pub(crate) resigns: u8,
-    /// Hours by which the clock of a node jumps.
+    /// Clock jumps, each of which advances one node's clock by an hour.
     pub(crate) hours: u8,
 }
 
@@ -45,10 +45,10 @@ pub(crate) struct Budget {
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub(crate) struct State {
     nodes: Vec<Node>,
-    /// What may arrive, once each, sorted.
+    /// Messages that can be delivered, sorted and without duplicates.
     network: Vec<Envelope>,
     left: Budget,
-    /// Who has said that it leads, and which term.
+    /// Every leader that has been announced so far, with its term.
     led: Vec<(Term, Id)>,
 }
 
@@ -59,7 +59,7 @@ pub(crate) struct Envelope {
     pub(crate) message: Message,
 }
 
-/// What may happen.
+/// One step of the model.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Action {
     Elapse(Id, Timer),
@@ -71,7 +71,7 @@ pub(crate) enum Action {
 }
 
 impl Scope {
-    /// So many nodes with a quorum, one term, and nothing that would go on for ever.
+    /// Creates a scope with `nodes` nodes in quorum mode, one term, and a budget of only three timeouts.
     pub(crate) fn of(nodes: u64) -> Self {
         Self {
             name: "",
@@ -94,7 +94,7 @@ impl Scope {
         Node::new(config)
     }
 
-    /// Carries out what leaves a node.
+    /// Adds the messages and leader announcements of node `from` to `state`.
     fn carry_out(&self, state: &mut State, from: Id, outputs: Vec<Output>) {
         for output in outputs {
             match output {
@@ -181,7 +181,8 @@ impl Model for Scope {
     }
 
     fn within_boundary(&self, state: &State) -> bool {
-        // Who promises a term once has no more to write than there are terms; a broken one might go on for ever.
+        // A correct node votes once per term, so it has at most `terms` unsynced votes. The bound stops the search if a faulty node has
+        // more.
         state.nodes.iter().all(|node| node.machine.term().0 <= self.terms && node.unwritten() as u64 <= self.terms)
     }
 

@@ -1,20 +1,20 @@
-//! Every order of events among a few nodes that elect a leader.
+//! Model checking of the Bully election: explores every order of events among a few nodes.
 //!
-//! `stateright` walks the real machine, [`netbelt_machines::bully::Bully`], through everything that can happen within the bounds of a
-//! [`Scope`]: timers in any order, messages in any order, any number of times or never, disks that are slow, crashes that
-//! lose what is not durable, restarts from the fold of the records, leaders that resign. With a quorum a term never has two
-//! leaders; without one the checker finds two, and prints the shortest way there.
+//! `stateright` runs the real machine, [`netbelt_machines::bully::Bully`], within the bounds of a [`Scope`]. The search covers timers in
+//! any order; reordered, lost and duplicated messages; slow disks; crashes that lose unsynced records; recovery; and leaders that resign.
+//! With a quorum, a term never has two leaders. Without a quorum, the checker finds two leaders and prints the shortest path to that state.
 //!
-//! What is left out, and why nothing is overlooked:
+//! The model makes these simplifications, none of which hides a safety violation:
 //!
-//! - *Time.* Every timer that is set may run out next, and each node has a clock of its own that may jump by an hour: after
-//!   that all that it waited for is over. Real clocks allow fewer runs. That two commands never run at once, which does rest
-//!   on clocks, is tested on the network in `crates/machines/src/bully/tests`.
-//! - *Greetings* ([`Body::Alive`](netbelt_machines::bully::Body)) are lost, as any message may be, unless the scope delivers them.
-//! - *Down time.* A crash and the restart are one step: what arrives in between is lost.
+//! - *Time.* Any timer that is set may fire next. Each node has its own clock, which may jump by an hour and so pass all of the node's
+//!   deadlines. Real clocks allow fewer runs. The guarantee that two commands never run at once depends on clocks, so it is tested in
+//!   `crates/machines/src/bully/tests` instead.
+//! - *Greetings* ([`Body::Alive`](netbelt_machines::bully::Body)) are lost, unless the scope enables them.
+//! - *Down time.* A crash and the restart are one step. Message loss covers the messages that would arrive in between.
 //!
 //! `cargo test -p netbelt-machines --test protocols bully_model:: -- --nocapture` prints the numbers of states. With `--release` and
-//! `--ignored`, it visits a large scope. `NETBELT_MODEL="nodes=3 terms=2 crashes=1"` makes that one of your own.
+//! `--ignored`, it checks a large scope. To replace the large scope with your own, set for example `NETBELT_MODEL="nodes=3 terms=2
+//! crashes=1"`.
 
 #![expect(clippy::print_stdout, reason = "counts and traces for whoever runs it with --nocapture")]
 
@@ -28,7 +28,7 @@ use cluster::{Budget, Scope};
 use netbelt_machines::bully::Rule;
 use stateright::{Checker, HasDiscoveries, Model};
 
-/// Visits every state of a scope.
+/// Checks the properties in every state of `scope`.
 fn check(scope: Scope) {
     let name = scope.name;
     #[expect(clippy::disallowed_methods, reason = "reports how long it took; nothing depends on it")]
@@ -39,7 +39,7 @@ fn check(scope: Scope) {
     checker.assert_properties();
 }
 
-/// The fewest steps to a state that breaks `promise`, one a line.
+/// Returns the shortest sequence of steps that violates the named property, with one line of text per step.
 fn shortest(scope: &Scope, promise: &'static str) -> Vec<String> {
     let name = scope.name;
     let within = |depth| scope.clone().checker().target_max_depth(depth).spawn_bfs().join().discovery(promise);
@@ -53,7 +53,7 @@ fn classic() -> Scope {
     Scope { quorum: false, ..Scope::of(3) }
 }
 
-/// The bridge: nodes 2 and 3 do not hear each other, node 1 hears both.
+/// A partial partition: nodes 2 and 3 cannot reach each other, but both can reach node 1.
 const BRIDGE: &[(u64, u64)] = &[(2, 3), (3, 2)];
 
 fn bridge() -> Scope {
@@ -63,7 +63,7 @@ fn bridge() -> Scope {
 const ONE_LEADER_A_TERM: &str = "a term never has two leaders";
 
 #[test]
-fn with_a_quorum_a_term_never_has_two_leaders_whatever_happens() {
+fn with_quorum_a_term_never_has_two_leaders() {
     let two_terms = |silences| Scope { terms: 2, budget: Budget { silences, ..Budget::default() }, ..Scope::of(2) };
     for scope in [
         Scope {
@@ -115,14 +115,14 @@ fn with_a_quorum_a_term_never_has_two_leaders_whatever_happens() {
 }
 
 #[test]
-fn without_a_quorum_the_checker_finds_two_leaders_of_one_term() {
+fn without_quorum_checker_finds_two_leaders_in_one_term() {
     let steps = shortest(&Scope { name: "classic, messages are lost", ..classic() }, ONE_LEADER_A_TERM);
     assert_eq!(steps.len(), 3, "the shortest way");
     shortest(&bridge(), ONE_LEADER_A_TERM);
 }
 
 #[test]
-fn the_pictures_of_two_leaders_are_ways_that_the_checker_knows_and_none_is_shorter() {
+fn split_brain_scripts_in_docs_are_shortest_counterexamples() {
     for (name, scope) in [("bully-shortest", classic()), ("bully-bridge", bridge())] {
         let steps = shortest(&scope, ONE_LEADER_A_TERM).len();
         let walked = script::walk(name, &scope, ONE_LEADER_A_TERM);
@@ -131,19 +131,19 @@ fn the_pictures_of_two_leaders_are_ways_that_the_checker_knows_and_none_is_short
 }
 
 #[test]
-fn without_a_quorum_and_within_the_papers_assumptions_a_term_has_one_leader() {
-    // Assumptions 8 and 9: nothing is lost, and nobody takes a node for silent while a message is on its way.
+fn classic_bully_is_safe_under_assumptions_of_paper() {
+    // Assumptions 8 and 9 of the Bully paper: no message is lost, and no timeout fires while a message is in flight.
     check(Scope { name: "classic, assumptions 8 and 9", prompt: true, terms: 2, ..classic() });
 }
 
 #[test]
 #[ignore = "millions of states: some minutes, with --release"]
-fn millions_of_states_keep_every_property() {
+fn properties_hold_in_large_scope() {
     let of_ones_own = std::env::var("NETBELT_MODEL");
     check(read(of_ones_own.as_deref().unwrap_or("nodes=3 silences=2 crashes=1")));
 }
 
-/// Bounds such as `nodes=3 terms=2 crashes=1`.
+/// Parses bounds such as `nodes=3 terms=2 crashes=1`.
 fn read(bounds: &str) -> Scope {
     let mut scope = Scope { name: "a large scope", ..Scope::of(3) };
     for (bound, value) in bounds.split_whitespace().map(|part| part.split_once('=').expect("bound=number")) {

@@ -1,5 +1,4 @@
-//! One node of the model: the real machine, a disk with what has not reached it yet, a clock that jumps, and timers without
-//! lengths.
+//! One node of the Bully model: the real machine, a disk with pending writes, a clock that jumps, and timers without durations.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,26 +10,26 @@ use netbelt_machines::protocol::{Effect, Effects, Input, Protocol, Time};
 pub(crate) struct Node {
     pub(crate) machine: Bully,
     pub(crate) timers: BTreeSet<Timer>,
-    /// Hours that its clock has jumped.
+    /// Number of hours by which the node's clock has jumped.
     hours: u8,
-    /// What waits for the disk, in order; it begins with a record, or is empty.
+    /// Unsynced records, and the outputs that wait for them, in order. The first element is always a record.
     waiting: Vec<Waiting>,
-    /// What a restart recovers.
+    /// The durable vote, which a restart recovers.
     pub(crate) disk: Option<Promise>,
 }
 
-/// An effect behind the barrier.
+/// An effect that waits for the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Hash)]
 enum Waiting {
     Record(Promise),
     Output(Output),
 }
 
-/// What leaves a node.
+/// An effect that is visible outside the node.
 #[derive(Clone, Copy, Debug, PartialEq, Hash)]
 pub(crate) enum Output {
     Send(Id, Message),
-    /// It has said that it leads.
+    /// The node announced that it is the leader of this term.
     Leads(Term),
 }
 
@@ -38,7 +37,7 @@ impl Node {
     pub(crate) fn new(config: Config) -> Self {
         let machine = Bully::recover(config, []).expect("the model's configuration works");
         let mut node = Self { machine, timers: BTreeSet::new(), hours: 0, waiting: Vec::new(), disk: None };
-        node.step(Input::Started, &mut Vec::new()); // greetings, which are lost
+        node.step(Input::Started, &mut Vec::new()); // the initial greetings are dropped
         node
     }
 
@@ -50,7 +49,7 @@ impl Node {
         !self.waiting.is_empty()
     }
 
-    /// How many promises are not durable.
+    /// Returns the number of votes that are not yet durable.
     pub(crate) fn unwritten(&self) -> usize {
         self.waiting.iter().filter(|waiting| matches!(waiting, Waiting::Record(_))).count()
     }
@@ -64,7 +63,7 @@ impl Node {
         self.step(Input::Elapsed(timer), outputs);
     }
 
-    /// It loses what is not durable, and starts again.
+    /// Discards the unsynced records and restarts the node.
     pub(crate) fn crash(&mut self, outputs: &mut Vec<Output>) {
         self.machine = Bully::recover(self.machine.config().clone(), self.disk).expect("it did before");
         self.timers.clear();
@@ -72,7 +71,7 @@ impl Node {
         self.step(Input::Started, outputs);
     }
 
-    /// The next record becomes durable, and what waited for it leaves.
+    /// Makes the next record durable, and releases the outputs that waited for it.
     pub(crate) fn sync(&mut self, outputs: &mut Vec<Output>) {
         let mut waiting = std::mem::take(&mut self.waiting).into_iter().peekable();
         if let Some(Waiting::Record(promise)) = waiting.next() {
@@ -85,7 +84,7 @@ impl Node {
     }
 
     pub(crate) fn step(&mut self, input: Input<Bully>, outputs: &mut Vec<Output>) {
-        // A second after its start a node has listened, and not yet waited for a time-out.
+        // Inputs arrive one second after the start. By then the node's initial wait is over, but no timeout has expired.
         let second = Duration::from_secs(u64::from(!matches!(input, Input::Started)));
         let now = Time::after_epoch(Duration::from_secs(3600) * u32::from(self.hours) + second);
         let mut effects = Effects::new();
@@ -114,13 +113,13 @@ impl Node {
             if self.waiting.is_empty() {
                 outputs.push(output);
             } else if !self.waiting.contains(&Waiting::Output(output)) {
-                self.waiting.push(Waiting::Output(output)); // what is said twice arrives any number of times, as it is
+                self.waiting.push(Waiting::Output(output)); // one copy is enough, because the network duplicates messages
             }
         }
     }
 }
 
-/// Whether this is a greeting of one who does not lead.
+/// Returns true if `message` is the `Alive` message of a non-leader.
 pub(crate) const fn is_greeting(message: &Message) -> bool {
     matches!(message.body, Body::Alive)
 }

@@ -1,4 +1,4 @@
-//! A script of `netsim bully`, walked in the model and played on bare nodes: the same steps lead to the same end.
+//! Runs a `netsim bully` script both in the model and in the script player, and checks that both reach the same result.
 
 use netbelt_machines::bully::{Bully, Id, RoleName, Timer, invariants};
 use netbelt_machines::sim::bully::script::BullyScript;
@@ -8,8 +8,9 @@ use stateright::Model;
 
 use crate::bully_model::cluster::{Action, Scope};
 
-/// Walks a script of docs/ until `promise` is broken, and says how many steps that takes: whoever has listened for its 500 ms, a
-/// silence that runs out, and a message that arrives. What is dropped needs none: in the model it does not arrive.
+/// Replays the script `name` from `docs/` until the named property is violated, and returns the number of model steps. A step is the end of
+/// a node's initial 500 ms wait, a timeout, or the delivery of a message. Dropping a message is not a step, because the model simply never
+/// delivers it.
 pub(crate) fn walk(name: &str, scope: &Scope, promise: &str) -> usize {
     let path = crate::in_repository("docs").join(name).with_extension("netsim");
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));

@@ -1,4 +1,4 @@
-//! The examples of BEPs 5, 42 and 44, which are in the public domain.
+//! Checks the DHT against the examples in BEPs 5, 42 and 44, which are in the public domain.
 
 use std::net::IpAddr;
 
@@ -7,7 +7,7 @@ use netbelt_machines::kademlia::{Id, Item, Message, Signed};
 use netbelt_machines::wire::Wire;
 use serde_json::Value;
 
-/// The examples under this name.
+/// Returns one top-level entry of `bep-examples.json`.
 fn examples(of: &str) -> Value {
     let mut all: Value = serde_json::from_str(include_str!("bep-examples.json")).expect("examples are JSON");
     all[of].take()
@@ -24,7 +24,7 @@ fn hex<const LEN: usize>(digits: &Value) -> [u8; LEN] {
 }
 
 #[test]
-fn bep_5s_messages_are_read_and_written_byte_by_byte() {
+fn bep5_messages_round_trip_byte_for_byte() {
     let messages = examples("bep5");
     for message in messages.as_array().expect("a list") {
         let read = Message::decode(Bytes::copy_from_slice(text(message).as_bytes())).expect("a message");
@@ -35,7 +35,7 @@ fn bep_5s_messages_are_read_and_written_byte_by_byte() {
 }
 
 #[test]
-fn bep_42s_ids_fit_their_addresses_and_no_others() {
+fn bep42_ids_are_valid_only_for_their_own_address() {
     let rows = examples("bep42");
     let rows = rows.as_array().expect("a list");
     for row in rows {
@@ -50,7 +50,7 @@ fn bep_42s_ids_fit_their_addresses_and_no_others() {
 }
 
 #[test]
-fn bep_44s_items_have_their_targets_and_signatures() {
+fn bep44_items_have_expected_targets_and_valid_signatures() {
     let bep44 = examples("bep44");
     let value = Bytes::copy_from_slice(text(&bep44["immutable"]["value"]).as_bytes());
     let target = |row: &Value| -> Id { text(&row["target"]).parse().expect("an id") };

@@ -1,13 +1,13 @@
-//! etcd's cluster transcripts, replayed on the machine here.
+//! Replays etcd's cluster transcripts on netbelt's Raft machine.
 //!
-//! A transcript is a list of commands with what etcd printed. The commands are carried out, and what etcd says of roles,
-//! logs, hard states (term, vote, commit index) and how far logs match must be so here as well: at the end of each command, since the two
-//! differ in how many messages lead there. Three differences are bridged:
+//! A transcript is a list of commands with etcd's output. After each command, the roles, logs, hard states (term, vote, commit index) and
+//! match indices must equal those of etcd. Individual messages are not compared, because the two implementations send different numbers of
+//! them. The replay compensates for three differences:
 //!
-//! - etcd begins in term 0 with a snapshot of term 1, which cannot be here: the snapshot's term is 0, too.
-//! - etcd's leader sends the commit index as soon as it moves, ours with its next append or heartbeat: a heartbeat is
-//!   fired in its place.
-//! - etcd batches what is proposed until its output is taken; here each proposal is flushed at once.
+//! - etcd starts in term 0 with a snapshot of term 1. netbelt does not allow this, so the snapshot gets term 0.
+//! - etcd's leader sends a new commit index immediately, but netbelt's waits for the next append or heartbeat. The replay fires a
+//!   heartbeat.
+//! - etcd batches proposals until its output is read. The replay flushes each proposal immediately.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -31,7 +31,7 @@ const UNASKED: &str = "etcd's application sends a snapshot that Raft did not ask
 const ASYNC: &str =
     "etcd's own interface to a disk thread; here it is the barrier, tested in crates/machines/src/host.rs";
 
-/// Every transcript: replayed, or left out for a reason.
+/// All transcripts. `Ok` means that the transcript is replayed, and `Err` gives the reason why it is skipped.
 const TRANSCRIPTS: &[(&str, Result<(), &str>)] = &[
     ("async_storage_writes.txt", Err(ASYNC)),
     ("async_storage_writes_append_aba_race.txt", Err(ASYNC)),
@@ -64,7 +64,7 @@ const TRANSCRIPTS: &[(&str, Result<(), &str>)] = &[
 ];
 
 #[test]
-fn etcds_transcripts_lead_to_the_same_roles_logs_and_hard_states() {
+fn roles_logs_and_hard_states_match_etcd_transcripts() {
     let Some(folder) = vectors("etcd-raft/interaction") else { return };
     let entries = fs::read_dir(&folder).expect("a folder");
     let found: BTreeSet<_> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
@@ -93,11 +93,11 @@ fn etcds_transcripts_lead_to_the_same_roles_logs_and_hard_states() {
     assert!(differ.is_empty(), "{differ:#?}");
 }
 
-/// A cluster in the hands of a transcript. Nodes are named by their numbers, from 1.
+/// A cluster that a transcript controls. Node numbers start at 1.
 #[derive(Default)]
 struct Cluster {
     nodes: Vec<Node>,
-    /// Sent and not delivered, in order.
+    /// Messages in flight, in the order in which they were sent.
     network: Vec<(usize, usize, Message)>,
     compared: usize,
     differ: Vec<String>,
@@ -106,9 +106,9 @@ struct Cluster {
 struct Node {
     raft: Raft,
     now: Time,
-    /// Effects that nobody has carried out yet.
+    /// Effects that have not been processed yet.
     ready: Vec<Effect<Raft>>,
-    /// The commit index that its followers have been sent, while it leads.
+    /// The last commit index that this node sent to its followers as leader.
     announced: Index,
 }
 
@@ -118,7 +118,7 @@ impl Node {
         self.raft.step(self.now, input, &mut effects);
         for effect in effects.drain() {
             match effect {
-                // The application here is empty, and so is a snapshot of it: one part.
+                // The test has no application state, so a snapshot is a single empty chunk.
                 Effect::Emit(Event::ChunkWanted { to, number }) => {
                     let offer = Command::OfferChunk { to, number, data: Bytes::new(), done: true };
                     self.step(Input::Requested(offer));
@@ -144,7 +144,7 @@ impl Node {
         self.leads() && self.raft.commit_index() > self.announced
     }
 
-    /// As `raft-log` prints it.
+    /// Formats the log like etcd's `raft-log` command.
     fn log(&self) -> Vec<String> {
         let (first, last) = (self.raft.log().first_index().0, self.raft.log().last().index.0);
         if last < first {
@@ -153,7 +153,7 @@ impl Node {
         (first..=last).map(|index| self.raft.log().get(Index(index)).expect("within the log")).map(shown).collect()
     }
 
-    /// As `raft-state` prints it.
+    /// Formats the node's state like etcd's `raft-state` command.
     fn state(&self, number: usize) -> String {
         let role = match self.raft.role() {
             RoleName::Follower => "StateFollower",
@@ -166,14 +166,14 @@ impl Node {
         format!("{number}: {role} ({voter}) Term:{} Lead:{lead}", self.raft.hard_state().current_term.0)
     }
 
-    /// As `status` prints it, save for the flow: how far each follower's log is known to match. The leader's own does at
-    /// once here, and in etcd when it is durable.
+    /// Formats each follower's match index like etcd's `status` command, without the flow-control fields. The leader's own index is
+    /// omitted, because netbelt advances it immediately and etcd only after the sync.
     fn matched(&self) -> Vec<String> {
         let followers = self.raft.progress().into_iter().flatten();
         followers.map(|(id, progress)| format!("{}: match={}", number_of(*id), progress.match_index.0)).collect()
     }
 
-    /// As `HardState` prints it: what is zero is left out.
+    /// Formats the hard state like etcd's `HardState`, which omits zero fields.
     fn hard_state(&self) -> String {
         let HardState { current_term, voted_for } = self.raft.hard_state();
         let vote = voted_for.map_or(0, number_of);
@@ -222,7 +222,7 @@ impl Cluster {
             "stabilize" => self.stabilize(&numbers(&case.words)),
             "tick-heartbeat" => self.node(one()).fire(Timer::Heartbeat),
             "tick-election" => {
-                // A leader speaks in between; whoever follows is told by `campaign` when its time is over.
+                // Advance the clock by one election timeout, with heartbeats from a leader. A follower times out only on `campaign`.
                 let node = self.node(one());
                 let leads = node.leads();
                 if leads {
@@ -234,13 +234,13 @@ impl Cluster {
                 }
             }
             "compact" => {
-                // All that is applied, which is at least what etcd is told to forget.
+                // The snapshot covers all applied entries, which include the entries that etcd compacts.
                 let node = self.node(one());
                 assert!(node.raft.last_applied().0 >= case.words[1].parse().expect("an index"), "{}", case.at);
                 node.step(Input::Requested(Command::BeginSnapshot));
                 node.step(Input::Requested(Command::EndSnapshot));
             }
-            // A connection that breaks is no news to this machine: an answer that is missing says the same.
+            // netbelt's Raft needs no report of a broken connection, because a missing response has the same effect.
             "report-unreachable" => {}
             other => panic!("{}: unknown command {other}", case.at),
         }
@@ -272,14 +272,14 @@ impl Cluster {
             let raft = Raft::recover(config, [begin, Record::SnapshotEnd]).expect("a configuration that works");
             let mut node = Node { raft, now: Time::ZERO, ready: Vec::new(), announced: base };
             if voters.len() > 1 {
-                node.step(Input::Started); // alone, it would not wait for `campaign`
+                node.step(Input::Started); // skipped for a single voter, which would elect itself before `campaign`
                 node.ready.clear();
             }
             self.nodes.push(node);
         }
     }
 
-    /// Makes durable and sends what the node wants.
+    /// Sends the node's pending messages and discards its other effects. Records count as durable immediately.
     fn process_ready(&mut self, number: usize) {
         let node = self.node(number);
         if node.has_news() {
@@ -315,7 +315,7 @@ impl Cluster {
         self.network.retain(|(_, to, _)| !drop.contains(to));
     }
 
-    /// Delivers what is on its way to a node, of one kind if it is named. False when there is nothing.
+    /// Delivers the messages in flight to a node, optionally only those of one `kind`. Returns true if any message was delivered.
     fn deliver_to(&mut self, number: usize, kind: Option<&str>) -> bool {
         let due =
             self.network.extract_if(.., |(_, to, message)| *to == number && kind.is_none_or(|k| k == kind_of(message)));
@@ -346,7 +346,7 @@ impl Cluster {
         panic!("the nodes {numbers:?} never come to rest");
     }
 
-    /// What etcd says of a node must be so here.
+    /// Compares the nodes with etcd's output for `case`, and records the differences.
     fn compare(&mut self, case: &Case) {
         let facts: Vec<(String, String)> = match case.command.as_str() {
             "raft-state" => {
@@ -378,7 +378,7 @@ impl Cluster {
     }
 }
 
-/// The last hard state that a command printed of each node.
+/// Returns the last hard state of each node in the output of `case`.
 fn hard_states(case: &Case) -> BTreeMap<usize, String> {
     let mut states = BTreeMap::new();
     let mut number = (case.command == "process-ready").then(|| numbers(&case.words)[0]);
@@ -396,13 +396,13 @@ fn hard_states(case: &Case) -> BTreeMap<usize, String> {
     states
 }
 
-/// `1: match=5` of `1: StateReplicate match=5 next=6`, unless that is the leader itself.
+/// Shortens `1: StateReplicate match=5 next=6` to `1: match=5`. Returns `None` for the leader's own line.
 fn match_of(line: &str, leader: usize) -> Option<String> {
     let words: Vec<_> = line.split(' ').collect();
     (words[0] != format!("{leader}:")).then(|| format!("{} {}", words[0], words[2]))
 }
 
-/// What etcd calls such a message.
+/// Returns etcd's name for the type of `message`.
 fn kind_of(message: &Message) -> &'static str {
     match &message.body {
         Body::RequestVote { .. } => "MsgVote",

@@ -1,7 +1,7 @@
-//! What others agree on: answers that etcd-io/raft (Apache-2.0) gives, asked of the machine here, and the examples of BitTorrent's BEPs.
+//! Conformance tests against the test vectors of etcd-io/raft (Apache-2.0) and the examples in BitTorrent's BEPs.
 //!
-//! The vectors of etcd-io/raft are not part of this package. They are looked for in `$NETBELT_VECTORS`, then in `../shared/vectors`; where
-//! neither is, a test says that it is skipped.
+//! The etcd-io/raft vectors are not part of this package. The tests look for them in `$NETBELT_VECTORS`, then in `../shared/vectors`. If
+//! the vectors are missing, each test that needs them prints a notice and is skipped.
 
 mod dht;
 mod interaction;
@@ -11,7 +11,7 @@ mod transcript;
 use std::io::Write;
 use std::path::PathBuf;
 
-/// The file or folder `below` the vectors. None, and a word about it, where there are no vectors.
+/// Resolves the relative path `below` in the vectors directory. Prints a notice and returns `None` if the path does not exist.
 fn vectors(below: &str) -> Option<PathBuf> {
     let given = std::env::var_os("NETBELT_VECTORS").map(PathBuf::from);
     let beside = crate::in_repository("../shared/vectors");
@@ -22,7 +22,7 @@ fn vectors(below: &str) -> Option<PathBuf> {
     found
 }
 
-/// Past the test harness, which keeps what a passing test prints to itself.
+/// Writes directly to stderr, because the test harness hides the output of `eprintln!` in passing tests.
 fn say(line: &str) {
     writeln!(std::io::stderr(), "{line}").expect("stderr takes a line");
 }

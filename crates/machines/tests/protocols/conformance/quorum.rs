@@ -1,7 +1,7 @@
-//! Majorities, and pairs of them.
+//! Checks the majority calculations against etcd's vectors for simple and joint quorums.
 //!
-//! The machine changes its members one at a time and needs no joint quorums; the vectors for them are answered with its
-//! majorities all the same: what both halves have reached, and what both have voted.
+//! netbelt changes one member at a time, so it has no joint quorums. The tests still use the joint vectors, by computing the majority of
+//! each half and combining the two results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use super::transcript::{Case, read};
 use super::{say, vectors};
 
 #[test]
-fn commit_indices_and_votes_of_all_quorums_are_those_of_etcd() {
+fn commit_indices_and_vote_results_match_etcd() {
     let Some(folder) = vectors("etcd-raft/quorum") else { return };
     let mut checked = 0;
     for file in ["majority_commit.txt", "majority_vote.txt", "joint_commit.txt", "joint_vote.txt"] {
@@ -30,7 +30,7 @@ fn commit_indices_and_votes_of_all_quorums_are_those_of_etcd() {
     assert!(checked > 100, "the files hold {checked} cases only");
 }
 
-/// What was said of each voter, in the order in which the configurations name them.
+/// Maps each voter to its value in the list `key`. The list has the same order as the voters in the configurations.
 fn said<'a>(case: &'a Case, key: &str) -> BTreeMap<&'a str, &'a str> {
     let voters = case.list("cfg").into_iter().chain(case.list("cfgj")).flatten().filter(|voter| *voter != "zero");
     let mut seen = BTreeSet::new();
@@ -38,7 +38,7 @@ fn said<'a>(case: &'a Case, key: &str) -> BTreeMap<&'a str, &'a str> {
     each.filter_map(|(voter, value)| Some((voter, value?))).collect()
 }
 
-/// The configurations to ask: a joint one has two halves, of which either may be empty.
+/// Returns the voter sets of a case. A joint configuration has two sets, and either may be empty.
 fn halves(case: &Case) -> Vec<Vec<&str>> {
     let half = |key| case.list(key).into_iter().flatten().filter(|voter| *voter != "zero").collect();
     if case.option("cfgj").is_some() { vec![half("cfg"), half("cfgj")] } else { vec![half("cfg")] }
@@ -64,7 +64,7 @@ fn vote(case: &Case) -> String {
     result.to_owned()
 }
 
-/// Whether a majority has granted its vote, or can no longer; an empty one grants everything.
+/// Returns whether the vote is won, or `None` if it is still undecided. An empty set of voters always wins.
 fn vote_of(voters: &[&str], said: &BTreeMap<&str, &str>) -> Option<bool> {
     let count = |vote| voters.iter().filter(|voter| said.get(**voter).copied() == vote).count();
     let needed = if voters.is_empty() { 0 } else { majority(voters.len()) };

@@ -1,17 +1,17 @@
-//! The form of the vectors: commands with `key=value` arguments, `----`, and what came of them.
+//! Parses etcd's test vectors. Each case has a command with `key=value` arguments, a `----` line, and the expected output.
 
 use std::fs;
 use std::path::Path;
 
-/// One command and what it printed.
+/// One command and its expected output.
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
-    /// Where it stands: `file:line`.
+    /// Source location, as `file:line`.
     pub(crate) at: String,
     pub(crate) command: String,
-    /// What follows the command, without those of the form `key=value`.
+    /// Positional arguments of the command.
     pub(crate) words: Vec<String>,
-    /// `key=value`, the value without parentheses.
+    /// The `key=value` arguments, with parentheses removed from the values.
     pub(crate) options: Vec<(String, String)>,
     pub(crate) output: Vec<String>,
 }
@@ -21,14 +21,14 @@ impl Case {
         self.options.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
     }
 
-    /// The numbers of a list such as `(1,2,3)`, with `_` for one that is missing; none when the option is.
+    /// Parses the option `key` as a list such as `(1,_,3)`, where `_` becomes `None`. Returns an empty list if the option is absent.
     pub(crate) fn list(&self, key: &str) -> Vec<Option<&str>> {
         let list = self.option(key).unwrap_or_default().split(',').map(str::trim).filter(|item| !item.is_empty());
         list.map(|item| (item != "_").then_some(item)).collect()
     }
 }
 
-/// Every case of a file, in order.
+/// Parses all cases in a file, in order.
 pub(crate) fn read(path: &Path) -> Vec<Case> {
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let name = path.file_name().expect("a file").to_string_lossy();
@@ -41,7 +41,7 @@ pub(crate) fn read(path: &Path) -> Vec<Case> {
         let (words, options) = arguments(line);
         let mut words = words.into_iter();
         let command = words.next().unwrap_or_else(|| panic!("{name}:{number}: no command in '{line}'"));
-        // Further lines belong to commands that no transcript here needs.
+        // Skip any further input lines before `----`. No replayed command needs them.
         lines.by_ref().find(|(line, _)| *line == "----");
         let mut output = Vec::new();
         while let Some((line, _)) = lines.next_if(|(line, _)| !line.is_empty()) {
@@ -53,7 +53,7 @@ pub(crate) fn read(path: &Path) -> Vec<Case> {
     cases
 }
 
-/// Splits at spaces, save for those within parentheses or quotes.
+/// Splits a line into positional arguments and options. Spaces inside parentheses or quotes do not separate arguments.
 fn arguments(line: &str) -> (Vec<String>, Vec<(String, String)>) {
     let mut parts = vec![String::new()];
     let (mut depth, mut quoted) = (0, false);

@@ -1,4 +1,4 @@
-//! What must hold for any bytes. Fuzzers call these (`fuzz/`), and the tests with what fuzzers have found.
+//! Properties that must hold for any input. The fuzzers in `fuzz/` call these checks, and the tests call them with the saved corpus.
 #![allow(dead_code, reason = "each fuzzer calls one of them")]
 
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use netbelt_machines::protocol::{Input, Time};
 use netbelt_machines::wire::bencode::check_canonical;
 use netbelt_machines::wire::{Wire, WireError};
 
-/// What is canonical here is so for another program, too; and the other way round, but for limits.
+/// Checks that netbelt and `bendy` agree on whether `bytes` are canonical bencode, except where netbelt's size limits apply.
 pub(crate) fn bencode(bytes: &[u8]) {
     let theirs = is_canonical(bytes);
     match check_canonical(bytes) {
@@ -48,12 +48,12 @@ fn is_canonical(bytes: &[u8]) -> bool {
     first.is_ok() && matches!(decoder.next_object(), Ok(None))
 }
 
-/// An integer beyond 64 bits, or a length beyond memory, is none here.
+/// Returns true if `bytes` contain a number of more than 18 digits. netbelt may reject such an integer or length as too large.
 fn has_large_number(bytes: &[u8]) -> bool {
     bytes.split(|byte| !byte.is_ascii_digit()).any(|digits| digits.len() > 18)
 }
 
-/// A message that can be read can be written, and is then read as the same.
+/// Checks that a decoded message can be encoded, and that a second round trip produces the same bytes.
 pub(crate) fn krpc(bytes: &[u8]) {
     let Ok(message) = Message::decode(Bytes::copy_from_slice(bytes)) else { return };
     let mut written = BytesMut::new();
@@ -65,7 +65,8 @@ pub(crate) fn krpc(bytes: &[u8]) {
     assert_eq!(written, twice);
 }
 
-/// A node takes whatever comes from a few addresses, at any time, and sends nobody more than ten times what came from there.
+/// Feeds a DHT node arbitrary datagrams from four addresses at arbitrary times. Checks that the responses to an address are at most 40
+/// times as large as the input from this address.
 pub(crate) fn dht_node(bytes: &[u8]) {
     let mut node = Host::new(Kademlia::new(Config::new(1)), 1);
     let (mut now, mut came, mut went) = (Time::ZERO, BTreeMap::new(), BTreeMap::new());

@@ -1,8 +1,8 @@
-//! What fuzzers have found to reach something new, or to break something once, run again.
+//! Replays the fuzzers' corpus: inputs that reached new code or caused a failure.
 
 mod checks;
 
-/// Runs a check with every file of its corpus.
+/// Runs `check` on every file in the corpus `name`.
 fn replay(name: &str, check: fn(&[u8])) {
     let corpus = crate::in_repository("fuzz/corpus").join(name);
     let files = std::fs::read_dir(&corpus).unwrap_or_else(|error| panic!("{}: {error}", corpus.display()));
@@ -10,7 +10,7 @@ fn replay(name: &str, check: fn(&[u8])) {
     for file in files {
         let path = file.unwrap().path();
         let bytes = std::fs::read(&path).unwrap();
-        // The name of the file is with the panic, then.
+        // Catch the panic, so that the failure message can name the file.
         assert!(std::panic::catch_unwind(|| check(&bytes)).is_ok(), "{}", path.display());
         count += 1;
     }
@@ -18,16 +18,16 @@ fn replay(name: &str, check: fn(&[u8])) {
 }
 
 #[test]
-fn bencode_is_canonical_where_another_program_says_so() {
+fn canonical_bencode_check_agrees_with_bendy() {
     replay("bencode", checks::bencode);
 }
 
 #[test]
-fn messages_of_the_dht_are_read_as_they_were_written() {
+fn dht_message_encoding_round_trips() {
     replay("krpc", checks::krpc);
 }
 
 #[test]
-fn a_node_of_the_dht_bears_whatever_comes() {
+fn dht_node_survives_arbitrary_datagrams() {
     replay("dht_node", checks::dht_node);
 }

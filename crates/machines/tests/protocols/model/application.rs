@@ -1,11 +1,11 @@
-//! The model's application: it keeps all it was told, so that it shows what was told wrongly.
+//! The application of the Raft model. It records every applied entry, so that the properties can detect a wrong entry.
 
 use bytes::Bytes;
 use netbelt_machines::raft::{Entry, Payload, Position, Term};
 
 use crate::model::node::fingerprint;
 
-/// An entry that was applied, in sixteen bytes.
+/// A 16-byte summary of an applied entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Applied {
     term: u64,
@@ -35,20 +35,20 @@ impl Applied {
     }
 }
 
-/// Where the last of `applied` stands.
+/// Returns the log position of the last entry in `applied`.
 pub(crate) fn last(applied: &[Applied]) -> Option<Position> {
     let index = netbelt_machines::raft::Index(applied.len() as u64);
     applied.last().map(|last| Position { term: Term(last.term), index })
 }
 
-/// A part of a snapshot, which has two.
+/// Returns chunk `number` of a two-chunk snapshot of `applied`, and whether it is the last chunk.
 pub(crate) fn part(applied: &[Applied], number: u64) -> (Bytes, bool) {
     let (first, second) = applied.split_at(applied.len() / 2);
     let part = if number == 0 { first } else { second };
     (part.iter().copied().flat_map(Applied::to_bytes).collect(), number > 0)
 }
 
-/// What the parts come to.
+/// Decodes the applied entries from the chunks of a snapshot.
 pub(crate) fn whole(parts: &[Bytes]) -> Vec<Applied> {
     let bytes: Vec<u8> = parts.iter().flatten().copied().collect();
     let number = |bytes: &[u8]| u64::from_be_bytes(bytes.try_into().expect("eight bytes"));

@@ -1,4 +1,4 @@
-//! A small cluster as a `stateright` model: everything that may happen next, in every state.
+//! A small Raft cluster as a `stateright` model, which lists the possible actions in each state.
 
 use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
@@ -17,42 +17,41 @@ use crate::model::application::Applied;
 use crate::model::node::{Node, NodeEvent, Output, fingerprint};
 use crate::model::properties;
 
-/// Just after everything that was ever heard.
+/// The time at which all messages arrive, except vote requests.
 const SOON: Time = Time::ZERO;
-/// Long after it.
+/// A time long after `SOON`, when the last contact with every peer has timed out.
 const LATE: Time = Time::after_epoch(Duration::from_secs(3600));
 
 const ELECTION: RangeInclusive<Duration> = Duration::from_millis(150)..=Duration::from_millis(300);
 
-/// What is explored: a cluster and the bounds of its states. Every state within them is visited.
+/// The cluster to explore, and the bounds on its states. The checker visits every state within the bounds.
 #[derive(Clone, Debug)]
 pub(crate) struct Scope {
     pub(crate) name: String,
-    /// How many of the nodes vote at the beginning; the others wait to join.
+    /// Number of initial voters. The other nodes wait to be added.
     pub(crate) voters: usize,
-    /// Where each node begins: its term, its vote, and the terms of its log.
+    /// Initial term, vote and log of each node.
     pub(crate) nodes: Vec<Beginning>,
-    /// Ask for pre-votes first.
+    /// If true, a node runs a pre-vote before each election.
     pub(crate) pre_vote: bool,
-    /// An append carries one entry at most.
+    /// If true, an append carries at most one entry.
     pub(crate) one_by_one: bool,
-    /// Applied entries are forgotten as soon as that may be, without a snapshot.
+    /// If true, applied entries are dropped from memory as early as possible, without a snapshot.
     pub(crate) forgets: bool,
-    /// Appends take along what is committed.
+    /// If true, nodes persist their commit index together with appended entries.
     pub(crate) notes: bool,
-    /// What a node says while its disk is busy is heard, and not lost.
+    /// If true, `Effect::Meanwhile` messages, which bypass a busy disk, are delivered. Otherwise they are lost.
     pub(crate) meanwhile: bool,
-    /// No term beyond this one.
+    /// Highest term to explore.
     pub(crate) terms: u64,
-    /// No longer log.
+    /// Maximum length of a log.
     pub(crate) log: u64,
-    /// No more messages on their way at a time.
+    /// Maximum number of messages in flight at one time.
     pub(crate) in_flight: usize,
-    /// No more of these in a run.
     pub(crate) budget: Budget,
 }
 
-/// What a node finds on its disk when a run begins.
+/// The contents of a node's disk at the start of a run. `log` holds the term of each entry.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Beginning {
     pub(crate) term: u64,
@@ -60,7 +59,7 @@ pub(crate) struct Beginning {
     pub(crate) log: Vec<u64>,
 }
 
-/// What else would go on for ever.
+/// Maximum number of actions of each kind in one run. Without these limits, the state space would be infinite.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub(crate) struct Budget {
     pub(crate) proposals: u8,
@@ -71,9 +70,9 @@ pub(crate) struct Budget {
     pub(crate) snapshots: u8,
     /// Members added or removed.
     pub(crate) changes: u8,
-    /// Leaders asked to let another one lead.
+    /// Leadership transfers.
     pub(crate) transfers: u8,
-    /// Election timeouts; counted only with pre-votes, since others raise the term.
+    /// Election timeouts. They are counted only with pre-votes, because otherwise the term limit bounds them.
     pub(crate) pre_votes: u8,
 }
 
@@ -81,13 +80,13 @@ pub(crate) struct Budget {
 #[derive(Clone)]
 pub(crate) struct State {
     pub(crate) nodes: Vec<Arc<Node>>,
-    /// What is on its way, sorted; the same message twice is one that may arrive twice.
+    /// Messages in flight, sorted by fingerprint and without duplicates.
     network: Vec<Arc<Envelope>>,
-    /// What may still happen.
+    /// The budget that remains in this run.
     pub(crate) left: Budget,
-    /// The most that any node ever told, and past the barrier.
+    /// The longest sequence of committed entries that any node has reported to its application, past the barrier.
     pub(crate) told: Arc<Vec<Applied>>,
-    /// Something was told that differs from what was told before.
+    /// True if a node has reported entries that conflict with `committed`.
     pub(crate) contradiction: bool,
 }
 
@@ -99,29 +98,29 @@ struct Envelope {
     fingerprint: u64,
 }
 
-/// What may happen. Nodes are counted from zero, messages by their place in the network.
+/// One step of the model. The arguments are zero-based node numbers, or the index of a message in `State::network`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     Timeout(usize),
     Heartbeat(usize),
-    /// A heartbeat of a leader that has heard from nobody for long.
+    /// The heartbeat timer fires on a leader that has had no contact with any follower for a long time.
     Lonely(usize),
     Propose(usize),
     Snapshot(usize),
-    /// The leader is asked to add a node, or to remove it.
+    /// The leader (first argument) receives a request to add a node (second argument).
     Add(usize, usize),
     Remove(usize, usize),
     Transfer(usize, usize),
     Sync(usize),
     Crash(usize),
     Deliver(usize),
-    /// Deliver it, and it will arrive once more.
+    /// Delivers a message and leaves it in the network, so that it can arrive again.
     Repeat(usize),
     Lose(usize),
 }
 
 impl Scope {
-    /// So many voters, one term, and nothing that would go on for ever.
+    /// Creates a scope with `nodes` voters, one term and an empty budget.
     pub(crate) fn of(nodes: usize) -> Self {
         Self {
             name: String::new(),
@@ -139,7 +138,7 @@ impl Scope {
         }
     }
 
-    /// Whether leaders of two terms can be there at once.
+    /// Returns true if this scope allows leaders of two different terms at the same time.
     pub(crate) fn has_two_leaders(&self) -> bool {
         self.voters > 2 && self.terms > self.nodes.iter().map(|node| node.term).max().unwrap_or(0) + 1
     }
@@ -178,7 +177,7 @@ fn number(id: NodeId) -> usize {
 }
 
 impl State {
-    /// Lets something happen to a node, and takes what leaves it.
+    /// Applies `event` to a node, and processes the node's outputs.
     fn happen(&mut self, node: usize, event: &NodeEvent) {
         let (after, outputs) = self.nodes[node].after(event);
         self.nodes[node] = after;
@@ -197,7 +196,8 @@ impl State {
     }
 
     fn deliver(&mut self, envelope: &Envelope) {
-        // Whoever hears a leader ignores those who ask for votes, which is as if they were lost: see `main.rs`.
+        // Vote requests arrive late, because a node that has a current leader would ignore them. Message loss covers that case (see
+        // `mod.rs`).
         let now = if matches!(envelope.message.body, Body::RequestVote { .. }) { LATE } else { SOON };
         let from = name(envelope.from);
         self.happen(envelope.to, &NodeEvent::Received { now, from, message: envelope.message.clone() });
@@ -312,7 +312,7 @@ impl Model for Scope {
                 next.network.remove(place);
             }
         }
-        // What changes nothing need not use up a budget.
+        // Skip actions that change nothing but the budget.
         let nodes = |state: &State| state.nodes.iter().map(|node| node.fingerprint).collect::<Vec<_>>();
         let messages = |state: &State| state.network.iter().map(|envelope| envelope.fingerprint).collect::<Vec<_>>();
         let same = nodes(&next) == nodes(state) && messages(&next) == messages(state);
@@ -331,7 +331,7 @@ impl Model for Scope {
     }
 }
 
-/// Only what decides what can happen next.
+/// Hashes only the data that affects later steps.
 impl Hash for State {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         for node in &self.nodes {

@@ -1,25 +1,26 @@
-//! Every order of events in a small cluster.
+//! Model checking of Raft: explores every order of events in a small cluster.
 //!
-//! `stateright` walks the real machine, [`netbelt_machines::raft::Raft`], depth first through everything that can happen within the
-//! bounds of a [`Scope`]: election timeouts, messages in any order, lost or repeated, disks that are slow, crashes that lose
-//! what is not durable, restarts from the fold of the records, proposals, snapshots and their install, changes of the
-//! members, transfers of leadership. In every state the properties of `properties.rs` hold.
+//! `stateright` runs the real machine, [`netbelt_machines::raft::Raft`], in a depth-first search within the bounds of a [`Scope`]. The
+//! search covers election timeouts; reordered, lost and duplicated messages; slow disks; crashes that lose unsynced records; recovery;
+//! proposals; creating and installing snapshots; membership changes; and leadership transfers. The properties in `properties.rs` must hold
+//! in every state.
 //!
-//! What is left out of the states, and why nothing is overlooked:
+//! The model makes these simplifications, none of which hides a safety violation:
 //!
-//! - *Time.* Every timer that is set may run out next. The machine asks a clock three things: whether a leader, or a
-//!   majority, was heard lately, and whether something was sent long ago. In the model all that is heard was heard at time
-//!   zero; a message that asks for a vote comes long after (whoever ignores it for a leader he hears might as well have
-//!   lost it), and a leader's heartbeat comes either at once or long after. A real clock allows fewer runs than that. Two
-//!   things never happen, neither of which safety rests on: a transfer that is given up, and a part of a snapshot sent again.
-//! - *Batches.* Records become durable one at a time, and what waits behind each leaves at once: a batch is several such
-//!   steps without another one between.
-//! - *Down time.* A crash and the restart are one step. What arrives in between is lost, which any message can be.
-//! - *Counters* of a node are not part of its fingerprint: they decide nothing. Nor are the records on its disk, but what they
-//!   fold to.
+//! - *Time.* Any timer that is set may fire next. The machine uses the clock for three checks: recent contact with a leader, recent contact
+//!   with a majority, and the age of something that it sent. In the model, all messages arrive at time zero, except vote requests, which
+//!   arrive much later. A vote request that is ignored because of a current leader is equivalent to a lost one. A leader's heartbeat timer
+//!   fires either at time zero or much later. A real clock allows fewer runs. Transfers never time out and snapshot chunks are never
+//!   resent, but safety depends on neither.
+//! - *Batches.* Records become durable one at a time, and each record immediately releases the effects that wait for it. A batch is
+//!   equivalent to several such steps in a row.
+//! - *Down time.* A crash and the restart are one step. Message loss covers the messages that would arrive in between.
+//! - *Counters.* A node's fingerprint omits its counters, because they affect no decision. It also omits the records on disk, and includes
+//!   the state recovered from them instead.
 //!
-//! `cargo test -p netbelt-machines --test protocols -- model:: --skip bully_model::` visits the small scopes, `cargo test --release -p netbelt-machines --test protocols -- model:: --skip bully_model:: --ignored --nocapture` the large
-//! one. `NETBELT_MODEL="terms=2 log=3 in_flight=2 proposals=1"` makes that one of your own.
+//! To check the small scopes, run `cargo test -p netbelt-machines --test protocols -- model:: --skip bully_model::`. To check the large
+//! scope, add `--release` before the `--`, and `--ignored --nocapture` at the end. To replace the large scope with your own, set for
+//! example `NETBELT_MODEL="terms=2 log=3 in_flight=2 proposals=1"`.
 
 #![expect(clippy::print_stdout, reason = "counts for whoever runs it with --nocapture")]
 
@@ -34,7 +35,7 @@ use cluster::{Beginning, Budget, Scope};
 use stateright::{Checker, HasDiscoveries, Model};
 
 #[test]
-fn everything_that_can_happen_in_small_clusters_keeps_every_property() {
+fn everything_that_can_happen_in_small_clusters_is_safe() {
     for scope in small_scopes() {
         check(scope, 1);
     }
@@ -42,14 +43,14 @@ fn everything_that_can_happen_in_small_clusters_keeps_every_property() {
 
 #[test]
 #[ignore = "millions of states: a minute or two, with --release"]
-fn millions_of_states_keep_every_property() {
+fn properties_hold_in_large_scope() {
     let of_ones_own = std::env::var("NETBELT_MODEL");
     let bounds = of_ones_own.as_deref().unwrap_or("terms=2 log=2 in_flight=2 crashes=1 proposals=1");
     let states = check(read(bounds), 2);
     assert!(of_ones_own.is_ok() || states >= 5_000_000, "{states} states are fewer than it had");
 }
 
-/// Visits every state of a scope, and says how many there are.
+/// Checks the properties in every state of `scope`, and returns the number of states.
 fn check(scope: Scope, threads: usize) -> usize {
     let name = scope.name.clone();
     #[expect(clippy::disallowed_methods, reason = "reports how long it took; nothing depends on it")]
@@ -66,7 +67,7 @@ fn check(scope: Scope, threads: usize) -> usize {
     checker.unique_state_count()
 }
 
-/// A few seconds' worth, each with an eye on something.
+/// Returns scopes that each focus on one feature, and that take only a few seconds to check.
 fn small_scopes() -> Vec<Scope> {
     let three = || Scope::of(3);
     vec![
@@ -87,7 +88,7 @@ fn small_scopes() -> Vec<Scope> {
             budget: Budget { crashes: 1, ..Budget::default() },
             ..three()
         },
-        // Raft, Figure 8, with three nodes: each of two leaders has an entry that nobody else has.
+        // Figure 8 of the Raft paper, with three nodes. Two former leaders each have an entry that no other node has.
         Scope {
             name: "figure 8".to_owned(),
             nodes: vec![after(1, 0, &[1]), after(2, 1, &[2]), after(2, 1, &[])],
@@ -167,12 +168,12 @@ fn small_scopes() -> Vec<Scope> {
     ]
 }
 
-/// A node that has voted in a term, with a log of these terms.
+/// Returns the disk of a node that voted for `vote` in `term`. `log` holds the term of each entry.
 fn after(term: u64, vote: usize, log: &[u64]) -> Beginning {
     Beginning { term, vote: Some(vote), log: log.to_vec() }
 }
 
-/// Bounds such as `nodes=3 terms=2 log=2 in_flight=2 crashes=1`.
+/// Parses bounds such as `nodes=3 terms=2 log=2 in_flight=2 crashes=1`.
 fn read(bounds: &str) -> Scope {
     let parts = || bounds.split_whitespace().map(|part| part.split_once('=').expect("bound=number"));
     let number = |value: &str| -> u64 { value.parse().unwrap_or_else(|_| panic!("'{value}' is no number")) };

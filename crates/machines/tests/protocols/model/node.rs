@@ -1,5 +1,5 @@
-//! One node of the model: the real machine, a disk with what has not reached it yet, timers without lengths, and an
-//! application that keeps what it was told.
+//! One node of the Raft model: the real machine, a disk with pending writes, timers without durations, and an application that records the
+//! applied entries.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -16,55 +16,54 @@ use netbelt_machines::raft::{
 
 use crate::model::application::{self, Applied};
 
-/// A node, with its fingerprint: nodes are shared between states, so that a step copies and hashes only one.
+/// A node and its fingerprint. States share their nodes, so a step copies and hashes only the node that changes.
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
     pub(crate) raft: Raft,
-    /// What the application of this life has applied.
+    /// Entries that the application has applied or restored from a snapshot.
     pub(crate) applied: Vec<Applied>,
-    /// What is sent of the application to other nodes, and to this one's disk.
+    /// Application state of each snapshot in progress, by recipient. The node's own id stands for a snapshot to its own disk.
     views: BTreeMap<NodeId, Vec<Applied>>,
-    /// Parts of a snapshot that came from a leader.
+    /// Snapshot chunks received from a leader.
     received: Vec<Bytes>,
     pub(crate) timers: BTreeSet<Timer>,
-    /// What waits for the disk, in order; it begins with a record, or is empty.
+    /// Unsynced records, and the outputs that wait for them, in order. The first element is always a record.
     waiting: Vec<Waiting>,
     disk: Disk,
-    /// What is said while the disk is busy leaves.
+    /// If true, `Effect::Meanwhile` messages are sent while the disk is busy. Otherwise they are dropped.
     leaves_meanwhile: bool,
-    /// Stands for its configuration, of which its own hash has the name alone.
+    /// Hash of the whole configuration. It is needed because the hash of `raft` covers only the node's name from the configuration.
     config: u64,
     pub(crate) fingerprint: u64,
 }
 
-/// What a crash leaves.
+/// The durable state, which survives a crash.
 #[derive(Clone, Debug)]
 struct Disk {
     recovery: Recovery,
-    /// The records since a snapshot has begun that is not whole.
+    /// Records written since the start of an unfinished snapshot.
     open: Vec<Record>,
     chunks: Vec<Bytes>,
-    /// What a restart would recover.
+    /// The machine that a restart would recover.
     raft: Raft,
     applied: Vec<Applied>,
 }
 
-/// An effect behind the barrier.
+/// An effect that waits for the disk.
 #[derive(Clone, Debug, Hash)]
 enum Waiting {
     Record(Record),
     Output(Output),
 }
 
-/// What leaves a node.
+/// An effect that is visible outside the node.
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum Output {
     Send(NodeId, Message),
-    /// The application has been told so much.
+    /// All entries that the application has applied so far.
     Told(Vec<Applied>),
 }
 
-/// What may happen to a node.
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum NodeEvent {
     Elapsed(Time, Timer),
@@ -76,24 +75,24 @@ pub(crate) enum NodeEvent {
     Proposed(u8),
     Changed(Change),
     Transferred(NodeId),
-    /// The application begins a snapshot, or ends the one begun.
+    /// The application starts a snapshot, or finishes the snapshot in progress.
     Snapshot,
     /// The next record has become durable.
     Synced,
-    /// It loses what was not durable, and starts again.
+    /// The node loses its unsynced records and restarts.
     Crashed,
 }
 
-/// A node after something has happened to it, and what leaves it.
+/// The new state of a node after an event, and the node's outputs.
 pub(crate) type Step = (Arc<Node>, Arc<[Output]>);
 
 thread_local! {
-    /// A node is a function: what happened to it once need not be computed again, in whatever state of the others.
+    /// Caches steps by the fingerprints of the node and the event. This is valid because a step depends on nothing else.
     static KNOWN: RefCell<HashMap<(u64, u64), Step>> = RefCell::default();
 }
 
 impl Node {
-    /// A node that has just started from a disk with these records.
+    /// Creates a node that has just started from a disk with `records`.
     pub(crate) fn new(config: Config, leaves_meanwhile: bool, records: Vec<Record>) -> Arc<Self> {
         let recovery = Recovery::new(config.initial.clone());
         let settings = fingerprint(&format!("{config:?}"));
@@ -120,17 +119,17 @@ impl Node {
         node
     }
 
-    /// What a restart would recover.
+    /// Returns the machine that a restart would recover.
     pub(crate) const fn durable(&self) -> &Raft {
         &self.disk.raft
     }
 
-    /// Whether something is on its way to the disk.
+    /// Returns true if a record is waiting to be synced.
     pub(crate) const fn is_writing(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Whether a part of a snapshot has come from a leader.
+    /// Returns true if the node has received part of a snapshot from a leader.
     pub(crate) const fn is_receiving(&self) -> bool {
         !self.received.is_empty()
     }
@@ -139,7 +138,7 @@ impl Node {
         self.raft.role() == RoleName::Leader
     }
 
-    /// Whether its application may begin a snapshot, or has begun one.
+    /// Returns true if the application can start a snapshot or finish the snapshot in progress.
     pub(crate) fn may_snapshot(&self) -> bool {
         self.views.contains_key(&self.id()) || self.raft.last_applied() > self.raft.snapshot().index
     }
@@ -148,7 +147,7 @@ impl Node {
         self.raft.config().id
     }
 
-    /// The node after something has happened to it.
+    /// Returns the node's new state and outputs after `event`, from the cache if possible.
     pub(crate) fn after(&self, event: &NodeEvent) -> Step {
         let key = (self.fingerprint, fingerprint(event));
         if let Some(known) = KNOWN.with_borrow(|known| known.get(&key).cloned()) {
@@ -201,7 +200,7 @@ impl Node {
         node.sealed(outputs)
     }
 
-    /// Gives it its fingerprint. Of the disk only that counts to which its records fold.
+    /// Computes the node's fingerprint and returns the finished step. For the disk, only the recovered state is hashed.
     fn sealed(mut self, outputs: Vec<Output>) -> Step {
         let disk = (self.disk.raft.hard_state(), self.disk.raft.log(), &self.disk.applied, &self.disk.open);
         let application = (&self.applied, &self.views, &self.received);
@@ -215,7 +214,7 @@ impl Node {
         while let Some(input) = inputs.pop() {
             self.raft.step(now, input, &mut effects);
             self.carry_out(&mut effects, outputs, &mut inputs);
-            // A timer of zero length runs out once everything queued has been stepped: here, one input at a time.
+            // The flush timer has zero length, so it fires as soon as all queued inputs have been processed.
             if inputs.is_empty() && self.timers.remove(&Timer::Flush) {
                 inputs.push(Input::Elapsed(Timer::Flush));
             }
@@ -260,7 +259,7 @@ impl Node {
         }
     }
 
-    /// The application hears of an event. True when it has applied something.
+    /// Passes `event` to the application. Returns true if the application applied entries or restored a snapshot.
     fn hear(&mut self, event: Event, inputs: &mut Vec<Input<Raft>>) -> bool {
         match event {
             Event::Committed(entries) => {
@@ -296,7 +295,7 @@ impl Node {
         false
     }
 
-    /// Begins a snapshot, or ends the one begun; other things may happen in between.
+    /// Starts a snapshot, or finishes the snapshot in progress. Other events can occur between the two calls.
     fn snapshot(&mut self, outputs: &mut Vec<Output>) {
         let id = self.id();
         let commands = match self.views.remove(&id) {

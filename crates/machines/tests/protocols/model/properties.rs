@@ -1,4 +1,4 @@
-//! What holds in every state, and what a scope must reach for that to mean something.
+//! The invariants of the Raft model, and the states that a scope must reach to prove that the invariants were exercised.
 
 use std::collections::BTreeSet;
 
@@ -70,7 +70,7 @@ fn pairs(state: &State, holds: fn(&Raft, &Raft) -> Result<(), String>) -> bool {
     rafts(state).all(|a| rafts(state).all(|b| std::ptr::eq(a, b) || holds(a, b).is_ok()))
 }
 
-/// What nodes have applied, in this life or from a snapshot of any earlier one, is the same as far as it goes.
+/// Returns true if all nodes have applied the same entries, up to the length of the shorter list. This includes entries from snapshots.
 fn applications_agree(state: &State) -> bool {
     let agree = |a: &[Applied], b: &[Applied]| a.iter().zip(b).all(|(a, b)| a == b);
     let applied = || state.nodes.iter().map(|node| node.applied.as_slice()).chain([state.told.as_slice()]);
@@ -84,7 +84,8 @@ fn has_told(raft: &Raft, state: &State) -> bool {
     raft.log().contains(last) || raft.log().base().index > last.index
 }
 
-/// Of the members that somebody takes for the latest: while they change, a commit may count the new ones already.
+/// Returns true if the committed entries are durable on a majority of some node's configuration. Any node's configuration is accepted,
+/// because a commit during a membership change may already count the new members.
 fn told_is_durable(state: &State) -> bool {
     let holders = state.nodes.iter().map(|node| node.durable()).filter(|raft| has_told(raft, state));
     let holders: BTreeSet<_> = holders.map(|raft| raft.config().id).collect();

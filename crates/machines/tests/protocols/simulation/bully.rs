@@ -1,4 +1,4 @@
-//! Bully elections over many seeds.
+//! Simulates Bully elections with many seeds.
 
 use std::time::Duration;
 
@@ -8,9 +8,9 @@ use netbelt_machines::sim::scenario::Plan;
 
 use super::{nodes_of, seeds};
 
-/// NETBELT_SEEDS runs more of them.
+/// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
-fn every_seed_of_bully_has_one_command_at_a_time_and_agrees_in_the_end() {
+fn every_seed_of_bully_runs_one_command_at_a_time_and_converges() {
     let seeds = seeds();
     let mut sum = Figures::default();
     for seed in 0..seeds {
@@ -27,7 +27,7 @@ fn every_seed_of_bully_has_one_command_at_a_time_and_agrees_in_the_end() {
 }
 
 #[test]
-fn without_a_quorum_faults_make_two_leaders_and_with_nothing_that_fails_there_is_one() {
+fn without_quorum_only_faults_cause_two_leaders() {
     let figures = |quorum: &str, faults: Option<Vec<_>>| {
         let choices = [("quorum", quorum.to_owned())].into();
         let plan = Plan { faults, choices, ..Plan::default() };
@@ -43,7 +43,7 @@ fn without_a_quorum_faults_make_two_leaders_and_with_nothing_that_fails_there_is
 }
 
 #[test]
-fn elections_of_many_nodes_do_not_breed() {
+fn elections_do_not_multiply_in_large_cluster() {
     for seed in 0..3 {
         let plan = Plan { nodes: 25, faults_for: Duration::from_secs(10), ..Plan::default() };
         run::<Electors>(seed, &plan).unwrap_or_else(|e| panic!("{e} (netsim bully --seed {seed} --nodes 25)"));
@@ -51,7 +51,7 @@ fn elections_of_many_nodes_do_not_breed() {
 }
 
 #[test]
-fn the_same_seed_of_bully_gives_the_same_trace() {
+fn same_seed_gives_same_bully_trace() {
     for seed in 0..20 {
         let hash = || run::<Electors>(seed, &Plan::default()).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;
         assert_eq!(hash(), hash(), "seed {seed}");

@@ -1,4 +1,4 @@
-//! The DHT: small networks over many seeds, and a large one in figures.
+//! Simulates the DHT: small networks with many seeds, and statistics of a large network.
 
 use std::time::Duration;
 
@@ -11,9 +11,9 @@ use netbelt_machines::sim::scenario::{Plan, Scenario};
 
 use super::seeds;
 
-/// NETBELT_SEEDS runs more of them: a network has more nodes than a cluster, so a quarter of the others'.
+/// Set `NETBELT_SEEDS` to run more seeds. This test runs only a quarter of them, because a DHT has more nodes than a cluster.
 #[test]
-fn every_seed_of_the_dht_tells_only_what_was_put_and_finds_what_is_left() {
+fn every_seed_of_dht_finds_surviving_values_and_no_forged_ones() {
     let seeds = seeds().div_ceil(4);
     let mut sum = nodes::Figures::default();
     for seed in 0..seeds {
@@ -30,7 +30,7 @@ fn every_seed_of_the_dht_tells_only_what_was_put_and_finds_what_is_left() {
 }
 
 #[test]
-fn the_same_seed_of_the_dht_gives_the_same_trace() {
+fn same_seed_gives_same_dht_trace() {
     for seed in 0..5 {
         let plan = Plan { nodes: Nodes::NODES, faults_for: Duration::from_secs(10), ..Plan::default() };
         let hash = || run::<Nodes>(seed, &plan).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;
@@ -38,7 +38,7 @@ fn the_same_seed_of_the_dht_gives_the_same_trace() {
     }
 }
 
-/// Five hundred nodes with nothing wrong, all as quick as each other.
+/// Returns a network of 500 nodes with no faults and equal round-trip times.
 fn quiet() -> Setup {
     Setup {
         seed: 1,
@@ -62,7 +62,7 @@ fn mean(sample: &Sample) -> f64 {
 }
 
 #[test]
-fn in_a_quiet_network_a_lookup_finds_the_closest_eight_with_few_messages() {
+fn lookup_finds_eight_closest_nodes_with_few_messages() {
     let figures = measure(quiet());
     assert_eq!((figures.found, figures.gets, figures.missed), (200, 200, 0));
     assert!(mean(&figures.closest) > 7.8 && mean(&figures.overlap) > 7.6, "{figures:?}");
@@ -70,7 +70,7 @@ fn in_a_quiet_network_a_lookup_finds_the_closest_eight_with_few_messages() {
 }
 
 #[test]
-fn with_half_of_the_nodes_dead_what_a_living_one_has_is_found_soon() {
+fn values_are_found_quickly_with_half_of_nodes_dead() {
     let figures = measure(Setup { dead: 0.5, trips: RoundTrips { spread: 0.6, ..quiet().trips }, ..quiet() });
     assert!(figures.gets > 190 && figures.found == figures.gets, "{figures:?}");
     assert!(
@@ -80,20 +80,20 @@ fn with_half_of_the_nodes_dead_what_a_living_one_has_is_found_soon() {
 }
 
 #[test]
-fn who_crowds_a_value_does_not_hide_it() {
+fn malicious_nodes_near_target_do_not_hide_value() {
     let figures = measure(Setup { liars: 0.1, ..quiet() });
     assert!(100 * figures.found >= 98 * figures.gets, "{figures:?}");
 }
 
 #[test]
-fn where_nodes_come_and_go_store_and_search_meet() {
+fn put_and_get_reach_mostly_same_nodes_under_churn() {
     let sessions = Sessions { mean: Duration::from_secs(1800), shape: 0.5 };
     let figures = measure(Setup { nodes: 200, churn: Some((sessions, Duration::from_secs(1800))), ..quiet() });
     assert!(mean(&figures.overlap) > 6.4, "{figures:?}");
 }
 
 #[test]
-fn the_same_seed_gives_the_same_figures() {
+fn same_seed_gives_same_statistics() {
     let figures = || serde_json::to_string(&measure(Setup { nodes: 100, lookups: 20, dead: 0.3, ..quiet() })).unwrap();
     assert_eq!(figures(), figures());
 }

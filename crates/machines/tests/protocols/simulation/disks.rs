@@ -1,4 +1,4 @@
-//! Disks that are slow, each in its own way, and stand still: who leads, and for how long.
+//! Tests that a Raft cluster keeps a stable leader when its disks are slow.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -14,16 +14,16 @@ const fn ms(from: u64, to: u64) -> RangeInclusive<Duration> {
     Duration::from_millis(from)..=Duration::from_millis(to)
 }
 
-/// No fault but these disks, in a cluster of so many nodes with the timing that nodes have.
+/// Simulates a cluster with the default timeouts and no faults. `disks` gives the sync latencies of the nodes.
 fn with_disks(seed: u64, nodes: usize, disks: &[RangeInclusive<Duration>]) -> Figures {
     let plan = Plan { nodes, disks: disks.to_vec(), faults: Some(Vec::new()), faults_for: FOR, ..Plan::default() };
     let run = run::<Cluster>(seed, &plan);
     run.unwrap_or_else(|error| panic!("seed {seed}, {nodes} nodes, disks {disks:?}: {error}")).figures
 }
 
-/// With 120 ms a sync there were 23 terms in 13 s, with 250 ms never a leader.
+/// If timeouts do not adapt to the disk, syncs of 120 ms cause 23 terms in 13 s, and syncs of 250 ms prevent any election.
 #[test]
-fn a_cluster_with_slow_disks_elects_a_leader_and_keeps_it() {
+fn cluster_with_slow_disks_has_stable_leader() {
     for sync in [ms(60, 60), ms(120, 120), ms(250, 250), ms(200, 300)] {
         let mut leaders = 0;
         for seed in 0..SEEDS {
@@ -37,9 +37,9 @@ fn a_cluster_with_slow_disks_elects_a_leader_and_keeps_it() {
     }
 }
 
-/// Whoever has a fast disk must not lose patience with voters that have slow ones, term after term.
+/// A candidate with a fast disk must not time out in every term while it waits for voters with slow disks.
 #[test]
-fn a_cluster_with_slow_and_fast_disks_elects_a_leader_and_keeps_it() {
+fn cluster_with_slow_and_fast_disks_has_stable_leader() {
     let (fast, slow) = (ms(0, 1), ms(250, 250));
     for disks in [[fast.clone(), slow.clone(), slow.clone()], [fast.clone(), fast, slow]] {
         for seed in 0..SEEDS {

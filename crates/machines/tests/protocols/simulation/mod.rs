@@ -1,4 +1,4 @@
-//! Simulated clusters over many seeds, with every fault there is.
+//! Simulates clusters with many seeds and all kinds of faults.
 
 #![expect(clippy::print_stdout, reason = "figures for whoever runs it with --nocapture")]
 
@@ -20,14 +20,14 @@ const fn nodes_of(seed: u64) -> usize {
     [5, 3, 5, 4, 5, 3, 5, 2, 5, 1][(seed % 10) as usize]
 }
 
-/// How many seeds to run.
+/// Returns the number of seeds to run.
 fn seeds() -> u64 {
     std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"))
 }
 
-/// NETBELT_SEEDS runs more of them.
+/// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
-fn every_seed_of_faults_keeps_every_property_and_heals() {
+fn every_seed_of_raft_is_safe_under_faults_and_recovers() {
     let seeds = seeds();
     let plan = Plan::default();
     #[expect(clippy::disallowed_methods, reason = "reports how fast the simulator is; nothing depends on it")]
@@ -56,7 +56,7 @@ fn every_seed_of_faults_keeps_every_property_and_heals() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_trace() {
+fn same_seed_gives_same_raft_trace() {
     let plan = Plan { faults_for: Duration::from_secs(5), ..Plan::default() };
     for seed in 0..50 {
         let hash = || run::<Cluster>(seed, &plan).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;

@@ -1,4 +1,4 @@
-//! Replicas over many seeds.
+//! Simulates replica clusters with many seeds.
 
 use netbelt_machines::sim::replica::cluster::{Cluster, Figures};
 use netbelt_machines::sim::run;
@@ -20,9 +20,9 @@ fn swept(seeds: u64, choices: &[(&'static str, &str)]) -> Figures {
     sum
 }
 
-/// NETBELT_SEEDS runs more of them.
+/// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
-fn every_seed_of_replicas_keeps_what_its_rule_and_mode_promise() {
+fn every_seed_of_replicas_keeps_guarantees_of_rule_and_mode() {
     let sum = swept(seeds(), &[]);
     assert!(
         sum.acknowledged > 50 * seeds() && sum.rejected > seeds() && sum.whole_copies > seeds() / 2,
@@ -30,9 +30,9 @@ fn every_seed_of_replicas_keeps_what_its_rule_and_mode_promise() {
     );
 }
 
-/// NETBELT_SEEDS runs more of them.
+/// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
-fn every_seed_with_votes_and_copies_on_a_majority_loses_nothing() {
+fn every_seed_with_voting_and_majority_copies_loses_no_writes() {
     for mode in ["semi-sync", "sync"] {
         let seeds = seeds() / 2;
         let sum = swept(seeds, &[("rule", "vote"), ("replication", mode)]);
@@ -42,13 +42,13 @@ fn every_seed_with_votes_and_copies_on_a_majority_loses_nothing() {
 }
 
 #[test]
-fn without_votes_or_copies_writes_are_lost_and_the_meter_says_so() {
+fn async_replication_without_voting_reports_lost_writes() {
     let sum = swept(20, &[("rule", "lowest"), ("replication", "async")]);
     assert!(sum.lost > 100 && sum.seen_and_gone > 20 && sum.rejected > 100, "{sum}");
 }
 
 #[test]
-fn the_same_seed_of_replicas_gives_the_same_trace() {
+fn same_seed_gives_same_replica_trace() {
     for seed in 0..20 {
         let hash = || run::<Cluster>(seed, &Plan::default()).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;
         assert_eq!(hash(), hash(), "seed {seed}");

@@ -1,4 +1,4 @@
-//! The scenarios of the literature as scripts, each with its facts.
+//! Runs the netsim scripts of scenarios from the literature and from the docs, and checks their expectations.
 
 use netbelt_machines::sim::bully::script::BullyScript;
 use netbelt_machines::sim::raft::script::RaftScript;
@@ -6,22 +6,22 @@ use netbelt_machines::sim::replica::script::ReplicaScript;
 use netbelt_machines::sim::script::{Answer, Command, Refusal, Script, Scripted};
 use netbelt_machines::sim::trace::Keep;
 
-/// Where the scenarios are, from the repository's root.
+/// Directory of the scenario scripts, relative to the repository's root.
 pub(crate) const SCENARIOS: &str = "crates/machines/tests/protocols/simulation/scripts";
 
 #[test]
-fn every_scenario_has_the_facts_it_says() {
+fn scenario_scripts_meet_their_expectations() {
     assert!(played::<RaftScript>(SCENARIOS, "") >= 8, "the scenarios are there");
 }
 
 #[test]
-fn every_picture_of_the_docs_has_the_facts_it_says() {
+fn scripts_in_docs_meet_their_expectations() {
     assert!(played::<RaftScript>("docs", "raft-") >= 4, "Raft's pictures are there");
     assert!(played::<BullyScript>("docs", "bully-") >= 8, "Bully's are, the failures beside their cures");
     assert!(played::<ReplicaScript>("docs", "replica-") >= 21, "and those of what replicas lose, with their cures");
 }
 
-/// Plays every script of a folder whose name begins so, and counts them.
+/// Plays every script in `dir` whose name starts with `prefix`, and returns the number of scripts.
 fn played<S: Scripted>(dir: &str, prefix: &str) -> usize {
     let dir = crate::in_repository(dir);
     let names = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -35,7 +35,7 @@ fn played<S: Scripted>(dir: &str, prefix: &str) -> usize {
     names.len()
 }
 
-/// Runs a script and counts its facts: what it expects, and `# refused` at the end of a command.
+/// Runs a script and returns the number of checks in it. Each field of an `expect` and each command marked `# refused` is one check.
 pub(crate) fn play<S: Scripted>(text: &str) -> Result<usize, String> {
     let mut script = Script::<S>::new(Keep::Moments);
     let mut facts = 0;

@@ -1,8 +1,8 @@
-//! The traps that Raft sets for whoever writes it, one test each, named after the trap and seen from outside.
+//! Black-box tests for well-known mistakes in Raft implementations, one test per mistake.
 //!
-//! Four need real processes, or a client's name for its request, and are elsewhere under such a name: `stale_read` and
-//! `a_retried_command_applied_twice` in `tests/cli/cluster/failover.rs`, `wiped_data_directory` and `cloned_data_directory` in
-//! `tests/cli/cluster/identity.rs`. `scripts/mutants.sh` falls into most of them on purpose, to see it noticed.
+//! Four more mistakes need real processes or client sessions. Stale reads and retries that are applied twice are tested in
+//! `tests/cli/cluster/failover.rs`. Wiped and cloned data directories are tested in `tests/cli/cluster/identity.rs`. `scripts/mutants.sh`
+//! injects most of the mistakes to check that they are detected.
 
 use netbelt_machines::sim::raft::cluster::Cluster;
 use netbelt_machines::sim::raft::script::RaftScript;
@@ -11,7 +11,7 @@ use netbelt_machines::sim::scenario::Plan;
 
 use super::scripts::{SCENARIOS, play};
 
-/// Plays a scenario of [`SCENARIOS`].
+/// Plays the script `name` from the [`SCENARIOS`] directory.
 fn scenario(name: &str) {
     let path = crate::in_repository(SCENARIOS).join(name);
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -23,17 +23,16 @@ fn script(text: &str) {
     assert!(facts >= 3, "it says little: {facts} facts");
 }
 
-/// Raft §5.4.2, Figure 8: the commit index stays until an entry of the current term is on a majority.
+/// The commit index must not advance until an entry of the current term is on a majority (Raft §5.4.2, Figure 8).
 #[test]
-fn committing_an_old_terms_entry_by_counting() {
+fn old_term_entry_is_not_committed_by_counting_replicas() {
     scenario("figure-8.netsim");
     scenario("figure-8-e.netsim");
 }
 
-/// At most one leader a term, over every trace: here the one in which a second vote would elect a second one, and the
-/// seeds, which check it all the time.
+/// A second vote in the same term could elect a second leader. The random runs also check that each term has at most one leader.
 #[test]
-fn vote_cleared_when_stepping_down_in_the_same_term() {
+fn vote_is_kept_when_stepping_down_in_same_term() {
     script(
         "nodes 5 prevote=off checkquorum=off
 fire 1 election
@@ -55,9 +54,9 @@ expect 1 state=candidate term=2 voted_for=1",
     }
 }
 
-/// A crash after any acknowledgement, with what was not synced lost: what was acknowledged is there after the restart.
+/// Acknowledged data must survive a crash that loses all unsynced records.
 #[test]
-fn reply_before_persist() {
+fn node_persists_before_it_replies() {
     scenario("held-disk.netsim");
     script(
         "nodes 3 prevote=off checkquorum=off
@@ -86,16 +85,16 @@ expect 2 last=2",
     );
 }
 
-/// Figure 2, AppendEntries RPC 3: append 2 before append 1, and the last index stays.
+/// If two appends arrive in reverse order, the older append must not shorten the log (Raft, Figure 2, AppendEntries RPC 3).
 #[test]
-fn an_old_append_reordered_truncates_a_matching_suffix() {
+fn delayed_append_does_not_truncate_matching_entries() {
     scenario("overtaken-append.netsim");
 }
 
-/// A crash between any two records of a snapshot boots to the same state; that every record is tried is a test of
-/// `raft::tests::snapshots`, and every order of events one of [`crate::model`].
+/// A node must recover the same state after a crash at any point of a snapshot. `raft::tests::snapshots` tests a crash after every record,
+/// and [`crate::model`] tests every order of events.
 #[test]
-fn snapshot_against_truncation_order() {
+fn crash_during_snapshot_loses_no_entries() {
     script(
         "nodes 3
 fire 1 election
@@ -123,39 +122,38 @@ expect 2 data=a,b first=4 last=3 commit=3",
     );
 }
 
-/// A follower that died in the middle of an install catches up within ten election timeouts of its restart.
+/// A follower that crashes while it installs a snapshot must catch up within ten election timeouts after its restart.
 #[test]
-fn sender_stuck_on_a_follower_that_died_mid_install() {
+fn follower_catches_up_after_crash_during_snapshot_install() {
     scenario("snapshot-to-a-straggler.netsim");
 }
 
-/// Thesis §4.1: refused until an entry of the leader's own term is committed, and one change at a time.
+/// A leader rejects membership changes until it has committed an entry of its own term, and allows only one at a time (Raft thesis §4.1).
 #[test]
-fn membership_change_right_after_an_election() {
+fn membership_change_right_after_election_is_rejected() {
     scenario("change-after-election.netsim");
 }
 
-/// Thesis §9.6: a follower that was cut off for a minute comes back to the same leader in the same term.
+/// A follower that was partitioned for a minute rejoins without changing the leader or the term (Raft thesis §9.6).
 #[test]
-fn a_returning_node_disrupts() {
+fn rejoining_node_does_not_disrupt_leader() {
     scenario("returning-node.netsim");
 }
 
-/// One link of the leader's cut: at most one change of leader, and service goes on.
+/// If the link between the leader and one follower fails, the leader changes at most once and the cluster stays available.
 #[test]
-fn one_cut_link_leader_to_one_follower() {
+fn cluster_tolerates_broken_link_from_leader_to_follower() {
     scenario("one-cut-link.netsim");
 }
 
-/// The rule of durability holds at n = 1, too.
 #[test]
-fn one_node_cluster_acks_before_fsync() {
+fn single_node_cluster_acknowledges_only_after_fsync() {
     scenario("alone.netsim");
 }
 
-/// Thesis §4.2.1: a new member votes when it has caught up; one that never starts counts for nothing.
+/// A new member becomes a voter only after it has caught up (Raft thesis §4.2.1).
 #[test]
-fn quorum_raised_by_a_member_that_never_started() {
+fn member_that_never_started_does_not_raise_quorum() {
     script(
         "nodes 3
 fire 1 election

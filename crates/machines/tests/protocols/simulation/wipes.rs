@@ -1,10 +1,10 @@
-//! Disks that are lost, a majority of them, too.
+//! Simulates Raft clusters in which some nodes, or a majority of them, lose their disks.
 
 use netbelt_machines::sim::raft::wipes::run;
 
-/// Two nodes of three that had lost their disks began a second cluster beside the third, and acknowledged writes were gone.
+/// If two of three nodes lose their disks, they must not found a second cluster, because acknowledged writes would be lost.
 #[test]
-fn every_seed_of_wiped_disks_keeps_what_was_acknowledged_and_begins_no_second_cluster() {
+fn every_seed_of_disk_wipes_keeps_writes_and_single_cluster() {
     let seeds = std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"));
     let (mut acknowledged, mut lost, mut served) = (0, 0, 0);
     for seed in 0..seeds {
