@@ -1,8 +1,8 @@
-//! The smallest protocol that is one: every node has a number, and all come to know the largest.
+//! A minimal gossip protocol: every node has a number, and all nodes converge on the largest number.
 //!
-//! Anti-entropy by push and pull (Demers et al. 1987, "Epidemic algorithms for replicated database maintenance", §1.3):
-//! once a period a node tells its number to one other, drawn at random; who has a larger one says so. Without a disk, a
-//! node that starts again begins at zero, and is told the rest; with one, its number is durable before anybody hears it.
+//! The protocol uses push-pull anti-entropy (Demers et al. 1987, "Epidemic algorithms for replicated database maintenance", §1.3). Once per
+//! period, a node sends its number to a random peer. The peer responds if its own number is larger. A node without a disk restarts at zero
+//! and learns the number again from its peers. A node with a disk persists its number before it sends or reports the number.
 
 use std::fmt::Debug;
 use std::marker::PhantomData;
@@ -16,22 +16,22 @@ use netbelt::wire::{Wire, WireError, at_end};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-/// How long a node waits before it tells another one.
+/// Interval between two gossip rounds of a node.
 const PERIOD: RangeInclusive<Duration> = Duration::from_millis(80)..=Duration::from_millis(120);
 
-/// A node. `R` is what it keeps on its disk: nothing, or its number.
+/// The gossip machine without bugs. `R` is its record type: `NoRecord` without a disk, or `Largest` with a disk.
 pub(crate) type Gossip<R = NoRecord> = Node<NO_BUG, R>;
 
-/// Which bug is put in: a checker that finds nothing proves nothing.
+/// Value of the `BUG` parameter for a correct node. The other values inject bugs, to prove that the checker can fail.
 pub(crate) const NO_BUG: u8 = 0;
-/// Forgets what it knows when it hears a smaller number.
+/// Bug: the node discards its number when it receives a smaller number.
 pub(crate) const FALLS: u8 = 1;
-/// Tells others a number that nobody was told.
+/// Bug: the node sends a number that no application requested.
 pub(crate) const INVENTS: u8 = 2;
-/// Tells others nothing.
+/// Bug: the node sends no messages.
 pub(crate) const SILENT: u8 = 3;
 
-/// A node, the real one or one with a bug.
+/// The gossip machine. `BUG` selects the bug to inject, if any.
 #[derive(Clone, Debug)]
 pub(crate) struct Node<const BUG: u8, R = NoRecord> {
     others: Vec<SocketAddr>,
@@ -40,7 +40,7 @@ pub(crate) struct Node<const BUG: u8, R = NoRecord> {
     record: PhantomData<R>,
 }
 
-/// What a node makes durable when its number has become this one.
+/// A record type for the machine. `of` returns the record to persist for a new number, or `None` if the node has no disk.
 pub(crate) trait Kept: Clone + Debug {
     fn of(largest: u64) -> Option<Self>;
 }
@@ -57,31 +57,31 @@ impl Kept for Largest {
     }
 }
 
-/// What nodes say to each other, and keep: the largest number that the sender knows.
+/// The largest number that a node knows. It serves both as the message and as the record on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Largest(pub(crate) u64);
 
-/// What the application asks: that nobody's number be smaller than this.
+/// Command that raises the number of all nodes to at least this value.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Raise(pub(crate) u64);
 
-/// What the application is told: the number is larger now.
+/// Event that reports that the node's number has increased to this value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Raised(pub(crate) u64);
 
-/// The next one is to be told.
+/// Timer for the next gossip round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Tell;
 
 impl<const BUG: u8> Node<BUG> {
-    /// A node that knows these others; `seed` decides in what order it tells them.
+    /// Creates a node with the peers `others`. `seed` determines the random choice of a peer in each round.
     pub(crate) fn new(others: impl IntoIterator<Item = SocketAddr>, seed: u64) -> Self {
         Self::knowing(0, others, seed)
     }
 }
 
 impl Gossip<Largest> {
-    /// The same with a disk, which has these records.
+    /// Creates a node with a disk, and recovers its number from `records`.
     pub(crate) fn recovered(
         records: impl Iterator<Item = Largest>,
         others: impl IntoIterator<Item = SocketAddr>,
@@ -97,7 +97,7 @@ impl<const BUG: u8, R: Kept> Node<BUG, R> {
         Self { others, largest, rng, record: PhantomData }
     }
 
-    /// The largest number it knows.
+    /// Returns the largest number that the node knows.
     pub(crate) const fn largest(&self) -> u64 {
         self.largest
     }

@@ -1,5 +1,5 @@
-//! A protocol that netbelt does not have, to show what a new one needs: a machine, a scenario and a checker for the simulated
-//! world, and for the real one a socket, or connections and a disk. It imports nothing of Raft.
+//! An example gossip protocol that shows how to add a protocol to netbelt. It has a machine, a simulation scenario with a checker, and
+//! tests over real UDP and over TCP with a disk. It uses no Raft code.
 
 mod machine;
 mod simulation;
@@ -13,11 +13,11 @@ use machine::{Gossip, Largest, Raise, Raised};
 use netbelt::host::{Host, Output};
 use netbelt::protocol::{Input, Time};
 
-/// Who has heard nothing for so long never will.
+/// Maximum time that a test waits for an event.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 #[test]
-fn who_hears_a_smaller_number_answers_with_the_larger_one() {
+fn node_responds_to_smaller_number_with_its_own() {
     let other = SocketAddr::from(([10, 0, 0, 2], 1));
     let mut host = Host::new(Gossip::new([other], 1), 1);
     host.step(Time::ZERO, Input::Requested(Raise(7)));

@@ -1,4 +1,4 @@
-//! The machine in the simulated world: what is asked of it, what must always hold, and that its checker can fail.
+//! Simulation of the gossip machine: the workload, the invariants, and a test that the checker detects injected bugs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -33,16 +33,16 @@ impl<const BUG: u8> Observable for Node<BUG> {
     }
 }
 
-/// Nodes that are told numbers now and then.
+/// A scenario that gives random numbers to random nodes at random times.
 struct Rumours<const BUG: u8> {
     draws: Draws,
     peers: Vec<SocketAddr>,
     next_at: Option<Time>,
-    /// Zero, and what anybody was ever told.
+    /// All numbers that the scenario has issued, plus the initial zero.
     raised: BTreeSet<u64>,
-    /// What each node was last seen to know since its latest boot.
+    /// The last number observed on each node since its latest boot.
     seen: BTreeMap<SocketAddr, u64>,
-    /// The largest that was known when the faults ended.
+    /// The largest number on any node when the faults ended.
     held: u64,
     figures: Figures,
 }
@@ -108,7 +108,7 @@ impl<const BUG: u8> Scenario for Rumours<BUG> {
         self.next_at
     }
 
-    /// Tells somebody a number, mostly one larger than all before.
+    /// Gives a random number to a random node. The number can exceed the largest number so far by up to 19.
     fn act(&mut self, world: &mut World<Node<BUG>>) {
         let pause = draw_within(world.rng(), &(Duration::ZERO..=Duration::from_millis(400)));
         self.next_at = Some(world.now() + pause);
@@ -144,7 +144,7 @@ impl<const BUG: u8> Scenario for Rumours<BUG> {
         self.held = world.machines().map(Node::largest).max().unwrap_or_default();
     }
 
-    /// All are up by now. What was on its way may be larger than all that was known.
+    /// All nodes are running at this point. They may agree on more than `largest_at_heal`, because a larger number may have been in flight.
     fn has_recovered(&self, world: &World<Node<BUG>>) -> bool {
         let numbers: BTreeSet<_> = world.machines().map(Node::largest).collect();
         numbers.len() == 1 && numbers.first() >= Some(&self.held)
@@ -165,7 +165,7 @@ fn plan() -> Plan {
 }
 
 #[test]
-fn every_seed_of_faults_keeps_every_property_and_all_agree_afterwards() {
+fn gossip_keeps_properties_under_faults_and_converges() {
     const SEEDS: u64 = 300;
     let (mut total, mut crashes, mut seeds) = (Figures::default(), 0, 0);
     let threads = NonZeroUsize::new(2).unwrap();
@@ -182,7 +182,7 @@ fn every_seed_of_faults_keeps_every_property_and_all_agree_afterwards() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_trace_and_another_seed_another() {
+fn traces_are_equal_only_for_same_seed() {
     let hash = |seed| run::<Rumours<NO_BUG>>(seed, &plan()).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;
     for seed in 0..20 {
         assert_eq!(hash(seed), hash(seed), "seed {seed}");
@@ -190,7 +190,7 @@ fn the_same_seed_gives_the_same_trace_and_another_seed_another() {
     }
 }
 
-/// The picture of a trace.
+/// Renders a trace as SVG with `netsim draw`.
 fn picture(nodes: usize, trace: &[Moment]) -> String {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("gossip.jsonl");
@@ -203,7 +203,7 @@ fn picture(nodes: usize, trace: &[Moment]) -> String {
 }
 
 #[test]
-fn a_run_is_drawn_by_the_words_of_its_trace() {
+fn diagram_uses_gossip_labels_and_no_raft_labels() {
     let plan = Plan { faults_for: Duration::from_secs(2), nodes: 3, keep: Keep::Moments, ..plan() };
     let report = run::<Rumours<NO_BUG>>(7, &plan).unwrap_or_else(|violation| panic!("{violation}"));
     let svg = picture(plan.nodes, &report.trace);
@@ -215,9 +215,9 @@ fn a_run_is_drawn_by_the_words_of_its_trace() {
     }
 }
 
-/// Addresses are told, and not all of them are true.
+/// A node can be given a peer address at which no node runs.
 #[test]
-fn a_message_to_an_address_where_no_node_is_is_lost() {
+fn message_to_unused_address_is_lost() {
     let [one, nobody, later] = [1, 2, 3].map(|number| SocketAddr::from(([10, 0, 0, number], 1)));
     let spawn = Box::new(move |_, seed, _| Gossip::new([nobody, later], seed));
     let mut world = World::new(1, vec![one], spawn, Keep::Moments);
@@ -230,7 +230,7 @@ fn a_message_to_an_address_where_no_node_is_is_lost() {
         _ => None,
     });
     let [own, later] = started.collect::<Vec<_>>()[..] else { panic!("{trace:?}") };
-    let nobody = 5 - later; // who was seen first has the smaller number
+    let nobody = 5 - later; // the two peers are numbered 2 and 3, in order of first appearance
     let count = |which: &dyn Fn(&What) -> bool| trace.iter().filter(|moment| which(&moment.what)).count();
     let lost = |node| count(&|what| matches!(what, What::Lost(f, Loss::Down) if (f.from, f.to) == (own, node)));
     let told = |node| count(&|what| matches!(what, What::Delivered(f) if f.to == node));
@@ -239,9 +239,9 @@ fn a_message_to_an_address_where_no_node_is_is_lost() {
     assert!(svg.contains(&format!("largest from n{own} to n{nobody}: number 0: the receiver is down")), "{svg}");
 }
 
-/// A checker that finds nothing proves nothing.
+/// Injects bugs to prove that the checker can fail.
 #[test]
-fn each_bug_is_found_by_the_property_that_it_breaks() {
+fn each_injected_bug_violates_expected_property() {
     fn found<const BUG: u8>() -> Violation {
         run::<Rumours<BUG>>(0, &plan()).map(|_| ()).expect_err("a bug is found")
     }

@@ -1,4 +1,4 @@
-//! The real world with a disk: nodes on TCP connections of this machine, each with a log.
+//! Runs gossip nodes on real local TCP connections, each with a log on disk.
 
 use std::fs;
 use std::io;
@@ -32,7 +32,7 @@ struct Node {
 }
 
 impl Node {
-    /// A node on its port, and on the log in `dir`, if there is one already.
+    /// Starts a node on `listener`, and recovers its number from the log in `dir` if the log exists.
     async fn start(dir: &Path, listener: TcpListener, all: &[SocketAddr], seed: u64) -> Self {
         let own = listener.local_addr().unwrap();
         let others: Vec<_> = all.iter().copied().filter(|addr| *addr != own).collect();
@@ -52,7 +52,7 @@ impl Node {
         links.set(&wanted, |_, addr, outbox| async move {
             let dial = || async {
                 let mut stream = tcp::dial(&addr).await?;
-                stream.write_u16(own.port()).await?; // who speaks
+                stream.write_u16(own.port()).await?; // the port identifies the sender
                 Ok::<_, io::Error>(Some((stream, Session::default())))
             };
             link::keep_up(&addr, &outbox, dial).await;
@@ -65,18 +65,18 @@ impl Node {
         self.handle.request(Raise(to)).await.unwrap();
     }
 
-    /// What it comes to know next.
+    /// Waits until the node's number increases, and returns the event.
     async fn hears(&mut self) -> Raised {
         timeout(PATIENCE, self.raised.recv()).await.expect("it hears of it").unwrap()
     }
 
-    /// As a crash does it. Its port is free then.
+    /// Stops the node abruptly, like a crash, and frees its port.
     async fn kill(mut self) {
         self.tasks.shutdown().await;
     }
 }
 
-/// Takes the others' links; they end with this task.
+/// Accepts connections from peers. The connections are closed when this task ends.
 async fn accept(listener: TcpListener, handle: Handle<Gossip<Largest>>) {
     let (mut acceptor, mut links) = (Acceptor::new(listener), JoinSet::new());
     loop {
@@ -84,7 +84,7 @@ async fn accept(listener: TcpListener, handle: Handle<Gossip<Largest>>) {
         let handle = handle.clone();
         links.spawn(async move {
             if let Ok(port) = stream.read_u16().await {
-                let _ = link::receive((Ipv4Addr::LOCALHOST, port).into(), (stream, Session::default()), &handle).await; // a crash may cut it off
+                let _ = link::receive((Ipv4Addr::LOCALHOST, port).into(), (stream, Session::default()), &handle).await; // fails if the peer crashes
             }
         });
     }
@@ -94,7 +94,7 @@ fn bind(addr: SocketAddr) -> TcpListener {
     tcp::bind("here", &[addr]).unwrap()
 }
 
-/// Waits until no thread of this process writes a log: they end a moment after their nodes.
+/// Waits until all disk threads of this process have exited. A disk thread exits shortly after its node stops.
 async fn disks_at_rest() {
     let comms = || fs::read_dir("/proc/self/task").unwrap().map(|task| task.unwrap().path().join("comm"));
     let is_disk = |comm| fs::read_to_string(comm).is_ok_and(|name| name == "disk\n");
@@ -107,7 +107,7 @@ async fn disks_at_rest() {
 }
 
 #[tokio::test]
-async fn a_killed_node_still_knows_its_number_from_its_log_and_tells_it_to_one_that_lost_its_disk() {
+async fn killed_node_recovers_number_and_sends_it_to_wiped_node() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let listeners = [(); 3].map(|()| bind((Ipv4Addr::LOCALHOST, 0).into()));
     let addrs = listeners.each_ref().map(|listener| listener.local_addr().unwrap());

@@ -1,4 +1,4 @@
-//! The real world: nodes on UDP sockets of this machine, without a disk.
+//! Runs gossip nodes on real local UDP sockets, without a disk.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -44,12 +44,12 @@ impl Node {
         self.handle.request(Raise(to)).await.unwrap();
     }
 
-    /// What it comes to know next.
+    /// Waits until the node's number increases, and returns the event.
     async fn hears(&mut self) -> Raised {
         timeout(PATIENCE, self.raised.recv()).await.expect("it hears of it").unwrap()
     }
 
-    /// As a crash does it. Its port is free then.
+    /// Stops the node abruptly, like a crash, and frees its port.
     async fn drop(mut self) {
         self.tasks.shutdown().await;
     }
@@ -68,7 +68,7 @@ fn datagram(message: Largest) -> Bytes {
 }
 
 #[tokio::test]
-async fn all_come_to_know_a_number_and_one_that_starts_anew_learns_it_again() {
+async fn number_reaches_all_nodes_including_restarted_node() {
     let sockets: Vec<_> = (0..5).map(|_| bind("127.0.0.1:0")).collect();
     let addrs: Vec<_> = sockets.iter().map(|(_, addr)| *addr).collect();
     let others = |own: SocketAddr| addrs.clone().into_iter().filter(move |addr| *addr != own);
@@ -92,7 +92,7 @@ async fn all_come_to_know_a_number_and_one_that_starts_anew_learns_it_again() {
 }
 
 #[tokio::test]
-async fn what_is_no_message_changes_nothing_and_is_counted() {
+async fn malformed_datagrams_are_ignored_and_counted() {
     let (udp, addr) = bind("127.0.0.1:0");
     let mut node = Node::start(udp, [], 1).await;
     let outside = UdpSocket::bind("127.0.0.1:0").await.unwrap();
@@ -100,7 +100,7 @@ async fn what_is_no_message_changes_nothing_and_is_counted() {
     for garbage in [&[][..], b"garbage", b"nine long", &long] {
         outside.send_to(garbage, addr).await.unwrap();
     }
-    // On one machine datagrams stay in order: when this one is taken, the others have been.
+    // Loopback keeps datagrams in order, so the node processes this valid datagram after all the malformed ones.
     outside.send_to(&datagram(Largest(7)), addr).await.unwrap();
     assert_eq!(node.hears().await, Raised(7), "and of nothing before");
     assert_eq!((node.metrics.bad.get(), node.metrics.unsent.get()), (4, 0));
@@ -112,7 +112,7 @@ async fn what_is_no_message_changes_nothing_and_is_counted() {
 }
 
 #[tokio::test]
-async fn a_socket_of_every_address_knows_a_peer_by_one_address() {
+async fn dual_stack_socket_works_with_ipv4_and_ipv6_peers() {
     let (everywhere, addr) = bind("[::]:0");
     let (four, at_four) = bind("127.0.0.1:0");
     let (six, at_six) = bind("[::1]:0");
@@ -132,7 +132,7 @@ async fn a_socket_of_every_address_knows_a_peer_by_one_address() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_sent_is_dropped_and_counted() {
+async fn unsendable_datagrams_are_dropped_and_counted() {
     let (mut udp, _) = bind("127.0.0.1:0");
     let (listener, here) = bind("127.0.0.1:0");
     let mut receives = Node::start(listener, [], 1).await;
@@ -144,7 +144,7 @@ async fn what_cannot_be_sent_is_dropped_and_counted() {
         udp.metrics().unsent.get()
     };
     assert_eq!(send(&["127.0.0.1:9"]), 0, "nobody listens there, which nobody says");
-    // A socket that has IPv4 alone: the others go all the same.
+    // The socket is IPv4-only, so the three IPv6 datagrams fail. The IPv4 datagram must still be sent.
     assert_eq!(send(&["[::1]:9", "[::1]:9", &here.to_string(), "[::1]:9"]), 3);
     assert_eq!(receives.hears().await, Raised(7));
 }
