@@ -1,4 +1,4 @@
-//! Put here and get there.
+//! Stores items with one implementation and fetches them with another.
 
 use std::net::SocketAddr;
 use std::thread;
@@ -6,7 +6,7 @@ use std::thread;
 use crate::netbelt::Netbelt;
 use crate::program::{Node, Owned, Program, eventually, start_all};
 
-/// All that a program can store.
+/// The data that one program has stored: an immutable item, mutable items and a peer announcement.
 struct Stored {
     value: String,
     target: String,
@@ -26,7 +26,7 @@ fn store(name: &str, salts: &[&str], writer: &mut dyn Node) -> Stored {
     Stored { target: writer.put(&value), peer: writer.announce(&info_hash), value, owned, info_hash }
 }
 
-/// Some programs say that something is stored while it is still on its way.
+/// Checks that `reader` finds all of `stored`. Lookups are retried, because some programs report success while a put is still in flight.
 fn find(stored: &Stored, program: Program, reader: &mut dyn Node) {
     let Stored { value, target, owned, info_hash, peer } = stored;
     let what = |what: &str| format!("{program:?} finds {what} '{value}'");
@@ -38,7 +38,7 @@ fn find(stored: &Stored, program: Program, reader: &mut dyn Node) {
     eventually(&what("the peer"), || reader.peers(info_hash).contains(peer).then_some(()));
 }
 
-/// `program` alone keeps what is stored, and our tools are guests.
+/// Tests netbelt's tools as clients of a network in which all nodes run `program`.
 fn guests_of(program: Program) {
     let Some(mut nodes) = program.network(3) else { return };
     let mut tools = Netbelt::guest(nodes[0].addr());
@@ -49,27 +49,27 @@ fn guests_of(program: Program) {
 }
 
 #[test]
-fn our_tools_are_guests_in_a_network_of_mainline() {
+fn tools_exchange_items_with_mainline_network() {
     guests_of(Program::Mainline);
 }
 
 #[test]
-fn our_tools_are_guests_in_a_network_of_libtorrent() {
+fn tools_exchange_items_with_libtorrent_network() {
     guests_of(Program::Libtorrent);
 }
 
 #[test]
-fn our_tools_are_guests_in_a_network_of_bittorrent_dht() {
+fn tools_exchange_items_with_bittorrent_dht_network() {
     guests_of(Program::BittorrentDht);
 }
 
 #[test]
-fn in_a_network_of_all_programs_each_finds_what_any_other_has_stored() {
+fn each_program_finds_items_of_all_others_in_mixed_network() {
     let mut first = Program::Netbelt.start(&[]).unwrap();
     let mut writers = start_all(&Program::ALL, &[first.addr()]);
     let mut readers = start_all(&Program::ALL, &[first.addr()]);
-    // Side by side, for some do not understand some others and wait for them: `mainline` drops the transactions of libtorrent and of
-    // bittorrent-dht, which have two bytes.
+    // Store in parallel, because some queries have to time out. `mainline` drops the queries of libtorrent and bittorrent-dht, whose
+    // transaction ids have two bytes.
     let stored: Vec<_> = thread::scope(|scope| {
         let store =
             |(program, node): &mut (Program, Box<dyn Node>)| store(&format!("{program:?}"), &["salted"], &mut **node);

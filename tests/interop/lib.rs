@@ -1,6 +1,6 @@
-//! The tools beside other programs that speak Mainline: each finds what any other has stored.
+//! Tests netbelt's DHT tools against other Mainline DHT implementations. Each must find the items that the others have stored.
 //!
-//! `run.sh` builds the tools and runs this. A program that is not installed is left out, with a word.
+//! `run.sh` builds the tools and runs these tests. A program that is not installed is skipped with a notice.
 #![cfg(test)]
 
 mod exchange;

@@ -1,13 +1,13 @@
-//! The load of `benches/dht.sh`, and the peers that are measured beside dht-node.
+//! The load generator of `benches/dht.sh`, and the servers that are compared with `dht-node`.
 //!
-//! `load echo BYTES` and `load mainline NODE..` are servers: an echo that does nothing but answer in batches, and a node of the crate
-//! `mainline`. `load neighbours` is sixteen nodes for others to know. All print their ports. The others load a node at a port of
-//! 127.0.0.1 for a time, and print a line of JSON:
+//! Three commands start servers and print their ports. `load echo BYTES` only sends fixed responses in batches. `load mainline NODE..` runs
+//! a node of the `mainline` crate. `load neighbours` runs sixteen nodes that fill the routing table of the measured node. The other
+//! commands put load on a local node and print one line of JSON:
 //!
-//! - `load find PORT PID SECONDS`: `find_node`, once it is answered with eight nodes (`answers`: with whatever comes); `load put ..`: signed
-//!   items; both by second of the processor;
-//! - `load flood PORT SECONDS RATE`: puts with bad tokens at that rate, and how long a ping takes meanwhile;
-//! - `load fill ADDR COUNT`: so many values, each from an address of its own.
+//! - `load find PORT PID SECONDS` waits until the node returns eight nodes, then measures `find_node` responses per CPU second.
+//! - `load answers PORT PID SECONDS` does the same without waiting. `load put PORT PID SECONDS` measures puts of signed items.
+//! - `load flood PORT SECONDS RATE` sends `RATE` puts with invalid tokens per second, and measures the ping latency.
+//! - `load fill ADDR COUNT` stores `COUNT` values, each from a different source address.
 
 use std::error::Error;
 use std::io::{IoSlice, IoSliceMut, Write, stdout};
@@ -26,12 +26,12 @@ use serde_json::json;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// Datagrams with one system call.
+/// Maximum number of datagrams per system call.
 const BATCH: usize = 64;
-/// Questions under way.
+/// Maximum number of queries in flight.
 const WINDOW: usize = 512;
 const WARM_UP: Duration = Duration::from_millis(500);
-/// What has not come by then is lost.
+/// Time after which a query without a response counts as lost.
 const LOST: Duration = Duration::from_millis(200);
 
 fn main() -> Result<()> {
@@ -78,7 +78,7 @@ impl Socket {
         Ok(self.socket.local_addr()?.port())
     }
 
-    /// Shows what has come, BATCH datagrams at the most, and tells how many.
+    /// Receives up to `BATCH` datagrams without blocking, and calls `each` for each datagram. Returns their number.
     fn receive(&mut self, mut each: impl FnMut(&[u8], SockaddrIn)) -> Result<usize> {
         let mut headers = MultiHeaders::<SockaddrIn>::preallocate(BATCH, None);
         let mut slices: Vec<_> = self.buffers.iter_mut().map(|buffer| [IoSliceMut::new(buffer)]).collect();
@@ -104,7 +104,7 @@ impl Socket {
         }
     }
 
-    /// Sleeps until something comes.
+    /// Blocks until a datagram arrives or `at_most` has passed.
     fn wait(&self, at_most: Duration) -> Result<()> {
         self.socket.set_nonblocking(false)?;
         self.socket.set_read_timeout(Some(at_most))?;
@@ -117,7 +117,7 @@ fn at(port: u16) -> SockaddrIn {
     SocketAddrV4::new(Ipv4Addr::LOCALHOST, port).into()
 }
 
-/// What no node can be quicker than: answers whatever comes with so many bytes.
+/// Responds to every datagram with a fixed payload of length `bytes`. Its throughput is an upper bound for any DHT node.
 fn echo(bytes: usize) -> Result<()> {
     let mut socket = Socket::bind()?;
     say(&json!({ "port": socket.port()? }))?;
@@ -146,7 +146,7 @@ fn say(what: &serde_json::Value) -> Result<()> {
     Ok(stdout().flush()?)
 }
 
-/// Writes a query: `args` are what follows the id, bencoded.
+/// Appends a query to `out`. `args` holds the bencoded arguments that follow the id.
 fn query(transaction: u32, method: &str, id: &[u8; 20], args: &[u8], read_only: bool, out: &mut Vec<u8>) {
     out.extend_from_slice(b"d1:ad2:id20:");
     out.extend_from_slice(id);
@@ -157,7 +157,7 @@ fn query(transaction: u32, method: &str, id: &[u8; 20], args: &[u8], read_only: 
     out.extend_from_slice(b"1:v4:LOAD1:y1:qe");
 }
 
-/// Any 20 bytes, others for each number.
+/// Derives a pseudo-random id from `number`.
 fn id(number: u64) -> [u8; 20] {
     let mut id = [0; 20];
     let mut state = number;
@@ -176,7 +176,7 @@ fn find_node(number: u64, out: &mut Vec<u8>) {
     query(number as u32, "find_node", &id(0), &target, true, out);
 }
 
-/// What stands behind `key` in a message, as long as its length says.
+/// Returns the bencoded string that follows the first occurrence of `key` in `message`.
 fn string<'a>(message: &'a [u8], key: &[u8]) -> Option<&'a [u8]> {
     let start = message.windows(key.len()).position(|window| window == key)? + key.len();
     let colon = message[start..].iter().position(|byte| *byte == b':')? + start;
@@ -184,7 +184,7 @@ fn string<'a>(message: &'a [u8], key: &[u8]) -> Option<&'a [u8]> {
     message.get(colon + 1..colon + 1 + length)
 }
 
-/// Sixteen nodes that answer whatever they are asked, for the one that is measured to tell of.
+/// Runs sixteen nodes that respond to every query, so that the measured node has contacts to return.
 fn neighbours() -> Result<()> {
     let mut sockets = (0..16).map(|_| Socket::bind()).collect::<Result<Vec<_>>>()?;
     let ports = sockets.iter().map(Socket::port).collect::<Result<Vec<_>>>()?;
@@ -212,7 +212,7 @@ fn answer(socket: &mut Socket, id: &[u8; 20]) -> Result<()> {
     }
 }
 
-/// Waits until a node tells of eight others.
+/// Waits until the node at `port` returns eight nodes in a `find_node` response.
 fn knows_eight(port: u16) -> Result<()> {
     let mut socket = Socket::bind()?;
     let deadline = Instant::now() + Duration::from_secs(60);
@@ -233,7 +233,7 @@ fn knows_eight(port: u16) -> Result<()> {
     Err("it does not tell of eight nodes".into())
 }
 
-/// Nanoseconds that a process has had of the processors (`/proc/PID/task/TID/schedstat`).
+/// Returns the CPU time of a process in nanoseconds, summed over `/proc/PID/task/TID/schedstat`.
 fn processor(pid: &str) -> Result<u64> {
     let mut sum = 0;
     for task in fs::read_dir(format!("/proc/{pid}/task"))? {
@@ -243,7 +243,7 @@ fn processor(pid: &str) -> Result<u64> {
     Ok(sum)
 }
 
-/// Keeps WINDOW questions under way, and counts the answers that are no errors.
+/// Keeps `WINDOW` queries in flight for `seconds`, and prints the rate of successful responses.
 fn load(port: u16, pid: &str, seconds: f64, mut write: impl FnMut(u64, &mut Vec<u8>)) -> Result<()> {
     let mut socket = Socket::bind()?;
     let (mut number, mut open, mut heard) = (0, 0, Instant::now());
@@ -296,7 +296,7 @@ fn load(port: u16, pid: &str, seconds: f64, mut write: impl FnMut(u64, &mut Vec<
     }
 }
 
-/// Signed items, each one newer than what is there.
+/// Generates puts of signed items. Each put has a higher sequence number than the stored item.
 struct Puts {
     key: SigningKey,
     /// A token for each salt.
@@ -347,7 +347,7 @@ impl Puts {
     }
 }
 
-/// Asks for the token with which something may be stored there.
+/// Requests a write token for `target` from the node at `port`.
 fn token(socket: &mut Socket, port: u16, target: &[u8; 20]) -> Result<Vec<u8>> {
     let mut get = Vec::new();
     query(0, "get", &id(0), &[&b"6:target20:"[..], target].concat(), true, &mut get);
@@ -363,7 +363,7 @@ fn token(socket: &mut Socket, port: u16, target: &[u8; 20]) -> Result<Vec<u8>> {
     Err("it gives no token".into())
 }
 
-/// Puts with bad tokens, and pings beside them.
+/// Floods a node with puts that have invalid tokens, and measures its ping latency during the flood.
 fn flood(port: u16, seconds: f64, rate: u64) -> Result<()> {
     let duration = Duration::from_secs_f64(seconds);
     let flooder = thread::spawn(move || -> std::result::Result<u64, String> {
@@ -417,7 +417,7 @@ fn flood(port: u16, seconds: f64, rate: u64) -> Result<()> {
     }))
 }
 
-/// So many values of 900 bytes, each from another address in the node's network of 8 bits: all of these have to be this machine's.
+/// Stores `count` values of 900 bytes, each from a different address in the node's /8 network. All these addresses must be local.
 fn fill(node: SocketAddrV4, count: u32) -> Result<()> {
     const PUT: u32 = 1 << 31;
     let mut socket = Socket::bind_at(Ipv4Addr::UNSPECIFIED)?;

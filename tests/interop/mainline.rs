@@ -1,4 +1,4 @@
-//! A node of the crate `mainline`.
+//! A DHT node that uses the `mainline` crate.
 
 #![expect(deprecated, reason = "what is to come in its place needs a runtime")]
 
@@ -14,7 +14,7 @@ impl Mainline {
     pub(crate) fn start(bootstrap: &[SocketAddr]) -> Self {
         let mut builder = Dht::builder();
         let dht = builder.server_mode().bind_address(Ipv4Addr::LOCALHOST).port(0).bootstrap(bootstrap).build().unwrap();
-        dht.bootstrapped(); // returns when it has asked them
+        dht.bootstrapped(); // blocks until the bootstrap nodes have been queried
         Self(dht)
     }
 }

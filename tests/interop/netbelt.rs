@@ -1,4 +1,4 @@
-//! A node of ours: `dht-node`, spoken to through `dht-put` and `dht-get`.
+//! netbelt's DHT node: a `dht-node` process that the tests use through `dht-put` and `dht-get`.
 
 use std::env;
 use std::fs;
@@ -12,11 +12,11 @@ use tempfile::TempDir;
 use crate::process::{Process, hex};
 use crate::program::{Node, Owned};
 
-/// `dht-put` and `dht-get`, and the node through which they enter the network.
+/// Runs `dht-put` and `dht-get` with `entrance` as their bootstrap node.
 pub(crate) struct Netbelt {
     entrance: SocketAddr,
     dir: TempDir,
-    /// That node, unless it is somebody else's.
+    /// The `dht-node` process at `entrance`, or `None` if the bootstrap node was started elsewhere.
     _node: Option<Process>,
 }
 
@@ -37,12 +37,12 @@ impl Netbelt {
         Self { _node: Some(process), ..Self::guest(addr) }
     }
 
-    /// Without a node.
+    /// Uses the existing node at `entrance`, and starts no `dht-node`.
     pub(crate) fn guest(entrance: SocketAddr) -> Self {
         Self { entrance, dir: TempDir::new().unwrap(), _node: None }
     }
 
-    /// What a tool says: its JSON, or the words of its failure.
+    /// Runs the tool `name`. Returns its JSON output, or its exit status and error message.
     pub(crate) fn call(&self, name: &str, args: &[&str]) -> Result<Value, String> {
         let mut command = tool(name);
         command.args(args).args(["--json", "--bootstrap"]).arg(self.entrance.to_string());

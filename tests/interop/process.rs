@@ -1,4 +1,4 @@
-//! Programs that run beside the test, and answer a line with a line.
+//! Child processes that respond to each line of JSON with a line of JSON.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::program::{Node, Owned, PATIENCE};
 
-/// A child, and what it prints as JSON. It ends with this.
+/// A child process that prints lines of JSON. The process is killed on drop.
 pub(crate) struct Process {
     child: Child,
     stdin: ChildStdin,
@@ -29,7 +29,7 @@ impl Process {
         Self { child, stdin, lines }
     }
 
-    /// What it prints next.
+    /// Waits for the next line of output, and parses it as JSON.
     pub(crate) fn line(&mut self) -> Value {
         let line = self.lines.recv_timeout(PATIENCE).expect("it answers in time");
         serde_json::from_str(&line).unwrap()
@@ -48,19 +48,19 @@ impl Drop for Process {
     }
 }
 
-/// A node of another program, behind a script that knows it.
+/// A node of another DHT implementation, controlled through a wrapper script.
 pub(crate) struct Foreign {
     process: Process,
     addr: SocketAddr,
 }
 
 impl Foreign {
-    /// Debian's libtorrent: its module is for the system's Python, not for another one in the path.
+    /// Starts a node of Debian's libtorrent. Its module works only with the system's Python, so the interpreter has an absolute path.
     pub(crate) fn libtorrent(bootstrap: &[SocketAddr]) -> Option<Self> {
         Self::start("/usr/bin/python3", &["-c", "import libtorrent"], &["libtorrent_node.py"], bootstrap)
     }
 
-    /// A single node of libtorrent with its default limit for the datagrams from one address.
+    /// Starts a single libtorrent node with its default rate limit per address.
     pub(crate) fn strict_libtorrent() -> Option<Self> {
         Self::start("/usr/bin/python3", &["-c", "import libtorrent"], &["libtorrent_node.py", "--bans"], &[])
     }

@@ -1,4 +1,4 @@
-//! What is asked of every program alike.
+//! A common interface to all DHT implementations under test.
 
 use std::net::SocketAddr;
 use std::thread;
@@ -10,10 +10,10 @@ use crate::mainline::Mainline;
 use crate::netbelt::Netbelt;
 use crate::process::Foreign;
 
-/// How long anything may take: some programs wait 15 s for a node that has gone.
+/// Timeout for every operation. It is long because some programs wait 15 s for a node that has exited.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
 
-/// A program that speaks Mainline.
+/// An implementation of the Mainline DHT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Program {
     Netbelt,
@@ -22,29 +22,29 @@ pub(crate) enum Program {
     BittorrentDht,
 }
 
-/// An owner's item.
+/// The signing key and salt that identify a mutable item.
 pub(crate) struct Owned {
     pub(crate) key: SigningKey,
-    /// Nothing is no salt.
+    /// An empty string means that the item has no salt.
     pub(crate) salt: String,
 }
 
-/// A node of some program.
+/// A running DHT node of any implementation.
 pub(crate) trait Node: Send {
     fn addr(&self) -> SocketAddr;
 
-    /// Stores an immutable item; its target.
+    /// Stores an immutable item, and returns its target.
     fn put(&mut self, value: &str) -> String;
 
     fn get(&mut self, target: &str) -> Option<String>;
 
-    /// Stores a mutable item over the one that is `seq`; some programs count for themselves.
+    /// Stores a mutable item with the sequence number `seq`. Some programs ignore `seq` and choose their own number.
     fn put_owned(&mut self, owned: &Owned, seq: i64, value: &str);
 
-    /// The item, once it is at `seq`, and what it is at.
+    /// Returns the value and sequence number of a mutable item. The lookup may end as soon as it finds `seq` or a higher number.
     fn get_owned(&mut self, owned: &Owned, seq: i64) -> Option<(String, i64)>;
 
-    /// Says that this host has a torrent, and returns where it says that.
+    /// Announces this host as a peer of a torrent, and returns the announced address.
     fn announce(&mut self, info_hash: &str) -> SocketAddr;
 
     fn peers(&mut self, info_hash: &str) -> Vec<SocketAddr>;
@@ -53,7 +53,7 @@ pub(crate) trait Node: Send {
 impl Program {
     pub(crate) const ALL: [Self; 4] = [Self::Netbelt, Self::Mainline, Self::Libtorrent, Self::BittorrentDht];
 
-    /// A node in the network of these; None where the program is not installed.
+    /// Starts a node that joins the network through `bootstrap`. Returns `None` if the program is not installed.
     pub(crate) fn start(self, bootstrap: &[SocketAddr]) -> Option<Box<dyn Node>> {
         match self {
             Self::Netbelt => Some(Box::new(Netbelt::start(bootstrap))),
@@ -63,7 +63,7 @@ impl Program {
         }
     }
 
-    /// So many nodes in a network of their own: the others come in through the first.
+    /// Starts a separate network of `nodes` nodes. The first node is the bootstrap node of the others.
     pub(crate) fn network(self, nodes: usize) -> Option<Vec<Box<dyn Node>>> {
         let first = self.start(&[])?;
         let others = start_all(&vec![self; nodes - 1], &[first.addr()]);
@@ -71,7 +71,7 @@ impl Program {
     }
 }
 
-/// A node of each of these that is installed, started side by side.
+/// Starts one node of each installed program in `programs`, in parallel.
 pub(crate) fn start_all(programs: &[Program], bootstrap: &[SocketAddr]) -> Vec<(Program, Box<dyn Node>)> {
     thread::scope(|scope| {
         let started: Vec<_> =
@@ -80,7 +80,7 @@ pub(crate) fn start_all(programs: &[Program], bootstrap: &[SocketAddr]) -> Vec<(
     })
 }
 
-/// What `look` comes to find.
+/// Calls `look` until it returns a value. Panics after `PATIENCE` has passed.
 pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {

@@ -1,4 +1,4 @@
-//! What other programs do that the BEPs do not say, and that the tools live with: a test for each.
+//! Tests that netbelt's tools handle behaviour of other implementations that the BEPs do not specify.
 //!
 //! libtorrent keeps 700 items by default, and accepts only packets that end in `e`.
 
@@ -16,8 +16,8 @@ use crate::raw::{Dict, Raw, ask, at, bytes, contact, decode, dict, inner};
 
 const ID: [u8; 20] = [7; 20];
 
-/// A value of several items: an index and its parts. All are byte strings (`mainline` reads nothing else) of less than 1,000 bytes
-/// (`bittorrent-dht`), each under a token of its own (libtorrent).
+/// Checks that `program` stores a large value that is split into an index item and chunk items. Every item must be a byte string (for
+/// `mainline`), be shorter than 1,000 bytes (for `bittorrent-dht`), and use its own token (for libtorrent).
 fn takes_a_value_of_several_items(program: Program) {
     let Some(nodes) = program.network(3) else { return };
     let value: String = (0..1500).map(|number| format!("{number} ")).collect();
@@ -28,17 +28,17 @@ fn takes_a_value_of_several_items(program: Program) {
 }
 
 #[test]
-fn mainline_takes_a_value_of_several_items() {
+fn mainline_stores_chunked_value() {
     takes_a_value_of_several_items(Program::Mainline);
 }
 
 #[test]
-fn libtorrent_takes_a_value_of_several_items() {
+fn libtorrent_stores_chunked_value() {
     takes_a_value_of_several_items(Program::Libtorrent);
 }
 
 #[test]
-fn bittorrent_dht_takes_a_value_of_several_items() {
+fn bittorrent_dht_stores_chunked_value() {
     takes_a_value_of_several_items(Program::BittorrentDht);
 }
 
@@ -51,7 +51,7 @@ fn libtorrent_does_not_ban_a_large_put() {
     assert_eq!(tools.call("dht-put", &["large", &value]).unwrap()["copies"], 1);
 }
 
-/// What is stored at a node made by hand.
+/// Responds to a query like a node that accepts every put and knows no other nodes.
 fn stores(method: &[u8], _args: &Dict) -> Option<(&'static str, Value)> {
     let said = match method {
         b"get" | b"get_peers" => dict([("id", bytes(ID)), ("nodes", bytes("")), ("token", bytes("token"))]),
@@ -60,8 +60,9 @@ fn stores(method: &[u8], _args: &Dict) -> Option<(&'static str, Value)> {
     Some(("r", Value::Dict(said)))
 }
 
+/// `mainline` drops messages whose fields are missing or have other lengths.
 #[test]
-fn mainline_drops_what_has_another_form_than_ours() {
+fn messages_have_field_lengths_that_mainline_requires() {
     let has_value = AtomicBool::new(false);
     let raw = Raw::start(move |method, args| match (method, has_value.fetch_or(method == b"put", Ordering::Relaxed)) {
         (b"get", true) => Some(("r", Value::Dict(dict([("id", bytes(ID)), ("v", bytes("hello"))])))),
@@ -83,7 +84,7 @@ fn mainline_drops_what_has_another_form_than_ours() {
     }
     assert_eq!(puts, 1);
 
-    // libtorrent has transactions of 2 bytes.
+    // libtorrent uses transaction ids of 2 bytes.
     for transaction in [&b"2b"[..], b"four"] {
         let datagram = ask(node.addr(), transaction, "find_node", dict([("id", bytes(ID)), ("target", bytes(ID))]));
         let answer = decode(&datagram);
@@ -93,10 +94,11 @@ fn mainline_drops_what_has_another_form_than_ours() {
     }
 }
 
+/// libtorrent ignores a put whose sequence number equals that of the stored item.
 #[test]
-fn libtorrent_keeps_what_it_has_at_an_equal_seq_and_dht_put_writes_a_higher_one() {
+fn dht_put_uses_higher_seq_than_stored_item() {
     let Some(nodes) = Program::Libtorrent.network(1) else { return };
-    // pkarr counts microseconds, far ahead of our milliseconds.
+    // pkarr uses microseconds as sequence numbers, so they are far higher than netbelt's, which are milliseconds.
     let owned = Owned { key: [9; 32].into(), salt: String::new() };
     let mut mainline = Program::Mainline.start(&[nodes[0].addr()]).unwrap();
     let ahead = 1 << 52;
@@ -107,8 +109,9 @@ fn libtorrent_keeps_what_it_has_at_an_equal_seq_and_dht_put_writes_a_higher_one(
     assert_eq!(mainline.get_owned(&owned, ahead + 1), Some(("third".to_owned(), ahead + 1)));
 }
 
+/// `bittorrent-dht` omits `nodes` from a response that contains a value.
 #[test]
-fn bittorrent_dht_tells_of_no_nodes_with_a_value_and_the_search_goes_on() {
+fn lookup_continues_after_value_response_without_nodes() {
     let owned = Owned { key: [8; 32].into(), salt: String::new() };
     let old = MutableItem::new(owned.key.clone(), b"old", 1, None);
     let has_old = Raw::start(move |method, args| match method {
@@ -132,7 +135,7 @@ fn bittorrent_dht_tells_of_no_nodes_with_a_value_and_the_search_goes_on() {
     assert_eq!(found["value"].as_str(), Some("new"));
 }
 
-/// Answers no `get`: knows nodes alone. `other` is one.
+/// Starts a mock node that ignores `get` and `put`, and responds to all other queries with the contact of `other`.
 fn knows_nodes(other: SocketAddr, other_id: [u8; 20]) -> Raw {
     Raw::start(move |method, _| match method {
         b"get" | b"put" => None,
@@ -140,8 +143,9 @@ fn knows_nodes(other: SocketAddr, other_id: [u8; 20]) -> Raw {
     })
 }
 
+/// Transmission, rqbit and aria2 do not respond to `get`.
 #[test]
-fn transmission_rqbit_and_aria2_answer_no_get_and_are_asked_for_nodes() {
+fn node_that_ignores_get_is_still_used_for_routing() {
     let node = Netbelt::start(&[]);
     let id = decode(&ask(node.addr(), b"ping", "ping", dict([("id", bytes(ID))])));
     let id = at(inner(&id, "r"), "id").unwrap().try_into().unwrap();
@@ -151,16 +155,17 @@ fn transmission_rqbit_and_aria2_answer_no_get_and_are_asked_for_nodes() {
     assert_eq!(got["value"].as_str(), Some("behind"));
 }
 
+/// anacrolix does not respond to a put with an unknown token.
 #[test]
-fn anacrolix_says_nothing_to_a_token_that_it_does_not_know_and_that_counts_as_silence() {
+fn put_without_response_is_reported_as_unanswered() {
     let raw = Raw::start(|method, args| if method == b"put" { None } else { stores(method, args) });
     let failure = Netbelt::guest(raw.addr).call("dht-put", &["--immutable", "hello", "--timeout", "5s"]).unwrap_err();
     assert!(failure.contains("did not answer"), "{failure}");
 }
 
-/// And `mainline` reads no immutable put that has one.
+/// anacrolix rejects an immutable put without `seq`. netbelt cannot add `seq`, because `mainline` rejects an immutable put that has it.
 #[test]
-fn anacrolix_refuses_an_immutable_put_without_a_seq_and_the_others_have_it() {
+fn immutable_put_succeeds_although_one_node_requires_seq() {
     let raw = Raw::start(|method, args| match method {
         b"put" if !args.contains_key(&b"seq"[..]) => Some(("e", Value::List(vec![Value::Int(203), bytes("no seq")]))),
         _ => stores(method, args),

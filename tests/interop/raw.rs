@@ -1,4 +1,4 @@
-//! Nodes made by hand, for what a program does that is not at hand, and for a look at the bytes.
+//! Mock DHT nodes, which imitate programs that are not installed and let tests inspect raw datagrams.
 
 use std::collections::HashMap;
 use std::io::ErrorKind;
@@ -12,17 +12,15 @@ use serde_bencode::value::Value;
 
 pub(crate) type Dict = HashMap<Vec<u8>, Value>;
 
-/// A dictionary.
 pub(crate) fn dict<const N: usize>(fields: [(&str, Value); N]) -> Dict {
     fields.into_iter().map(|(key, value)| (key.as_bytes().to_vec(), value)).collect()
 }
 
-/// A byte string.
 pub(crate) fn bytes(bytes: impl AsRef<[u8]>) -> Value {
     Value::Bytes(bytes.as_ref().to_vec())
 }
 
-/// The byte string that is there.
+/// Returns the value of `key` if it is a byte string.
 pub(crate) fn at<'a>(dict: &'a Dict, key: &str) -> Option<&'a [u8]> {
     match dict.get(key.as_bytes())? {
         Value::Bytes(bytes) => Some(bytes),
@@ -44,16 +42,16 @@ pub(crate) fn decode(datagram: &[u8]) -> Dict {
     }
 }
 
-/// A node as `nodes` has it.
+/// Encodes a contact in the compact format of the `nodes` field.
 pub(crate) fn contact(id: [u8; 20], addr: SocketAddr) -> Vec<u8> {
     let SocketAddr::V4(v4) = addr else { panic!("{addr} is not of IPv4") };
     [&id[..], &v4.ip().octets(), &v4.port().to_be_bytes()].concat()
 }
 
-/// Answers queries as its maker says: an `r`, an `e`, or nothing. It ends with this.
+/// A mock node. A callback decides whether a query gets a response (`r`), an error (`e`) or nothing. The node stops on drop.
 pub(crate) struct Raw {
     pub(crate) addr: SocketAddr,
-    /// The datagrams that came.
+    /// The datagrams that the node has received.
     pub(crate) heard: mpsc::Receiver<Vec<u8>>,
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
@@ -98,7 +96,7 @@ impl Drop for Raw {
     }
 }
 
-/// Asks a node something, and returns its answer as it came.
+/// Sends a query to `node`, and returns the raw response.
 pub(crate) fn ask(node: SocketAddr, transaction: &[u8], method: &str, args: Dict) -> Vec<u8> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     socket.set_read_timeout(Some(crate::program::PATIENCE)).unwrap();
@@ -107,7 +105,7 @@ pub(crate) fn ask(node: SocketAddr, transaction: &[u8], method: &str, args: Dict
     let mut buffer = [0; 4096];
     loop {
         let len = socket.recv(&mut buffer).expect("it answers");
-        // It may ask something first.
+        // Skip any queries that the node sends before its response.
         if at(&decode(&buffer[..len]), "y") != Some(b"q") {
             return buffer[..len].to_vec();
         }
