@@ -1,9 +1,8 @@
-//! Which file uses which, and the circles among them: A uses B, and B uses A by whatever way.
+//! Finds dependency cycles between source files.
 //!
-//! A file uses another if it names something that is defined there; a name that a `mod.rs` only hands on is looked up where
-//! it comes from. Two things are no use: a `pub use`, and a child's `impl` of its parent's type (`use super::Raft; impl Raft`):
-//! one type in several files, each with some of its methods, is one thing told in parts, and its parts are exempt. A glob uses
-//! the file it is of, whatever it takes from there.
+//! A file depends on another file if it refers to an item that is defined there. Re-exported names are traced to their definition. A glob
+//! import always counts as a dependency on the imported module. Two cases do not count: a `pub use`, and a child module's `impl` of its
+//! parent's type (`use super::Raft; impl Raft`). The second exception allows the methods of one type to be split across files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,12 +10,12 @@ use std::path::Path;
 
 use crate::source::{File, Named, tokens, without_tests};
 
-/// The crate's files, by module, with what each names.
+/// The files of a crate by module path, each with the paths that it refers to.
 pub(crate) struct Crate<'a> {
     files: BTreeMap<&'a [String], (&'a File, Vec<Named>)>,
 }
 
-/// File A, file B, and the lines of A that name something of B.
+/// Maps a pair of modules (A, B) to the items of B that A uses, each with the line of one use.
 type Uses<'a> = BTreeMap<(&'a [String], &'a [String]), BTreeMap<String, usize>>;
 
 impl<'a> Crate<'a> {
@@ -26,7 +25,7 @@ impl<'a> Crate<'a> {
         Self { files: files.collect() }
     }
 
-    /// The module in which `path` is defined, and what is left of the path there.
+    /// Returns the module that defines `path`, and the rest of the path within this module.
     pub(crate) fn home<'p>(&self, path: &'p [String], depth: usize) -> Option<(&'a [String], &'p [String])> {
         let path = path.strip_prefix(&["crate".to_owned()])?;
         let long = (0..=path.len()).rev().find(|long| self.files.contains_key(&path[..*long]))?;
@@ -37,7 +36,7 @@ impl<'a> Crate<'a> {
         match handed {
             Some(handed) if depth < 9 && handed.path[0] == "crate" => {
                 let (module, left) = self.home(&handed.path, depth + 1)?;
-                // What is left of the way that the name was handed on is the name itself, or nothing: a module.
+                // If the import refers to a module, its name is consumed. Otherwise the name is an item and stays in the rest of the path.
                 Some((module, if left.is_empty() { &rest[1..] } else { rest }))
             }
             Some(_) => None,
@@ -51,7 +50,7 @@ impl<'a> Crate<'a> {
         }
     }
 
-    /// Who uses whom.
+    /// Returns all direct dependencies between files.
     fn uses(&self) -> Uses<'a> {
         let mut uses = Uses::new();
         let macros: BTreeMap<_, _> = self
@@ -82,7 +81,7 @@ impl<'a> Crate<'a> {
         uses
     }
 
-    /// The sets of files each of which uses, in the end, itself; each told with the lines that close the circle.
+    /// Returns the groups of files that form a dependency cycle, each with the source lines that cause the cycle.
     pub(crate) fn circles(&self) -> Vec<Circle<'a>> {
         let uses = self.uses();
         let reached: BTreeMap<_, _> = self.files.keys().map(|from| (*from, reach(from, &uses))).collect();
@@ -109,10 +108,10 @@ impl<'a> Crate<'a> {
     }
 }
 
-/// Files that use each other.
+/// A group of files that depend on each other.
 pub(crate) struct Circle<'a> {
     pub(crate) files: Vec<&'a Path>,
-    /// For each two of them what the one names of the other.
+    /// One line of text for each dependency within the group, which lists the items used.
     lines: Vec<String>,
 }
 
@@ -123,7 +122,7 @@ impl fmt::Display for Circle<'_> {
     }
 }
 
-/// The files that `from` uses, and those that they use, and so on.
+/// Returns the modules on which `from` depends, directly or indirectly.
 fn reach<'a>(from: &'a [String], uses: &Uses<'a>) -> BTreeSet<&'a [String]> {
     let mut reached = BTreeSet::new();
     let mut next = vec![from];
@@ -133,7 +132,7 @@ fn reach<'a>(from: &'a [String], uses: &Uses<'a>) -> BTreeSet<&'a [String]> {
     reached
 }
 
-/// A made-up crate of the files given as module and text: the circles in it.
+/// Returns the cycles in a test crate that is given as pairs of module path and source text.
 fn circles_of(files: &[(&str, &str)]) -> Vec<String> {
     let files: Vec<_> = files
         .iter()
@@ -147,7 +146,7 @@ fn circles_of(files: &[(&str, &str)]) -> Vec<String> {
 }
 
 #[test]
-fn two_files_that_use_each_other_are_a_circle_told_with_its_lines() {
+fn cycle_of_two_files_is_reported_with_line_numbers() {
     let circles = circles_of(&[
         ("", "mod room;"),
         ("room", "mod desk; mod lamp; pub use lamp::Lamp;"),
@@ -160,7 +159,7 @@ fn two_files_that_use_each_other_are_a_circle_told_with_its_lines() {
 }
 
 #[test]
-fn a_child_that_uses_what_its_parent_defines_is_a_circle_if_the_parent_uses_the_child() {
+fn parent_child_cycle_is_allowed_only_for_impl_of_parent_type() {
     let parent = "mod child;\nuse child::Toy;\npub struct Home { toy: Toy }\npub struct Street;";
     let circle = circles_of(&[("", ""), ("home", parent), ("home::child", "use super::Street;\npub struct Toy;")]);
     assert_eq!(circle.len(), 1, "{circle:?}");
@@ -172,7 +171,7 @@ fn a_child_that_uses_what_its_parent_defines_is_a_circle_if_the_parent_uses_the_
 }
 
 #[test]
-fn a_circle_is_found_by_whatever_way_and_through_several_files() {
+fn indirect_cycle_through_three_files_is_detected() {
     let files = [
         ("", "mod a; mod b; mod c;"),
         ("a", "use crate::b as bee; fn a() { bee::b(); }"),
@@ -184,7 +183,7 @@ fn a_circle_is_found_by_whatever_way_and_through_several_files() {
 }
 
 #[test]
-fn comments_strings_tests_and_names_handed_on_close_no_circle() {
+fn comments_strings_tests_and_reexports_cause_no_cycle() {
     let files = [
         ("", "mod room; use std::fmt;"),
         ("room", "mod a; pub use a::A; mod b; pub use b::{B, c};\n#[cfg(test)]\nmod tests { use super::a::A; }"),
@@ -195,7 +194,7 @@ fn comments_strings_tests_and_names_handed_on_close_no_circle() {
 }
 
 #[test]
-fn ranges_structs_filled_up_globs_and_macros_close_a_circle() {
+fn ranges_struct_updates_globs_and_macros_can_cause_cycles() {
     let back = "pub const N: u8 = 1;\nfn b() { crate::a::f() }";
     let there = [
         "fn f() { for _ in 0..crate::b::N {} }",

@@ -1,4 +1,4 @@
-//! The form of the code itself: no circles among files, no I/O in protocols, no stray or overlong files.
+//! Checks the structure of the code: no dependency cycles between files, no I/O in protocols, and no unused or overlong files.
 
 mod circles;
 mod pages;
@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 use circles::{Circle, Crate};
 use source::{File, reached_from};
 
-/// The folders of the crates, from the repository's root.
+/// The directories of the crates, relative to the repository's root.
 const CRATES: &[&str] = &["", "crates/machines", "crates/net", "crates/sync"];
 
-/// Which code does no I/O, reads no clock, draws no entropy and keeps no unordered map. The longest path that fits a file decides.
+/// Paths, and whether their code must be pure: no I/O, clock, entropy or unordered maps. The longest matching path decides.
 const PURE: &[(&str, bool)] = &[
     ("crates/machines/src", true),
     ("crates/machines/src/mutants.rs", false),
@@ -23,7 +23,7 @@ const PURE: &[(&str, bool)] = &[
     ("crates/sync/src/merge", true),
 ];
 
-/// Words and paths. An address is a value, so `std::net` stays open but for what opens sockets or looks up names.
+/// Identifiers and paths that pure code must not use. `std::net` is allowed for addresses, but not for sockets or name lookups.
 const IMPURE: &[&str] = &[
     "tokio",
     "hyper",
@@ -50,14 +50,14 @@ const IMPURE: &[&str] = &[
     "eprintln",
 ];
 
-/// A file of more lines than this hardly holds one idea.
+/// Maximum number of lines in a file. A longer file probably has more than one job.
 const LONGEST: usize = 700;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Every file below `dir` whose name ends in `.extension`, in order.
+/// Returns the sorted paths of all files below `dir` that have this `extension`.
 fn files(dir: &Path, extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display())) {
@@ -72,7 +72,7 @@ fn files(dir: &Path, extension: &str) -> Vec<PathBuf> {
     found
 }
 
-/// The files of the library in this folder of [`CRATES`], without its `lib.rs`, with or without what only tests see.
+/// Returns the library files, except `lib.rs`, of one crate in [`CRATES`]. `with_tests` includes `#[cfg(test)]` code.
 fn library_of(folder: &str, with_tests: bool) -> Vec<File> {
     let mut files = reached_from(&root().join(folder).join("src/lib.rs"), &[], with_tests);
     files.remove(0);
@@ -82,7 +82,7 @@ fn library_of(folder: &str, with_tests: bool) -> Vec<File> {
     files
 }
 
-/// The same of all crates.
+/// Returns the library files of all crates.
 fn library(with_tests: bool) -> Vec<File> {
     CRATES.iter().flat_map(|folder| library_of(folder, with_tests)).collect()
 }
@@ -94,7 +94,7 @@ fn is_pure(file: &File) -> bool {
 }
 
 #[test]
-fn no_files_use_each_other_in_a_circle() {
+fn files_have_no_dependency_cycles() {
     let circles = |folder: &&str| -> Vec<String> {
         Crate::new(&library_of(folder, false)).circles().iter().map(Circle::to_string).collect()
     };
@@ -154,7 +154,7 @@ fn every_protocol_is_pure() {
 }
 
 #[test]
-fn every_source_file_is_named_by_a_mod() {
+fn every_source_file_is_declared_as_module() {
     let mut tops = files(&root().join("src/bin"), "rs");
     let mut all = Vec::new();
     for folder in CRATES {
@@ -171,7 +171,7 @@ fn every_source_file_is_named_by_a_mod() {
     let named: BTreeSet<_> =
         tops.flat_map(|top| reached_from(top, &[], true)).map(|file| file.path.canonicalize().unwrap()).collect();
     let mut stray = all;
-    let elsewhere = root().join("tests/interop"); // a package of its own, where the compiler finds what nobody uses
+    let elsewhere = root().join("tests/interop"); // a separate package with its own crate roots
     stray.retain(|path| !path.starts_with(&elsewhere) && !named.contains(&path.canonicalize().unwrap()));
     assert!(stray.is_empty(), "{stray:#?}");
     let folder = |path: &Path| path.file_name().is_some_and(|name| name != "main.rs").then(|| path.with_extension(""));
@@ -197,7 +197,7 @@ fn test_script_names_every_test_crate() {
 }
 
 #[test]
-fn no_file_is_too_long_to_hold_in_the_head() {
+fn no_file_exceeds_line_limit() {
     let lines = |path: &Path| fs::read_to_string(path).unwrap().lines().count();
     let all = ["src", "tests", "benches", "crates"].into_iter().flat_map(|dir| files(&root().join(dir), "rs"));
     let long: Vec<_> = all.filter(|path| lines(path) > LONGEST).collect();
@@ -212,7 +212,7 @@ fn binaries_only_parse_and_call_the_library() {
     }
 }
 
-/// Every user downloads each file, and git keeps it for ever.
+/// Every user downloads each file, and git keeps the file in its history for ever.
 #[test]
 fn repository_has_no_large_file() {
     if !root().join(".git").exists() {

@@ -1,4 +1,4 @@
-//! What the pages name is there: files, links, headings and modules.
+//! Checks that the files, links, headings and Rust paths that the documentation mentions exist.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,27 +8,27 @@ use std::path::{Path, PathBuf};
 use crate::source::{File, Named, Token, is_word};
 use crate::{files, library, root};
 
-/// Folders whose files a page names from the repository's root.
+/// A word in the documentation that starts with one of these folders is a path relative to the repository's root.
 const FOLDERS: &[&str] = &["benches/", "crates/", "docs/", "scripts/", "src/", "tests/"];
 
-/// The words of `text`, without the marks of a page or a sentence around them.
+/// Splits `text` into words, and strips Markdown syntax and punctuation.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|char: char| char.is_whitespace() || "`()[]<>{}\"'|,;".contains(char));
     words.map(|word| word.trim_start_matches("./").trim_end_matches(['.', ':', '/']))
 }
 
-/// What stands between single backticks, outside of blocks.
+/// Returns the inline code spans of a page. Fenced code blocks are skipped.
 fn quoted(page: &str) -> impl Iterator<Item = &str> {
     let outside = page.split("\n```").step_by(2);
     outside.flat_map(|text| text.split('`').skip(1).step_by(2)).filter(|text| !text.contains('\n'))
 }
 
-/// The targets of the page's links.
+/// Returns the targets of the page's links, except external URLs.
 fn links(page: &str) -> impl Iterator<Item = &str> {
     page.split("](").skip(1).filter_map(|rest| rest.split(')').next()).filter(|target| !target.contains("://"))
 }
 
-/// The anchor of every heading, as GitHub spells it.
+/// Returns the anchor that GitHub generates for each heading.
 fn anchors(page: &str) -> BTreeSet<String> {
     let headings = page.lines().filter(|line| line.starts_with('#'));
     let kept = |char: &char| char.is_alphanumeric() || "-_ ".contains(*char);
@@ -38,7 +38,7 @@ fn anchors(page: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Every file and folder that a page may name.
+/// Returns the paths of all files and folders in the repository, except `.git*` and `target`.
 fn tree() -> Vec<String> {
     let mut found = Vec::new();
     let mut dirs = vec![root().to_owned()];
@@ -64,7 +64,7 @@ fn pages() -> Vec<PathBuf> {
     pages
 }
 
-/// The crates that a page may name: those of Cargo.toml, and Rust's own.
+/// Returns the names of external crates: the dependencies in `Cargo.toml`, plus `core` and `std`.
 fn foreign() -> BTreeSet<String> {
     let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
     let tables = manifest.split("\n[").filter(|table| table.split(']').next().unwrap().ends_with("dependencies"));
@@ -72,29 +72,29 @@ fn foreign() -> BTreeSet<String> {
     crates.map(|(name, _)| name.replace('-', "_")).chain(["core", "std"].map(str::to_owned)).collect()
 }
 
-/// The parts of a path such as `net::driver` or `Log::append`; nothing for another word, nor for an address.
+/// Splits a Rust path such as `net::driver` into its segments. Returns `None` for other words, including IPv6 addresses.
 fn path(word: &str) -> Option<Vec<&str>> {
     let parts: Vec<_> = word.split("::").collect();
     let is_name = |part: &&str| is_word(part) && part.chars().all(|char| char.is_alphanumeric() || char == '_');
     (parts.len() > 1 && parts.iter().all(is_name) && word.parse::<Ipv6Addr>().is_err()).then_some(parts)
 }
 
-/// Whether the file defines `name`, or hands it on.
+/// Returns true if `file` defines or re-exports `name`.
 fn offers(file: &File, name: &str) -> bool {
     let handed_on = |named: &Named| named.handed_on && named.alias.as_deref() == Some(name);
     file.defines(name)
         || file.tokens.iter().any(|token| token.text == name) && file.names(&BTreeSet::new()).iter().any(handed_on)
 }
 
-/// Whether `item` is a method, a variant, a constant or a field of `of`: a file that defines or extends the one names the other.
+/// Returns true if `item` seems to be a member of the type `of`: it occurs in a file that defines the type or has an `impl` for it.
 fn has(of: &str, item: &str, library: &[File]) -> bool {
     let homes = library.iter().filter(|file| file.defines(of) || file.extended().contains(of));
     let is_told = |two: &[Token]| two[1].text == item && !matches!(two[0].text.as_str(), "." | "::");
     homes.into_iter().any(|file| file.tokens.windows(2).any(is_told))
 }
 
-/// Whether a path leads to a module, to an item that its last module defines or hands on, or to what belongs to such an item.
-/// The modules are as many as there can be. A path may begin anywhere in the crate, or with a type.
+/// Returns true if `path` resolves to a module, to an item that a module defines or re-exports, or to a member of such an item. The longest
+/// possible prefix is treated as modules. The path may start at any module or at a type.
 fn leads_somewhere(path: &[&str], library: &[File], foreign: &BTreeSet<String>) -> bool {
     if foreign.contains(path[0]) {
         return true;
@@ -121,7 +121,7 @@ fn leads_somewhere(path: &[&str], library: &[File], foreign: &BTreeSet<String>) 
 }
 
 #[test]
-fn what_pages_name_is_there() {
+fn paths_and_links_in_docs_exist() {
     let tree = tree();
     let (library, foreign) = (library(true), foreign());
     let mut wrong = Vec::new();
@@ -163,7 +163,7 @@ fn what_pages_name_is_there() {
 }
 
 #[test]
-fn a_path_that_leads_nowhere_is_found() {
+fn unresolvable_rust_path_is_detected() {
     let (library, foreign) = (library(true), foreign());
     let leads = |word: &str| leads_somewhere(&path(word).unwrap(), &library, &foreign);
     let there =

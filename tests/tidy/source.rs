@@ -1,17 +1,17 @@
-//! Rust text as far as the form of the code needs it: tokens, what `#[cfg(test)]` hides, `mod`, `use` and paths.
+//! A minimal Rust parser for the tidy checks. It handles tokens, `#[cfg(test)]`, `mod`, `use` and paths.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A word, a sign or a quoted string (which keeps its first quote), and its line.
+/// An identifier, punctuation mark or literal, with its line number. A string literal includes its quotes.
 #[derive(Clone, Debug)]
 pub(crate) struct Token {
     pub(crate) text: String,
     pub(crate) line: usize,
 }
 
-/// One file: where it is, which module it is, and its tokens without comments.
+/// A source file with its module path and its tokens. Comments are omitted.
 #[derive(Debug)]
 pub(crate) struct File {
     pub(crate) path: PathBuf,
@@ -19,19 +19,19 @@ pub(crate) struct File {
     pub(crate) tokens: Vec<Token>,
 }
 
-/// A path that a file names, spelled from the crate's root if it is one of the crate's.
+/// A path that occurs in a file. Paths within the crate are made absolute.
 #[derive(Debug)]
 pub(crate) struct Named {
     pub(crate) line: usize,
-    /// `crate`, a module, an item; or the name of another crate first.
+    /// Segments of the path. The first segment is `crate` or the name of another crate.
     pub(crate) path: Vec<String>,
-    /// The name it has in this file, if a `use` gives it one.
+    /// The local name, if the path comes from a `use`.
     pub(crate) alias: Option<String>,
-    /// A `pub use`, which hands a name on and need not use it.
+    /// True for a `pub use`, which does not imply that the file itself uses the item.
     pub(crate) handed_on: bool,
 }
 
-/// The words and signs of a Rust text. Comments and white space are left out; `::` is one sign.
+/// Splits Rust source into tokens, and omits comments and white space. `::` is one token.
 pub(crate) fn tokens(text: &str) -> Vec<Token> {
     let bytes = text.as_bytes();
     let mut found = Vec::new();
@@ -71,7 +71,7 @@ pub(crate) fn tokens(text: &str) -> Vec<Token> {
     found
 }
 
-/// How long the string is that `text` begins with.
+/// Returns the length of the string literal at the start of `text`.
 fn quoted(text: &str) -> usize {
     let mut escaped = false;
     for (at, byte) in text.bytes().enumerate().skip(1) {
@@ -87,7 +87,7 @@ fn starts_with(tokens: &[Token], words: &[&str]) -> bool {
     tokens.len() >= words.len() && tokens.iter().zip(words).all(|(token, word)| token.text == *word)
 }
 
-/// How many tokens there are from `tokens[0]`, which opens something, to what closes it.
+/// Returns the number of tokens from the opening bracket `tokens[0]` up to and including the matching closing bracket.
 fn closed(tokens: &[Token]) -> usize {
     let mut depth = 0;
     for (at, token) in tokens.iter().enumerate() {
@@ -103,7 +103,7 @@ fn closed(tokens: &[Token]) -> usize {
     tokens.len()
 }
 
-/// The tokens without the items that only tests see.
+/// Returns the tokens without the `#[cfg(test)]` items.
 pub(crate) fn without_tests(tokens: &[Token]) -> Vec<Token> {
     let mut kept = Vec::new();
     let mut at = 0;
@@ -130,7 +130,7 @@ pub(crate) fn without_tests(tokens: &[Token]) -> Vec<Token> {
     kept
 }
 
-/// The file at `path` and all that its `mod` lines name, with or without what only tests see.
+/// Loads the file at `path` and, recursively, the files of its `mod` declarations. `with_tests` includes `#[cfg(test)]` code.
 pub(crate) fn reached_from(path: &Path, module: &[String], with_tests: bool) -> Vec<File> {
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let all = tokens(&text);
@@ -159,11 +159,11 @@ pub(crate) fn reached_from(path: &Path, module: &[String], with_tests: bool) -> 
 }
 
 impl File {
-    /// Every path in this file: those of `use`, and those in its code. `modules` are all the crate's.
+    /// Returns all paths in this file, from both `use` declarations and code. `modules` lists all modules of the crate.
     pub(crate) fn names(&self, modules: &BTreeSet<Vec<String>>) -> Vec<Named> {
         let mut used = Vec::new();
         let mut code = Vec::new();
-        // The modules inside the file that stand open here, and the depth at which each closes.
+        // The enclosing inline modules, each with the brace depth at which it ends.
         let mut inner: Vec<(String, usize)> = Vec::new();
         let (mut at, mut depth) = (0, 0);
         while at < self.tokens.len() {
@@ -185,7 +185,7 @@ impl File {
                     at += tree.at;
                     continue;
                 }
-                // What stands behind one dot belongs to a value; behind two, it ends a range or fills up a struct.
+                // A name after one dot is a field or method. A name after two dots (a range or a struct update) can start a path.
                 _ if before != "::" && (before != "." || at > 1 && self.tokens[at - 2].text == ".") => {
                     let mut path = vec![here[0].text.clone()];
                     while starts_with(&here[path.len() * 2 - 1..], &["::"])
@@ -206,7 +206,7 @@ impl File {
             used.iter().filter_map(|(_, named)| Some((named.alias.clone()?, named.path.clone()))).collect();
         let mut names = Vec::new();
         for (inner, mut named) in used.into_iter().chain(code) {
-            // A name that stands for itself (`use std;`) must not be looked up for ever.
+            // Do not expand an import such as `use std;`, whose alias refers to itself.
             if let Some(path) = aliases.get(&named.path[0])
                 && named.alias.as_ref() != Some(&named.path[0])
             {
@@ -218,7 +218,7 @@ impl File {
         names
     }
 
-    /// `path`, as it is written inside `inner` modules of this file, from the crate's root.
+    /// Makes `path` absolute. `inner` is the number of inline modules that enclose the path in this file.
     fn absolute(&self, path: Vec<String>, inner: usize, modules: &BTreeSet<Vec<String>>) -> Vec<String> {
         let mut base = self.module.clone();
         base.extend((0..inner).map(|_| "inner".to_owned()));
@@ -240,7 +240,7 @@ impl File {
         [&["crate".to_owned()], &*base, rest].concat()
     }
 
-    /// Whether the file's code says `word`, its `use` lines left out.
+    /// Returns true if `word` occurs in the file outside of `use` declarations.
     pub(crate) fn says(&self, word: &str) -> bool {
         let mut in_use = false;
         self.tokens.windows(2).any(|two| {
@@ -249,27 +249,27 @@ impl File {
         })
     }
 
-    /// Whether `name` is an item of this file.
+    /// Returns true if this file defines an item or a macro called `name`.
     pub(crate) fn defines(&self, name: &str) -> bool {
         const WORDS: &[&str] = &["fn", "struct", "enum", "trait", "type", "const", "static", "mod"];
         self.tokens.windows(2).any(|two| two[1].text == name && WORDS.contains(&two[0].text.as_str()))
             || self.macros().any(|word| word == name)
     }
 
-    /// The names of its `macro_rules!`.
+    /// Returns the names of the macros that this file defines with `macro_rules!`.
     pub(crate) fn macros(&self) -> impl Iterator<Item = &str> {
         let rules = self.tokens.windows(3).filter(|three| starts_with(three, &["macro_rules", "!"]));
         rules.map(|three| three[2].text.as_str())
     }
 
-    /// The last names of the types that this file has an `impl` of.
+    /// Returns the unqualified names of the types for which this file has an `impl`.
     pub(crate) fn extended(&self) -> BTreeSet<&str> {
         let starts = self.tokens.iter().enumerate().filter(|(_, token)| token.text == "impl");
         starts.filter_map(|(at, _)| implemented(&self.tokens[at + 1..])).collect()
     }
 }
 
-/// The last name of the type that an `impl` is for, from what comes after the word.
+/// Returns the unqualified name of the type of an `impl` block. `tokens` start after the `impl` keyword.
 fn implemented(tokens: &[Token]) -> Option<&str> {
     let mut angles = 0;
     let mut name = None;
@@ -290,7 +290,7 @@ pub(crate) fn is_word(text: &str) -> bool {
     text.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
 }
 
-/// What comes after the word `use`.
+/// A parser for the tree of paths in a `use` declaration.
 struct Tree<'a> {
     tokens: &'a [Token],
     at: usize,
@@ -299,7 +299,7 @@ struct Tree<'a> {
 }
 
 impl Tree<'_> {
-    /// Reads one branch that begins with `stem`, and stands behind it afterwards.
+    /// Parses one branch of the tree and advances past it. Appends its paths to `found`, each prefixed with `stem`.
     fn read(&mut self, stem: &[String], found: &mut Vec<(usize, Named)>) {
         let mut path = stem.to_vec();
         let line = self.tokens[self.at].line;
