@@ -253,7 +253,6 @@ pub(super) enum What {
 }
 
 impl What {
-    /// The synchronised directory.
     pub(super) const fn dir(&self) -> &PathBuf {
         match self {
             Self::Run(run) | Self::Once { run, .. } => &run.dir,
@@ -280,7 +279,7 @@ impl What {
     }
 }
 
-/// How much of what was replaced or deleted stays.
+/// Limits for the old versions of replaced and deleted files.
 #[derive(Clone, Copy, Debug, Arguments)]
 pub(super) struct History {
     /// Keep old versions for this time after they were replaced or deleted
@@ -317,7 +316,7 @@ impl From<KeepCopies> for Copies {
     }
 }
 
-/// More files than there can be.
+/// Value of `--yes-delete` without a number: larger than any real number of files.
 const ALL: &str = "4294967295";
 
 #[derive(Clone, Debug, Arguments)]
@@ -355,7 +354,7 @@ pub(super) struct Run {
     pub(super) ready_file: Option<PathBuf>,
 }
 
-/// `10MiB`, also as `10MiB/s`.
+/// Parses a rate such as `10MiB` or `10MiB/s`.
 fn rate(text: &str) -> Result<usize, String> {
     let rate = args::size(text.strip_suffix("/s").unwrap_or(text))?;
     if rate < 1024 { Err("the rate must be at least 1KiB".to_owned()) } else { Ok(rate) }

@@ -1,4 +1,4 @@
-//! Connections to peers: a handshake, and then messages in both directions until one end hangs up.
+//! Connections to peers: performs the handshake, then exchanges messages until one side disconnects.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,47 +30,47 @@ use crate::net::tcp;
 use crate::sync::{MAX_MESSAGE, Message};
 use crate::wire::Wire;
 
-/// What both say first.
+/// The greeting that both sides send at the start of a connection.
 const PROTOCOL: &str = "netbelt sync-peer 1\n";
-/// Who has not shaken hands by then is hung up on.
+/// Time limit for connecting, and again for the handshake.
 const HANDSHAKE: Duration = Duration::from_secs(10);
-/// Who takes nothing for so long is gone.
+/// A connection is closed if the peer accepts no data for this time (`TCP_USER_TIMEOUT`).
 const GONE: Duration = Duration::from_secs(30);
-/// Messages that the engine has not taken yet may have so many bytes in all.
+/// Maximum total size of the received messages that the engine has not processed yet.
 const WAITING: usize = 64 << 20;
-/// So much is encrypted at a time.
+/// Number of bytes that are encrypted in one batch, and size of the read buffer.
 const CHUNK: usize = 256 << 10;
-/// Between two attempts to connect to the same address.
+/// Range of the exponential backoff between attempts to connect to the same address.
 const PAUSES: std::ops::RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(10);
 
-/// A peer that starts again replaces its old connection. If this happens more often, each time within this time, two processes use its key.
+/// A restarted peer replaces its old connection. More than this many replacements in a row, each within `SHORT_CONNECTION`, mean that two
+/// processes use the same key.
 const TAKEOVERS: u32 = 3;
 const QUICK: Duration = Duration::from_secs(10);
-/// Then the connection stays for this time, and the other process is rejected.
+/// When two processes use the same key, the current connection is kept for this time and the other process is rejected.
 const ONE_OF_TWO: Duration = Duration::from_secs(60);
 
-/// The connection to a peer.
 #[derive(Clone, Copy)]
 struct Connected {
     number: u64,
-    /// True if the device with the smaller id has made it.
+    /// True if the device with the smaller id opened the connection.
     is_preferred: bool,
     since: Instant,
-    /// How often in a row a new connection has soon replaced the one before it.
+    /// Number of times in a row that a new connection replaced one younger than `SHORT_CONNECTION`.
     takeovers: u32,
 }
 
-/// All connections.
+/// The connections of one directory to its peers.
 pub(super) struct Meeting {
     home: Home,
     news: Sender<News>,
     memory: Arc<Semaphore>,
-    /// What may be sent, and what may be received.
+    /// Rate limits for sending and for receiving, in this order.
     rates: Arc<[Rate; 2]>,
     next: AtomicU64,
-    /// Named addresses, each with how the last attempt to reach it ended.
+    /// The last connection error for each address.
     missed: Mutex<BTreeMap<String, (Kind, String)>>,
-    /// Somebody was.
+    /// True if any peer has ever been connected.
     has_met: AtomicBool,
     connected: Mutex<BTreeMap<DeviceId, Connected>>,
 }
@@ -105,7 +105,7 @@ impl Meeting {
         self.missed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// That nobody was reached in time, with what was tried.
+    /// Returns the error for a timeout without a connected peer. The message lists the failed attempts.
     pub(super) fn nobody(&self, looked_around: bool) -> Failure {
         if self.has_met.load(Ordering::Relaxed) {
             let why = "the connection was lost before everything was synchronised, and no peer connected again in time: check \
@@ -127,8 +127,8 @@ impl Meeting {
         Failure::new(kind, format!("no peer was reached in time: {}{advice}", tried.join("; ")))
     }
 
-    /// Keeps a connection to this address up, for ever. `is_named` is true if the command line contains the address. Otherwise, it is the
-    /// address at which the peer was paired, and the peer may listen at another one.
+    /// Connects to `addr` and reconnects forever. `is_named` is true if the address is from the command line. Otherwise it was recorded
+    /// during pairing, and may be outdated.
     pub(super) async fn keep_up(&self, addr: &str, is_named: bool) {
         let mut pause = *PAUSES.start();
         self.missed().insert(addr.to_owned(), (Kind::Unreachable, "no answer yet".to_owned()));
@@ -142,7 +142,7 @@ impl Meeting {
             match ended {
                 Ok(peer) => {
                     self.missed().insert(addr.to_owned(), (Kind::Unreachable, "the connection was closed".to_owned()));
-                    // It may have another connection, by which it is reached as well.
+                    // Do not reconnect while another connection to the same peer is open.
                     while self.is_connected(peer) {
                         tokio::time::sleep(*PAUSES.start()).await;
                     }
@@ -157,7 +157,7 @@ impl Meeting {
         }
     }
 
-    /// Notes why nobody was reached there, and says so when it is news.
+    /// Records why a connection to `addr` failed, and logs the reason if it has changed.
     fn miss(&self, addr: &str, why: &(Kind, String), is_named: bool) {
         let before = self.missed().insert(addr.to_owned(), why.clone());
         match why {
@@ -167,9 +167,9 @@ impl Meeting {
         }
     }
 
-    /// Connects to a peer that has announced itself.
+    /// Connects to a peer that discovery has found.
     pub(super) async fn visit(&self, addr: SocketAddr) {
-        let Ok(stream) = tcp::connect_to(&[addr]).await else { return }; // it has gone again, or is heard by another way
+        let Ok(stream) = tcp::connect_to(&[addr]).await else { return }; // the peer has exited, or is reachable at another address
         match self.meet(stream, End::Dials, None).await {
             Ok(_) => {}
             Err(HandshakeError::Broken(error)) => tracing::debug!("{addr}, which was found by discovery: {error}"),
@@ -177,8 +177,8 @@ impl Meeting {
         }
     }
 
-    /// Shakes hands, and exchanges messages until the connection ends. Gives who it was.
-    /// `turn` is one of those that may shake hands at a time, if they are limited.
+    /// Performs the handshake and exchanges messages until the connection ends. Returns the id of the peer.
+    /// `handshake_permit` limits concurrent handshakes, and is released after the handshake.
     pub(super) async fn meet(
         &self,
         mut stream: TcpStream,
@@ -208,10 +208,10 @@ impl Meeting {
         Ok(peer)
     }
 
-    /// Gives a new connection its number, unless the peer keeps another one.
+    /// Registers a new connection and returns its number. Returns `None` if an existing connection to the peer has priority.
     fn connect(&self, peer: DeviceId, end: End) -> Option<u64> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        // When both have connected at once, both keep the one that the smaller id has made.
+        // If both peers connect at the same time, both keep the connection that the peer with the smaller id opened.
         let is_preferred = (self.home.id() < peer) == (end == End::Dials);
         let mut connected = self.connected();
         let mut takeovers = 0;
@@ -235,7 +235,7 @@ impl Meeting {
         Some(number)
     }
 
-    /// Who it is. The text of a refusal is read at both ends.
+    /// Returns the id of the peer if it may connect. The error message must make sense on both sides, because both may show it.
     fn admit(&self, peer: DeviceId, folder: &[u8], end: End) -> Result<DeviceId, String> {
         if peer == self.home.id() {
             return Err(format!(
@@ -251,7 +251,7 @@ impl Meeting {
                 &own[..8]
             ));
         }
-        // Only of a refusal by who was called do both hear.
+        // Only the listening side checks the folder name, because only its rejection is reported on both sides.
         if end == End::Listens {
             self.home.is_for(folder)?;
         }
@@ -265,7 +265,7 @@ impl Meeting {
         let cut = CancellationToken::new();
         let outbox = Outbox { connection, messages, bytes: Arc::clone(&bytes), cut: cut.clone() };
         if self.news.send(News::Joined { peer, outbox }).is_err() {
-            return; // it has stopped
+            return; // the engine has stopped
         }
         let seals = Session::noise(Arc::clone(&state), MAX_MESSAGE + 1);
         let opens = Session::noise(state, MAX_MESSAGE + 1);
@@ -306,7 +306,7 @@ impl Meeting {
             }
             frames.clear();
             bytes.fetch_sub(sizes, Ordering::Relaxed);
-            let _ = self.news.send(News::Takes); // nobody minds who has stopped
+            let _ = self.news.send(News::Takes); // the engine may have stopped
         }
         Ok(())
     }
@@ -343,7 +343,7 @@ fn explained(error: &HandshakeError) -> (Kind, String) {
     (kind, error.to_string())
 }
 
-/// What came is not what peers say.
+/// Wraps an error that means the peer has violated the protocol.
 fn is_wrong(error: impl std::error::Error + Send + Sync + 'static) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }

@@ -1,4 +1,5 @@
-//! Questions to the process that works on a directory, over a socket below `.sync`: a line each way.
+//! The control socket in `.sync`, through which other commands reach the running `sync-peer`. A request and its response are one JSON line
+//! each.
 
 use std::fs::{self, File, Permissions};
 use std::io;
@@ -14,10 +15,10 @@ use tokio::sync::oneshot;
 use super::engine::News;
 use super::question::{Answer, Question};
 
-/// A question has no more bytes. (A path may have 32 KiB, and two digits a byte.)
+/// Maximum size of a request. A path has up to 32 KiB, and hexadecimal encoding doubles its size.
 const LONGEST: u64 = 128 << 10;
 
-/// The socket of a directory. A socket's path may have 107 bytes, and that of a directory more: so it goes over an open file.
+/// An open handle to `.sync`. The socket is addressed through `/proc/self/fd`, because a socket path is limited to 107 bytes.
 struct Place(File);
 
 impl Place {
@@ -30,10 +31,10 @@ impl Place {
     }
 }
 
-/// Answers questions for as long as this process works on the directory.
+/// Binds the control socket, and spawns a task that serves requests until the process exits.
 pub(super) fn serve(dir: &Path, news: Sender<News>) -> io::Result<()> {
     let place = Place::of(dir)?;
-    let _ = fs::remove_file(place.path()); // of an earlier life
+    let _ = fs::remove_file(place.path()); // remove the stale socket of an earlier process
     let listener = UnixListener::bind(place.path())?;
     fs::set_permissions(place.path(), Permissions::from_mode(0o600))?;
     tokio::spawn(async move {
@@ -55,17 +56,17 @@ async fn answer(stream: UnixStream, news: &Sender<News>) -> io::Result<()> {
     reads.read_until(b'\n', &mut line).await?;
     let question = serde_json::from_slice(&line)?;
     let (asker, answer) = oneshot::channel();
-    let _ = news.send(News::Asked { question, asker }); // or else there will be no answer
+    let _ = news.send(News::Asked { question, asker }); // if the engine has stopped, `answer` fails below
     let answer: Answer = tokio::select! {
         answer = answer => answer.unwrap_or_else(|_| Err("sync-peer run stopped before it answered".to_owned())),
-        _ = reads.read_u8() => return Ok(()), // nobody waits any more
+        _ = reads.read_u8() => return Ok(()), // the client has disconnected
     };
     let mut text = serde_json::to_vec(&answer)?;
     text.push(b'\n');
     writes.write_all(&text).await
 }
 
-/// Asks the process that works on a directory. None: there is none.
+/// Sends a request to the process that synchronises `dir`. Returns `None` if no such process runs.
 pub(super) async fn ask(dir: &Path, question: &Question) -> io::Result<Option<Answer>> {
     let place = Place::of(dir)?;
     let mut stream = match UnixStream::connect(place.path()).await {

@@ -1,4 +1,4 @@
-//! Peers on the local network: each says now and then where it listens, on every interface and to other processes of its own host.
+//! Discovery on the local network. Each peer periodically multicasts its port on every interface, including loopback.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,25 +16,25 @@ use crate::datagram::socket::{own_addresses, own_interfaces};
 use crate::merge::DeviceId;
 use crate::net::beacon::Beacon;
 
-/// A group of this organisation's own scope, which no router forwards further (RFC 2365).
+/// IPv4 multicast group with organisation-local scope, which routers do not forward outside the organisation (RFC 2365).
 const GROUP: Ipv4Addr = Ipv4Addr::new(239, 195, 110, 98);
-/// One of this link (RFC 4291, §2.7).
+/// IPv6 multicast group with link-local scope (RFC 4291, §2.7).
 const GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff12, 0, 0, 0, 0, 0, 0x6e62, 0x7331);
 const PORT: u16 = 27182;
-/// In the beginning peers find each other soon; later it is enough to find who is new.
+/// Range of the interval between announcements. It starts short so that peers connect quickly, and then doubles.
 const PAUSES: std::ops::RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(20);
 
-/// The groups of all who look for peers, of both families.
+/// The sockets for the IPv4 and IPv6 discovery groups.
 pub(super) struct Group {
     v4: Option<UdpSocket>,
     v6: Option<UdpSocket>,
 }
 
 impl Group {
-    /// Joins them, on one interface or on all of them.
+    /// Opens the multicast sockets on `interface`, or on all interfaces if it is `None`.
     ///
     /// # Errors
-    /// When there is no socket for that.
+    /// Fails if neither the IPv4 nor the IPv6 socket can be opened.
     pub(super) fn join(interface: Option<&str>) -> io::Result<Self> {
         let open = |domain: Domain, any: IpAddr| {
             let socket = Socket::new(domain, Type::DGRAM, Some(Protocol::UDP))?;
@@ -43,7 +43,7 @@ impl Group {
             }
             socket.set_reuse_address(true)?; // there may be other peers on this host
             socket.set_nonblocking(true)?;
-            socket.bind_device(interface.map(str::as_bytes))?; // then the others cannot be joined
+            socket.bind_device(interface.map(str::as_bytes))?; // prevents joining the group on other interfaces
             socket.bind(&SocketAddr::from((any, PORT)).into())?;
             UdpSocket::from_std(socket.into())
         };
@@ -54,13 +54,13 @@ impl Group {
         }
     }
 
-    /// Says something on every interface, for they come and go.
+    /// Joins the groups and sends `packet` on every interface. The interfaces are listed on each call, because they can change.
     pub(super) async fn announce(&self, packet: &[u8]) {
         for (socket, address) in self.v4.iter().flat_map(|socket| interfaces().into_iter().map(move |at| (socket, at)))
         {
-            let _ = socket.join_multicast_v4(GROUP, address); // it has joined already, or cannot
+            let _ = socket.join_multicast_v4(GROUP, address); // fails if already joined, or if the interface cannot join
             if SockRef::from(socket).set_multicast_if_v4(&address).is_ok() {
-                let _ = socket.send_to(packet, (GROUP, PORT)).await; // one that is down now
+                let _ = socket.send_to(packet, (GROUP, PORT)).await; // the interface may be down
             }
         }
         for (socket, index) in
@@ -73,14 +73,14 @@ impl Group {
         }
     }
 
-    /// What somebody says, and from where.
+    /// Waits for a packet, and returns its length and its sender.
     pub(super) async fn receive(&self, buffer: &mut [u8]) -> (usize, SocketAddr) {
         loop {
             tokio::select! {
                 () = is_readable(self.v4.as_ref()) => {}
                 () = is_readable(self.v6.as_ref()) => {}
             }
-            // An error is the answer to something that was sent.
+            // Ignore receive errors, because they only report that an earlier send failed.
             let sockets = [&self.v4, &self.v6].into_iter().flatten();
             if let Some(received) = sockets.filter_map(|socket| socket.try_recv_from(buffer).ok()).next() {
                 return received;
@@ -96,10 +96,11 @@ async fn is_readable(socket: Option<&UdpSocket>) {
     }
 }
 
-/// Announces that this peer listens on `port`, on one interface or on all of them, and connects to those that announce themselves. Of two the one with the smaller id connects.
+/// Announces that this peer listens on `port`, and connects to the peers that it discovers. Of two peers, the one with the smaller id
+/// connects.
 ///
 /// # Errors
-/// When there is no socket for that.
+/// Fails if no multicast socket can be opened.
 pub(super) async fn discover(meeting: Arc<Meeting>, port: u16, interface: Option<&str>) -> io::Result<()> {
     let group = Group::join(interface)?;
     let (mut pause, mut next, mut buffer) = (*PAUSES.start(), Instant::now(), [0; 1500]);
@@ -126,21 +127,21 @@ pub(super) async fn discover(meeting: Arc<Meeting>, port: u16, interface: Option
                     continue;
                 }
                 if meeting.home().id() < peer {
-                    // The same announcement comes by each family.
+                    // Skip duplicates, because each announcement arrives over both IPv4 and IPv6.
                     if called.insert(peer, Instant::now()).is_some_and(|last| last.elapsed() < *PAUSES.start() / 2) {
                         continue;
                     }
                     let (meeting, addr) = (Arc::clone(&meeting), with_port(from, at));
                     tokio::spawn(async move { meeting.visit(addr).await });
                 } else {
-                    next = next.min(Instant::now() + *PAUSES.start()); // it is to hear where to connect
+                    next = next.min(Instant::now() + *PAUSES.start()); // announce soon, so that the other peer can connect
                 }
             }
         }
     }
 }
 
-/// Two that have one id take each other's connections away.
+/// Returns the warning for another directory with the same id. Two such directories replace each other's connections.
 fn twin(meeting: &Meeting, there: SocketAddr) -> String {
     let dir = meeting.home().root.display();
     format!(
@@ -149,7 +150,7 @@ fn twin(meeting: &Meeting, there: SocketAddr) -> String {
     )
 }
 
-/// Another port of the same host, by the same interface.
+/// Returns `host` with another port. Keeps the IPv6 scope id, which selects the interface.
 pub(super) fn with_port(mut host: SocketAddr, port: u16) -> SocketAddr {
     host.set_port(port);
     host
@@ -157,7 +158,7 @@ pub(super) fn with_port(mut host: SocketAddr, port: u16) -> SocketAddr {
 
 fn beacon(meeting: &Meeting) -> Beacon {
     let trusted = meeting.home().trusted().unwrap_or_default();
-    // A copy of this directory hears it, too.
+    // Include the local id, so that a copy of this directory also recognises the announcement.
     let ids = trusted.into_keys().chain([meeting.home().id()]);
     let keys: Vec<_> = ids.filter_map(|id| VerifyingKey::from_bytes(&id.0).ok()).collect();
     Beacon::new(&meeting.home().key, &keys)
@@ -173,5 +174,5 @@ fn interfaces() -> Vec<Ipv4Addr> {
 }
 
 fn nonce() -> u64 {
-    getrandom::u64().unwrap_or_default() // a repeated one tells at most that it is the same device
+    getrandom::u64().unwrap_or_default() // a repeated nonce reveals only that two packets are from the same device
 }

@@ -1,4 +1,4 @@
-//! The thread that owns the engine: it is told what comes, and says what goes.
+//! The thread that runs the sync engine: passes inputs to the engine, and forwards its messages and notices.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,48 +26,61 @@ use crate::protocol::Time;
 use crate::sync::{Clock, Copies, Engine, Keep, Message, Notice, Work};
 use crate::tools::counted;
 
-/// A peer has so many bytes on their way to its socket: enough to keep a fast network busy, and few enough that small things need not wait.
+/// Maximum bytes queued for one peer. The value keeps a fast network busy, but does not delay small messages for long.
 const QUEUE: usize = 2 << 20;
-/// A directory is listed again after so long, for changes that nobody told.
+/// Interval between full scans, which find changes that the file watcher has missed.
 const RESCAN: Duration = Duration::from_secs(3600);
-/// Old contents are cleaned up after so long, and then after a day each time.
+/// Delay before the first removal of old versions. Later removals run once a day.
 const CLEAN: Duration = Duration::from_secs(600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// So many pieces of news are heard at a time.
+/// Maximum number of further inputs that are handled in one batch.
 const TOGETHER: usize = 1000;
-/// While the disk cannot be watched, it is listed so often.
+/// Interval between full scans while the file watcher does not work.
 const BLIND: Duration = Duration::from_secs(60);
-/// While there is much to do, somebody is told so often how much.
+/// Interval between status updates while the engine is busy.
 const TELL: Duration = Duration::from_secs(1);
 
-/// What the engine is told.
+/// An input to the engine thread.
 pub(super) enum News {
-    /// A peer is connected.
-    Joined { peer: DeviceId, outbox: Outbox },
+    /// A peer has connected.
+    Joined {
+        peer: DeviceId,
+        outbox: Outbox,
+    },
     /// The connection with this number has ended.
-    Left { peer: DeviceId, connection: u64 },
-    /// A peer has said something. The permit is for the memory that it takes.
-    Said { peer: DeviceId, connection: u64, message: Message, permit: OwnedSemaphorePermit },
-    /// Something has changed on the disk, up to this time.
+    Left {
+        peer: DeviceId,
+        connection: u64,
+    },
+    /// A message from a peer. `permit` accounts for the memory of the message until it is processed.
+    Said {
+        peer: DeviceId,
+        connection: u64,
+        message: Message,
+        permit: OwnedSemaphorePermit,
+    },
+    /// Changes on the disk, and the time up to which they were collected.
     Changed(Vec<Change>, WallTime),
-    /// A peer takes more.
+    /// The send queue of a peer has space again.
     Takes,
-    /// Somebody on this machine wants to know something, or have something done.
-    Asked { question: Question, asker: oneshot::Sender<Answer> },
-    /// It is over.
+    /// A request from a local `sync-peer` command.
+    Asked {
+        question: Question,
+        asker: oneshot::Sender<Answer>,
+    },
     Stop,
 }
 
-/// What leaves for a peer.
+/// The send queue of a connection to a peer.
 pub(super) struct Outbox {
     pub(super) connection: u64,
     pub(super) messages: UnboundedSender<Message>,
     pub(super) bytes: Arc<AtomicUsize>,
-    /// Ends the connection at once, whatever is on its way.
+    /// Closes the connection at once, and discards the queued messages.
     pub(super) cut: CancellationToken,
 }
 
-/// What time it is, counted from `epoch`.
+/// Returns the monotonic time since `epoch`, and the wall-clock time.
 pub(super) fn clock(epoch: Instant) -> Clock {
     Clock { now: Time::after_epoch(epoch.elapsed()), wall: wall_time() }
 }
@@ -77,27 +90,27 @@ fn wall_time() -> WallTime {
     WallTime(i64::try_from(wall.as_nanos()).unwrap_or(i64::MAX))
 }
 
-/// How much a peer has on its way, and how much of the history stays.
+/// Limits for the send queues and for the stored old versions.
 #[derive(Clone, Copy)]
 pub(super) struct Limits {
-    /// Bytes that one peer has on their way to its socket.
+    /// Maximum bytes queued for one peer.
     pub(super) queue: usize,
-    /// What is cleaned up by itself.
+    /// Limits for the automatic removal of old versions.
     pub(super) keep: Keep,
     pub(super) copies: Copies,
 }
 
 impl Limits {
-    /// So that small things need not wait long, whatever the rate.
+    /// With a rate limit, the queue holds about 100 ms of data, so that small messages are not delayed for long.
     pub(super) fn new(rate: Option<usize>, keep: Keep) -> Self {
         Self { queue: rate.map_or(QUEUE, |rate| (rate / 10).clamp(QUEUE / 32, QUEUE)), keep, copies: Copies::Existing }
     }
 }
 
-/// Runs the engine until it is told to stop.
+/// Runs the engine until it receives `Input::Stop`.
 ///
 /// # Errors
-/// When the disk does not keep what it is given.
+/// Fails if the engine cannot write to the disk.
 pub(super) fn run(
     home: &Home,
     mut engine: Engine<Disk>,
@@ -132,7 +145,7 @@ pub(super) fn run(
                 && let Some(message) = engine.next_message(*peer)?
             {
                 outbox.bytes.fetch_add(message.size(), Ordering::Relaxed);
-                let _ = outbox.messages.send(message); // whose connection has ended will be told to have left
+                let _ = outbox.messages.send(message); // if the connection has ended, `Input::Left` follows
                 wait = Some(Duration::ZERO);
             }
         }
@@ -164,7 +177,8 @@ pub(super) fn run(
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => return engine.close(),
         };
-        // A few at a time: what they bring is worked on together. None is taken that is not heard.
+        // Handle inputs in batches, so that the engine processes their work together. The loop handles every input that it takes from the
+        // channel.
         for news in first.into_iter().chain(inbox.try_iter().take(if engine.has_enough() { 0 } else { TOGETHER })) {
             match news {
                 News::Joined { peer, outbox } => {
@@ -190,7 +204,7 @@ pub(super) fn run(
                         let offence = Notice::Offence { peer, what };
                         tell(&Event::Notice(&offence));
                         recent.push(offence);
-                        outboxes.remove(&peer); // which ends its connection
+                        outboxes.remove(&peer); // dropping the outbox closes the connection
                         engine.leave(peer);
                         tell(&Event::Left(peer));
                     }
@@ -221,7 +235,7 @@ pub(super) fn run(
     }
 }
 
-/// Goes by the list of peers as it is now, and hangs up on those who are not in it. A list that cannot be read has nobody.
+/// Reloads the list of trusted peers and disconnects all other peers. If the list cannot be read, no peer is trusted.
 fn keep_trusted(
     home: &Home,
     engine: &mut Engine<Disk>,
@@ -262,7 +276,8 @@ fn standing<'a>(engine: &Engine<Disk>, peers: impl Iterator<Item = &'a DeviceId>
     }
 }
 
-/// Watches the disk on a thread of its own, for as long as the engine listens. While that is not possible, all of it is listed now and then.
+/// Watches the directory for changes until the engine stops. Blocks the calling thread. While the watcher fails, requests periodic full
+/// scans.
 pub(super) fn watch(disk: &Disk, news: &Sender<News>) {
     let mut told = None;
     while let Err(error) = watch_until_it_fails(disk, news) {
@@ -281,9 +296,9 @@ pub(super) fn watch(disk: &Disk, news: &Sender<News>) {
 
 fn watch_until_it_fails(disk: &Disk, news: &Sender<News>) -> io::Result<()> {
     let is_ignored = |_: &crate::merge::RelPath| false;
-    Store::make(disk)?; // the first life may not have done so yet
+    Store::make(disk)?; // on the first start, the engine may not have created the store yet
     let mut watcher = crate::folder::Watcher::new(disk, is_ignored)?;
-    // Whatever has changed before it watched.
+    // Request a full scan to find changes from before the watcher started.
     let all = vec![Change::Rules, Change::Tree(crate::merge::RelPath::root())];
     let _ = news.send(News::Changed(all, wall_time()));
     loop {

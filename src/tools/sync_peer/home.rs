@@ -1,4 +1,4 @@
-//! What sync-peer keeps of a directory beside its log: the key, whom it trusts, and which life this is.
+//! The metadata in `.sync` other than the log: the key, the trusted peers and the incarnation.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -15,10 +15,10 @@ use crate::merge::DeviceId;
 use crate::sync::{Access, Life};
 use crate::wire::hex;
 
-/// The format of all that is below `.sync`.
+/// Version of the format of all files in `.sync`.
 const FORMAT: u32 = 1;
 
-/// A directory that was made ready with `init`.
+/// A synchronised directory that `init` has prepared.
 #[derive(Clone)]
 pub(super) struct Home {
     pub(super) root: PathBuf,
@@ -26,14 +26,14 @@ pub(super) struct Home {
     pub(super) folder: String,
 }
 
-/// `.sync/folder.json`.
+/// The content of `.sync/folder.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Folder {
     format: u32,
     folder: String,
-    /// Under which number its events are written.
+    /// The incarnation under which this directory writes its events.
     incarnation: u64,
-    /// Which directory that was: a copy is another one.
+    /// Inode and device number of the directory. A mismatch shows that the directory was copied.
     inode: u64,
     device: u64,
 }
@@ -43,15 +43,14 @@ struct Folder {
 struct Trusted {
     id: String,
     read_only: bool,
-    /// What people call it.
+    /// The name that the user has given to the peer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     name: Option<String>,
-    /// The address at which `pair` reached it.
+    /// The address at which `pair` reached the peer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     addr: Option<String>,
 }
 
-/// A trusted peer.
 #[derive(Clone)]
 struct Friend {
     access: Access,
@@ -59,14 +58,15 @@ struct Friend {
     addr: Option<String>,
 }
 
-/// That no other process works on the directory, for as long as this lives.
+/// An exclusive lock on the directory, held until this value is dropped.
 pub(super) struct Claim {
     _lock: File,
     boot: PathBuf,
 }
 
 impl Home {
-    /// Makes a directory ready: with a new key, and nobody it trusts.
+    /// Prepares a directory for synchronisation and creates its key. For a prepared directory, changes the folder name or, with `new_id`,
+    /// the key.
     pub(super) fn init(root: &Path, folder: Option<String>, new_id: bool) -> Result<Self, Failure> {
         fs::create_dir_all(root).map_err(|error| cannot("create", root, &error))?;
         let own = root.join(".sync");
@@ -117,7 +117,7 @@ impl Home {
         Ok(home)
     }
 
-    /// Opens a directory that is ready.
+    /// Opens a directory that `init` has prepared.
     pub(super) fn open(root: &Path) -> Result<Self, Failure> {
         let folder = read_folder(root)?;
         let path = root.join(".sync/key");
@@ -133,12 +133,11 @@ impl Home {
         Ok(Self { root: root.to_owned(), key: SigningKey::from_bytes(&secret), folder: folder.folder })
     }
 
-    /// Its id.
     pub(super) fn id(&self) -> DeviceId {
         DeviceId(self.key.verifying_key().to_bytes())
     }
 
-    /// Whether a peer synchronises the same folder; or else what to say to both.
+    /// Checks that a peer uses the same folder name. The error message is shown on both sides.
     pub(super) fn is_for(&self, theirs: &[u8]) -> Result<(), String> {
         if theirs == self.folder.as_bytes() {
             return Ok(());
@@ -148,7 +147,7 @@ impl Home {
         Err(format!("the folder names '{ours}' and '{theirs}' are different: {advice}"))
     }
 
-    /// Nobody else works on it from now on. A directory that was copied, or whose file system was restored, begins a new life.
+    /// Locks the directory and returns the start parameters for the engine. A directory that was copied or restored gets a new incarnation.
     pub(super) fn claim(&self) -> Result<(Claim, Life), Failure> {
         let lock = lock(&self.root)?;
         hide_from_git(&self.root)?;
@@ -156,7 +155,7 @@ impl Home {
         let at = fs::metadata(&self.root).map_err(|error| cannot("access", &self.root, &error))?;
         let boot = self.root.join(".sync/boot");
         if folder.device != at.dev() && boot.exists() {
-            write(&boot, b"elsewhere\n", 0o600)?; // a disk that was pulled out: it may lack as much as after a power cut
+            write(&boot, b"elsewhere\n", 0o600)?; // the disk may have been unplugged, which can lose as much data as a power failure
         }
         if (folder.inode, folder.device) != (at.ino(), at.dev()) {
             (folder.inode, folder.device, folder.incarnation) = (at.ino(), at.dev(), crate::tools::entropy()?);
@@ -170,12 +169,12 @@ impl Home {
         Ok((Claim { _lock: lock, boot }, life))
     }
 
-    /// All has been looked at since the machine lost its power. Until then each new life has to be told of it.
+    /// Records that all files have been checked after a power failure. Until then, every start repeats the check.
     pub(super) fn has_recovered(&self) -> Result<(), Failure> {
         write(&self.root.join(".sync/boot"), &this_boot(), 0o600)
     }
 
-    /// The next life goes on under this number.
+    /// Stores the incarnation that the next start will use.
     pub(super) fn go_on_as(&self, incarnation: u64) -> Result<(), Failure> {
         let folder = read_folder(&self.root)?;
         if folder.incarnation != incarnation {
@@ -184,17 +183,17 @@ impl Home {
         Ok(())
     }
 
-    /// Whom it trusts.
+    /// Returns the trusted peers with their access rights.
     pub(super) fn trusted(&self) -> Result<BTreeMap<DeviceId, Access>, Failure> {
         Ok(self.read_peers()?.into_iter().map(|(id, peer)| (id, peer.access)).collect())
     }
 
-    /// What people call those devices that have a name.
+    /// Returns the names that the user has given to peers.
     pub(super) fn names(&self) -> Result<BTreeMap<DeviceId, String>, Failure> {
         Ok(self.read_peers()?.into_iter().filter_map(|(id, peer)| Some((id, peer.name?))).collect())
     }
 
-    /// The addresses at which `pair` reached peers.
+    /// Returns the addresses at which `pair` reached peers.
     pub(super) fn addrs(&self) -> Result<Vec<String>, Failure> {
         Ok(self.read_peers()?.into_values().filter_map(|peer| peer.addr).collect())
     }
@@ -215,7 +214,7 @@ impl Home {
         text.lines().enumerate().map(|(number, line)| peer(line).ok_or_else(|| bad(number))).collect()
     }
 
-    /// Trusts these from now on.
+    /// Replaces the list of trusted peers. Peers that stay in the list keep their name and address.
     pub(super) fn trust(&self, peers: &BTreeMap<DeviceId, Access>) -> Result<(), Failure> {
         let before = self.read_peers()?;
         let friend = |(id, access): (&DeviceId, &Access)| {
@@ -225,12 +224,12 @@ impl Home {
         self.write_peers(&peers.iter().map(friend).collect())
     }
 
-    /// Gives a device that is trusted a name.
+    /// Sets the display name of a trusted peer.
     pub(super) fn call(&self, device: DeviceId, name: &str) -> Result<(), Failure> {
         self.change_peer(device, |peer| peer.name = Some(name.to_owned()))
     }
 
-    /// Records the address of a device that is trusted.
+    /// Records the address of a trusted peer.
     pub(super) fn record_addr(&self, device: DeviceId, addr: &str) -> Result<(), Failure> {
         self.change_peer(device, |peer| peer.addr = Some(addr.to_owned()))
     }
@@ -258,15 +257,15 @@ impl Home {
 }
 
 impl Claim {
-    /// The life has ended in order.
+    /// Records a clean shutdown and releases the lock.
     pub(super) fn release(self) {
         if fs::read(&self.boot).is_ok_and(|boot| boot == this_boot()) {
-            let _ = fs::remove_file(&self.boot); // then the next life looks more closely
+            let _ = fs::remove_file(&self.boot); // if this fails, a start after a reboot checks all files
         }
     }
 }
 
-/// Nobody else works on a directory for as long as this is open.
+/// Locks the directory against other processes until the returned file is closed.
 fn lock(root: &Path) -> Result<File, Failure> {
     let path = root.join(".sync/lock");
     let lock = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
@@ -276,7 +275,7 @@ fn lock(root: &Path) -> Result<File, Failure> {
     Ok(lock)
 }
 
-/// Whether this is what `init` has left that did not come to its end, for want of room, say: it can be done again.
+/// Returns true if `.sync` contains only the leftovers of a failed `init`, for example after a full disk. `init` may then run again.
 fn is_unfinished(own: &Path) -> bool {
     let first = ["key", "key.new", "folder.new"];
     fs::read_dir(own).is_ok_and(|mut names| {
@@ -284,12 +283,12 @@ fn is_unfinished(own: &Path) -> bool {
     })
 }
 
-/// A number that is another one each time the machine starts.
+/// Returns the kernel's boot id, which changes at each reboot.
 fn this_boot() -> Vec<u8> {
     fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default()
 }
 
-/// The synchronised directory that contains this one.
+/// Returns the nearest synchronised directory that contains `root`.
 fn outer(root: &Path) -> Option<PathBuf> {
     let root = root.canonicalize().ok()?;
     root.ancestors().skip(1).find(|outer| outer.join(".sync/folder.json").exists()).map(Path::to_path_buf)
@@ -322,7 +321,7 @@ fn read_folder(root: &Path) -> Result<Folder, Failure> {
     Ok(folder)
 }
 
-/// So that `git add` does not take the key, nor `git clean` remove it.
+/// Creates `.sync/.gitignore`, so that `git add` and `git clean` ignore the key.
 fn hide_from_git(root: &Path) -> Result<(), Failure> {
     let path = root.join(".sync/.gitignore");
     if path.exists() { Ok(()) } else { write(&path, b"*\n", 0o600) }
@@ -333,7 +332,7 @@ fn write_folder(root: &Path, folder: &Folder) -> Result<(), Failure> {
     write(&root.join(".sync/folder.json"), json.as_bytes(), 0o600)
 }
 
-/// All of it or nothing, durable.
+/// Replaces the file atomically and durably.
 pub(super) fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Failure> {
     let new = path.with_extension("new");
     let written = || -> io::Result<()> {

@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use imara_diff::{Algorithm, Diff, InternedInput};
 
-/// Unchanged lines that a patch shows around each change.
+/// Number of unchanged lines that a patch shows around each change.
 const CONTEXT: u32 = 3;
 
-/// For each line of `old`: the index of the same line in `new`, or `None` if the line was changed or deleted.
+/// Returns for each line of `old` the index of the same line in `new`, or `None` if the line was changed or deleted.
 pub(super) fn unchanged(old: &str, new: &str) -> Vec<Option<usize>> {
     let input = InternedInput::new(old, new);
     let diff = Diff::compute(Algorithm::Myers, &input);
@@ -17,7 +17,7 @@ pub(super) fn unchanged(old: &str, new: &str) -> Vec<Option<usize>> {
     (0..).zip(&input.before).map(|(line, _)| if diff.is_removed(line) { None } else { next() }).collect()
 }
 
-/// The changes from `old` to `new` as hunks that `patch` can apply, without the names of the files.
+/// Returns the changes from `old` to `new` as unified diff hunks, without the file name header.
 pub(super) fn patch(old: &str, new: &str) -> String {
     let input = InternedInput::new(old, new);
     let mut diff = Diff::compute(Algorithm::Myers, &input);
@@ -53,7 +53,7 @@ pub(super) fn patch(old: &str, new: &str) -> String {
     patch
 }
 
-/// First line and number of lines. An empty range has the number of the line before it.
+/// Formats a range for a hunk header: first line and number of lines. An empty range uses the number of the preceding line.
 fn span(lines: &Range<u32>) -> String {
     format!("{},{}", lines.start + u32::from(!lines.is_empty()), lines.len())
 }
@@ -64,7 +64,7 @@ mod tests {
 
     use super::*;
 
-    /// Applies the hunks of a patch, and checks the context and the numbers.
+    /// Applies `patch` to `old`, and asserts that its context lines and line numbers are correct.
     fn apply(old: &str, patch: &str) -> String {
         let old: Vec<_> = old.split_inclusive('\n').collect();
         let (mut new, mut at) = (Vec::new(), 0);
@@ -99,7 +99,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(200))]
 
         #[test]
-        fn patch_turns_the_old_text_into_the_new(old in text(), new in text()) {
+        fn patch_turns_old_text_into_new_text(old in text(), new in text()) {
             prop_assert_eq!(apply(&old, &patch(&old, &new)), new);
         }
 
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn patch_has_three_lines_around_each_change() {
+    fn patch_has_three_context_lines_around_each_change() {
         let old: String = (1..=9).map(|line| format!("{line}\n")).collect();
         let patch = patch(&old, &old.replace('6', "six"));
         assert_eq!(patch, "@@ -3,7 +3,7 @@\n 3\n 4\n 5\n-6\n+six\n 7\n 8\n 9\n");

@@ -1,4 +1,4 @@
-//! The log of a directory, for commands that only read it.
+//! Read-only access to the log of a directory.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use crate::folder::Disk;
 use crate::merge::History;
 use crate::sync::{self, LogError};
 
-/// The events in a directory's log; with `is_strict` every signature is checked. A process that works on it may write more meanwhile.
+/// Reads the events in the log of `dir`. With `is_strict`, verifies every signature. A running `sync-peer` may append to the log meanwhile.
 pub(super) fn read_log(dir: &Path, is_strict: bool) -> Result<History, Failure> {
     let home = Home::open(dir)?;
     let bad = |what: &dyn std::fmt::Display| Failure::local(format!("{}: {what}", dir.display()));
@@ -16,7 +16,7 @@ pub(super) fn read_log(dir: &Path, is_strict: bool) -> Result<History, Failure> 
     sync::read_log(&disk, is_strict).map_err(|error| bad(&unread_log(&home, &error)))
 }
 
-/// Why a log cannot be read, and what helps.
+/// Returns the message for a log that cannot be read, with advice if the log is damaged.
 pub(super) fn unread_log(home: &Home, error: &LogError) -> String {
     match error {
         LogError::Disk(error) => error.to_string(),

@@ -1,4 +1,4 @@
-//! `sync-peer`: directories on several machines that stay the same.
+//! `sync-peer`: keeps directories on several machines synchronised.
 
 use std::ffi::{OsStr, OsString};
 use std::io::IsTerminal;
@@ -49,7 +49,7 @@ use paths::shown;
 use question::{Answer, Question};
 use synchronise::Mode;
 
-/// Who waits looks so often whether that is in vain.
+/// Interval at which `sync-peer wait` checks whether the synchronisation is blocked.
 const ASK: Duration = Duration::from_millis(500);
 
 impl Tool for Args {
@@ -103,7 +103,7 @@ impl Tool for Args {
                 let mode = Mode { once: None, stop: signals::stop_token()?, shows_progress };
                 synchronise::synchronise(run, mode, output).await
             }
-            // In the middle there is nothing to be proud of: a signal is no success.
+            // A signal interrupts `once` before the synchronisation is complete, so the command must exit with an error.
             What::Once { run, timeout } => {
                 let shows_progress = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
                 let mode = Mode { once: Some(timeout), stop: CancellationToken::new(), shows_progress };
@@ -118,7 +118,7 @@ impl Tool for Args {
                 let stop = signals::stop_token()?;
                 tokio::select! {
                     ended = top::top(&dir, output) => ended,
-                    () = stop.cancelled() => Ok(()), // there is no other end
+                    () = stop.cancelled() => Ok(()), // a signal is a normal way to end `top`
                 }
             }
             What::Status { dir } => report::status(&dir, output).await,
@@ -169,7 +169,8 @@ fn say_id(home: &Home, output: &Output) -> Result<(), Failure> {
     output.result(&json!({ "event": "id", "id": id.to_string(), "folder": home.folder }), || id.to_string())
 }
 
-/// Waits until what is here now is on the disks of these peers, of those that are connected, or of all that are trusted.
+/// Waits until `peers` have the current files on their disks. Without `peers`, waits for all trusted peers, or with `reachable` for all
+/// connected peers.
 async fn wait(
     home: &Home,
     peers: &[DeviceId],
@@ -220,7 +221,7 @@ fn is_not_running(home: &Home) -> Failure {
     Failure::new(Kind::Unreachable, format!("sync-peer run is not running for {dir}: start it first"))
 }
 
-/// Waits until one of these, or of those who are connected, has lacked something for a while that it cannot have, and nobody lacks anything else.
+/// Returns the status once the synchronisation with `peers` has been blocked for `BLOCKED_TIMEOUT`.
 async fn they_cannot(home: &Home, peers: &[String]) -> Value {
     let (mut since, mut warn_at) = (Instant::now(), Some(Instant::now() + 2 * synchronise::LACKS));
     loop {

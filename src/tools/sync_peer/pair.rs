@@ -1,4 +1,4 @@
-//! `sync-peer pair`: two people compare a short code, and their directories trust each other.
+//! `sync-peer pair`: makes two directories trust each other after their users have compared a short code.
 
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, IsTerminal};
@@ -28,31 +28,29 @@ use crate::sync::Access;
 use crate::threads;
 use crate::tools::{bind_failure, resolve};
 
-/// What both say first.
+/// The greeting that both sides send at the start of a connection.
 const PROTOCOL: &str = "netbelt sync-peer pair 1\n";
-/// How an announcement of somebody who wants to pair begins.
+/// The first bytes of a pairing announcement.
 const MAGIC: &[u8; 4] = b"nbp1";
-/// No saying is longer.
 const LONGEST: usize = 64;
-/// Between two announcements, and between two attempts to connect.
+/// Interval between announcements, and between attempts to connect.
 const PAUSE: Duration = Duration::from_millis(500);
-/// So many may shake hands at the same time.
+/// Maximum number of concurrent handshakes.
 const AT_ONCE: usize = 64;
-/// Who has not shaken hands by then is hung up on.
+/// Time limit for each of these steps: connecting, the handshake, and agreeing on the code.
 const HANDSHAKE: Duration = Duration::from_secs(10);
 
-/// What is asked for.
 pub(super) struct Wish {
-    /// Where the other one waits. None: it is on the local network.
+    /// Address of the other side. If `None`, this side listens and searches the local network.
     pub(super) addr: Option<String>,
     pub(super) listen: String,
-    /// What the other device is to be called here.
+    /// Name to record for the other device.
     pub(super) name: Option<String>,
     pub(super) no_discovery: bool,
     pub(super) timeout: Duration,
 }
 
-/// A connection to somebody who wants to pair as well.
+/// An encrypted connection to another `sync-peer pair` process.
 struct Met {
     stream: TcpStream,
     seals: Session,
@@ -91,14 +89,14 @@ pub(super) async fn pair(home: &Home, wish: Wish, output: &Output) -> Result<(),
     }
     let until = Instant::now() + wish.timeout;
     if io::stdin().is_terminal() {
-        // Who has typed yes before there was a code has compared nothing.
+        // Discard earlier input, because a "yes" typed before the code was shown confirms nothing.
         tcflush(io::stdin(), QueueSelector::IFlush)
             .map_err(|error| Failure::local(format!("cannot use the terminal: {error}")))?;
     }
     output.result(&json!({ "event": "code", "code": format!("{:06}", code.0), "id": met.peer.to_string() }), || {
         format!("{code}\nDoes the other side show the same code? Type yes or no:")
     })?;
-    // Whoever sees another code says so, and nobody need go on thinking about it.
+    // Wait for both answers. A "no" from either side ends the wait at once.
     let mut answer = pin!(answer());
     let (mut own, mut theirs) = (None, None);
     while own.is_none_or(|own| own) && theirs.is_none_or(|theirs| theirs) && (own, theirs) != (Some(true), Some(true)) {
@@ -138,7 +136,7 @@ pub(super) async fn pair(home: &Home, wish: Wish, output: &Output) -> Result<(),
     })
 }
 
-/// Waits for somebody on the local network, or for whoever connects.
+/// Listens for connections and searches the local network. Returns the first connection that completes the handshake.
 async fn find(home: &Home, wish: &Wish, hint: &Mutex<String>, output: &Output) -> Result<Met, Failure> {
     let listener = tcp::bind(&wish.listen, &resolve(&wish.listen).await?).map_err(|error| bind_failure(&error))?;
     let addr = listener.local_addr().map_err(|error| Failure::local(format!("cannot listen: {error}")))?;
@@ -155,7 +153,7 @@ async fn find(home: &Home, wish: &Wish, hint: &Mutex<String>, output: &Output) -
     let packet = [&MAGIC[..], &number.to_be_bytes(), &addr.port().to_be_bytes(), &folder[..8]].concat();
     let mut buffer = [0; 64];
     let mut next = Instant::now();
-    // Somebody who connects and is silent holds up nobody else.
+    // Handshakes run concurrently, so that a client that sends nothing cannot block other clients.
     let (mut shaking, mut called) = (JoinSet::new(), BTreeSet::new());
     loop {
         let heard = async {
@@ -181,7 +179,7 @@ async fn find(home: &Home, wish: &Wish, hint: &Mutex<String>, output: &Output) -
                     let other = "a device on the network pairs a different folder name: change one name with sync-peer init DIR --folder NAME";
                     remember(hint, other);
                 }
-                // The smaller number connects.
+                // The side with the smaller random number connects.
                 Some((theirs, port, _)) if number < theirs && has_room => {
                     let (home, to) = (home.clone(), with_port(from, port));
                     if called.insert(to) {
@@ -197,7 +195,7 @@ async fn find(home: &Home, wish: &Wish, hint: &Mutex<String>, output: &Output) -
                 _ => {}
             },
             Some(Ok((to, met))) = shaking.join_next() => {
-                called.retain(|called| Some(*called) != to); // it announces itself again
+                called.retain(|called| Some(*called) != to); // allow a retry after the next announcement
                 match met {
                     Ok(met) => return Ok(met),
                     Err(error) => remember(hint, &format!("another device tried to pair: {error}")),
@@ -207,7 +205,7 @@ async fn find(home: &Home, wish: &Wish, hint: &Mutex<String>, output: &Output) -
     }
 }
 
-/// Says what may be the reason why nobody is found; once.
+/// Logs a possible reason why no peer was found, and saves it for the timeout error. Does not log the same reason twice in a row.
 fn remember(hint: &Mutex<String>, what: &str) {
     let text = format!("; {what}");
     let mut hint = hint.lock().unwrap_or_else(PoisonError::into_inner);
@@ -217,7 +215,7 @@ fn remember(hint: &Mutex<String>, what: &str) {
     }
 }
 
-/// Connects to somebody who waits at this address, or will do so soon.
+/// Connects to `addr` and performs the handshake. Retries until the other side listens.
 async fn call(home: &Home, addr: &str, hint: &Mutex<String>) -> Result<Met, Failure> {
     loop {
         match tcp::dial(addr).await {
@@ -238,7 +236,7 @@ async fn call(home: &Home, addr: &str, hint: &Mutex<String>) -> Result<Met, Fail
     }
 }
 
-/// The number and the port of somebody who wants to pair, and how the hash of his folder's name begins.
+/// Parses an announcement into the sender's random number, its port, and the first 8 bytes of the hash of its folder name.
 fn announced(packet: &[u8]) -> Option<(u64, u16, [u8; 8])> {
     let rest = packet.strip_prefix(MAGIC)?;
     let (number, rest) = rest.split_first_chunk::<8>()?;
@@ -258,7 +256,7 @@ async fn shake(home: &Home, mut stream: TcpStream, end: End) -> Result<Met, Hand
 }
 
 impl Met {
-    /// Finds out the code.
+    /// Runs the pairing protocol, and returns the code that the users compare.
     async fn agree(&mut self) -> io::Result<Code> {
         let mut nonce = [0; 16];
         getrandom::fill(&mut nonce).map_err(io::Error::other)?;
@@ -296,7 +294,7 @@ impl Met {
     }
 }
 
-/// Whether the user says yes.
+/// Reads lines from stdin until the user types yes or no. Returns true for yes.
 async fn answer() -> io::Result<bool> {
     let (tell, told) = oneshot::channel();
     let read = move || {
@@ -310,7 +308,7 @@ async fn answer() -> io::Result<bool> {
                 Err(error) => break Err(io::Error::other(error.to_string())),
             }
         };
-        let _ = tell.send(answer); // nobody waits any more
+        let _ = tell.send(answer); // the pairing may already have ended
     };
     drop(threads::spawn("answer", read)?);
     told.await.map_err(io::Error::other)?

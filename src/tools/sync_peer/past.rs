@@ -1,5 +1,6 @@
-//! What a directory was: `ls`, `diff`, `checkout`, `blame`, `why`. It comes from the log and from contents that are here. Those that only peers have
-//! kept are fetched first, if a process works on the directory.
+//! The commands that show the history of a directory: `ls`, `diff`, `checkout`, `blame` and `why`.
+//!
+//! They read the log and the locally stored contents. Missing contents are fetched from peers if `sync-peer run` is running.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -25,12 +26,12 @@ use crate::folder::{Contents, Disk, IgnoreRules};
 use crate::merge::{DeviceId, Entry, Event, EventId, History, Node, RelPath, Rule, Tree, WallTime, Why};
 use crate::tools::counted;
 
-/// Longer texts are not compared line by line.
+/// Maximum size of a file that is compared line by line.
 const LONGEST_TEXT: u64 = 4 << 20;
-/// So many old contents are asked for at a time.
+/// Maximum number of old versions in one fetch request.
 const TOGETHER: usize = 1000;
 
-/// The tree as it was then, or as it is.
+/// Returns the tree at the time or event `at`, or the current tree if `at` is `None`.
 fn tree_at(history: &History, at: Option<&str>) -> Result<Tree, Failure> {
     let Some(at) = at else { return Ok(history.tree().clone()) };
     let moment = moment(history, at).map_err(|why| Failure::new(Kind::No, why))?;
@@ -41,7 +42,8 @@ fn unread(dir: &Path) -> impl Fn(io::Error) -> Failure {
     move |error| cannot("read", dir, &error)
 }
 
-/// All contents, with those of these entries that can be had; and why others cannot.
+/// Opens the stored contents, after trying to fetch those that `entries` need. Also returns the reason to show for contents that are still
+/// missing.
 async fn open<'a>(
     home: &Home,
     disk: &'a Disk,
@@ -76,7 +78,7 @@ async fn open<'a>(
     Ok((again()?, GONE))
 }
 
-/// Why an entry cannot be shown as a text.
+/// Returns the reason why `entry` cannot be shown as text.
 fn no_text(contents: &Contents<'_, Disk>, entry: &Entry, why_gone: &'static str) -> &'static str {
     match entry {
         Entry::File { size, .. } if *size > LONGEST_TEXT => "it is longer than 4 MiB",
@@ -117,7 +119,7 @@ pub(super) fn ls(dir: &Path, path: &RelPath, at: Option<&str>, output: &Output) 
     output.results(itself.into_iter().chain(tree.below(path)), json, text)
 }
 
-/// The last event of a device, which had all that was there then. None: it has what is here.
+/// Returns the id of the last event by `device`, which identifies the files it had at that time. Returns `None` if the device is in sync.
 pub(super) async fn last_heard_of(dir: &Path, device: DeviceId) -> Result<Option<String>, Failure> {
     let home = Home::open(dir)?;
     if let Some(Ok(now)) = ask_other(&home, &Question::Status).await?
@@ -135,7 +137,7 @@ pub(super) async fn last_heard_of(dir: &Path, device: DeviceId) -> Result<Option
     })
 }
 
-/// What is different between two moments.
+/// Prints the differences between two points in time.
 pub(super) async fn diff(
     dir: &Path,
     from: &str,
@@ -199,7 +201,7 @@ pub(super) async fn diff(
             match (text(before).map_err(unread(dir))?, text(after).map_err(unread(dir))?) {
                 (Some(before), Some(after)) => {
                     let patch = lines::patch(&before, &after);
-                    // The patch is empty if only the mode changed. A header alone would be no valid patch.
+                    // The patch is empty if only the mode changed. Omit the header then, because a header without hunks is invalid.
                     if !patch.is_empty() {
                         output.line(&escape::harmless(&format!("--- {path}")))?;
                         output.line(&escape::harmless(&format!("+++ {path}")))?;
@@ -226,7 +228,7 @@ fn text_of(bytes: Option<Vec<u8>>) -> Option<String> {
     bytes.and_then(|bytes| String::from_utf8(bytes).ok()).filter(|text| !text.contains('\0'))
 }
 
-/// Writes a directory as it was, or as its log says that it is, to a place of its own.
+/// Writes the files as of `at`, or the latest files in the log, to the separate directory `out`.
 pub(super) async fn checkout(dir: &Path, at: Option<&str>, out: &Path, output: &Output) -> Result<(), Failure> {
     let history = read_log(dir, false)?;
     let tree = tree_at(&history, at)?;
@@ -253,7 +255,7 @@ pub(super) async fn checkout(dir: &Path, at: Option<&str>, out: &Path, output: &
         let written = match &node.entry {
             Entry::Directory { mode } => {
                 modes.push((to.clone(), *mode));
-                DirBuilder::new().mode(0o700).create(&to) // until all of it is there
+                DirBuilder::new().mode(0o700).create(&to) // the real mode is set after all files are written
             }
             Entry::Symlink { target } => symlink(OsStr::from_bytes(target), &to),
             Entry::File { content, size, mode, mtime } => {
@@ -295,7 +297,7 @@ pub(super) async fn checkout(dir: &Path, at: Option<&str>, out: &Path, output: &
 fn is_in(out: &Path, dir: &Path) -> bool {
     let Ok(dir) = dir.canonicalize() else { return false };
     let parents = std::path::absolute(out).unwrap_or_else(|_| out.to_owned());
-    // What is there of it already.
+    // `out` may not exist yet, so check its nearest existing ancestor.
     parents.ancestors().find_map(|at| at.canonicalize().ok()).is_some_and(|at| at.starts_with(dir))
 }
 
@@ -305,7 +307,7 @@ fn system_time(WallTime(nanos): WallTime) -> SystemTime {
     time.unwrap_or(UNIX_EPOCH)
 }
 
-/// The versions of a file, the latest first. Where several were in conflict, it goes on with the latest of them.
+/// Returns the versions of a file, newest first. Where versions were in conflict, follows the newest of them.
 fn versions(history: &History, path: &RelPath) -> Vec<Event> {
     let latest = |ids: &[EventId], path: &RelPath| {
         let events = ids.iter().filter_map(|id| history.get(id)).filter(|event| event.change.path == *path);
@@ -313,7 +315,7 @@ fn versions(history: &History, path: &RelPath) -> Vec<Event> {
     };
     let (mut versions, mut seen) = (Vec::new(), BTreeSet::new());
     let heads = history.tree().heads(path);
-    let mut next = latest(&heads, path).or_else(|| heads.first().and_then(|id| history.get(id))); // which may be a conflict copy
+    let mut next = latest(&heads, path).or_else(|| heads.first().and_then(|id| history.get(id))); // the fallback applies to conflict copies, whose events have another path
     while let Some(event) = next.take().filter(|event| seen.insert(event.id)) {
         next = latest(&event.change.replaces, &event.change.path);
         if let (None, Some(from), Some(entry)) = (&next, &event.change.moved_from, &event.change.entry) {
@@ -326,7 +328,7 @@ fn versions(history: &History, path: &RelPath) -> Vec<Event> {
     versions
 }
 
-/// Who has written each line of a file.
+/// Prints each line of a file with the device and the time of the change that added it.
 pub(super) async fn blame(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Failure> {
     let (history, home) = (read_log(dir, false)?, Home::open(dir)?);
     let (people, disk) = (People::of(&home)?, Disk::open(dir).map_err(unread(dir))?);
@@ -351,7 +353,7 @@ pub(super) async fn blame(dir: &Path, path: &RelPath, output: &Output) -> Result
         )
     })?;
     let lines: Vec<_> = newest.split_inclusive('\n').collect();
-    // Of each line: the version that has brought it, and where it is in the one that is looked at.
+    // `owners` holds the index of the version that added each line. `places` maps the lines of `text` to the lines of the newest version.
     let mut owners = vec![0; lines.len()];
     let mut places: Vec<_> = (0..lines.len()).map(Some).collect();
     let (mut text, mut cut_at) = (newest.clone(), None);
@@ -389,7 +391,7 @@ pub(super) async fn blame(dir: &Path, path: &RelPath, output: &Output) -> Result
     Ok(())
 }
 
-/// Which rule decided what a path shows.
+/// Prints which rule selected the current version of `path`.
 pub(super) fn why(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Failure> {
     let (history, people) = (read_log(dir, false)?, People::of(&Home::open(dir)?)?);
     let (rules, _) = Disk::open(dir).and_then(|disk| IgnoreRules::read(&disk)).map_err(unread(dir))?;

@@ -1,4 +1,4 @@
-//! Paths in JSON: as they are. What is no UTF-8 is Base64, as in the log, beside the text that people read.
+//! Paths in JSON output. A path that is not UTF-8 is written both as readable text and in Base64, as in the log.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::merge::RelPath;
 
-/// What is said of a path: the event's name, the path, and the rest.
+/// Builds a JSON object with the fields `event` and `path`, followed by the fields of `rest`.
 pub(super) fn about(event: &str, path: &RelPath, rest: Value) -> Value {
     let mut object = json!({ "event": event });
     put(&mut object, "path", path);
@@ -16,7 +16,7 @@ pub(super) fn about(event: &str, path: &RelPath, rest: Value) -> Value {
     object
 }
 
-/// Puts a path in an object: under `key` and, when it is no UTF-8, under `key_b64`, too.
+/// Stores `path` in `object` under `key`. If the path is not UTF-8, also stores it in Base64 under `{key}_b64`.
 pub(super) fn put(object: &mut Value, key: &str, path: &RelPath) {
     match str::from_utf8(path.as_bytes()) {
         Ok(text) if !path.is_root() => object[key] = text.into(),
@@ -28,11 +28,11 @@ pub(super) fn put(object: &mut Value, key: &str, path: &RelPath) {
     }
 }
 
-/// The path of an object, for people.
+/// Returns the `path` field of a JSON object, formatted for display.
 pub(super) fn shown(object: &Value) -> String {
     let text = object["path"].as_str().unwrap_or_default();
     match RelPath::new(text.to_owned()) {
         Ok(path) if object["path_b64"].is_null() => path.to_string(),
-        _ => text.to_owned(), // it is written for people already
+        _ => text.to_owned(), // the text is already formatted for display
     }
 }

@@ -1,4 +1,4 @@
-//! What devices are called, for people.
+//! Formats device names, event ids and times for display.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::cli::Failure;
 use crate::merge::{DeviceId, Event, EventId, WallTime};
 use crate::wire::hex;
 
-/// The names that were given to devices, and the device of the directory itself.
+/// The names that the user has given to peers, and the id of the local device.
 pub(super) struct People {
     own: DeviceId,
     names: BTreeMap<DeviceId, String>,
@@ -18,28 +18,28 @@ impl People {
         Ok(Self { own: home.id(), names: home.names()? })
     }
 
-    /// The name that somebody has given to a device.
+    /// Returns the name that the user has given to `device`, or "here" for the local device.
     pub(super) fn known(&self, device: &DeviceId) -> Option<&str> {
         if *device == self.own { Some("here") } else { self.names.get(device).map(String::as_str) }
     }
 
-    /// Its name, or how its id begins.
+    /// Returns the name of `device`, or the first 8 digits of its id if it has no name.
     pub(super) fn name(&self, device: &DeviceId) -> String {
         self.known(device).map_or_else(|| hex::of(&device.0[..4]), str::to_owned)
     }
 
-    /// Who did it, when, and how the event's id begins.
+    /// Formats the author, the time and the short id of an event.
     pub(super) fn who_and_when(&self, event: &Event) -> String {
         format!("{}, {} ({})", self.name(&event.author.device), second(event.time), short(&event.id))
     }
 }
 
-/// How an event's id begins.
+/// Returns the first 8 digits of an event id.
 pub(super) fn short(event: &EventId) -> String {
     hex::of(&event.0[..4])
 }
 
-/// A time to the second.
+/// Formats a time without the fraction of a second.
 pub(super) fn second(time: WallTime) -> String {
     let text = time.to_string();
     text.split_once('.').map_or(text.clone(), |(seconds, _)| format!("{seconds}Z"))

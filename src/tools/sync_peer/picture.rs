@@ -1,4 +1,4 @@
-//! What several devices did to a path, as a trace that `netsim draw` makes a picture of: a lane a device, a colour a version.
+//! Converts the changes of a path to a trace for `netsim draw`, with one lane per device and one colour per version.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,7 +16,7 @@ use crate::sim::jsonl;
 use crate::sim::observe::{Label, Look, facts};
 use crate::sim::trace::{Flight, Moment, What};
 
-/// Prints the trace. Where a device replaced what another one had saved, an arrow says that it had got that before.
+/// Prints the trace for `path`. If a device replaced the version of another device, an arrow shows that it had received that version.
 pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Failure> {
     let (history, people) = (read_log(dir, false)?, People::of(&Home::open(dir)?)?);
     let path = told_as(&history, path);
@@ -51,7 +51,7 @@ pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), F
             label,
         }
     };
-    // Each change has a column, and what came before it one, too.
+    // Each change gets two columns: one for the arrival of the versions that it replaces, and one for the change itself.
     let mut all = Vec::<(u64, What)>::new();
     for node in lanes.values() {
         all.push((1, What::Started { node: *node, records: 0 }));
@@ -83,7 +83,7 @@ pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), F
         let (at, text) = (2 * events.len() as u64 + 2, format!("{} wins: {because}", short(&winner.id)));
         lanes.values().for_each(|node| all.push((at, has(*node, winner))));
         all.push((at, line(at as usize, text)));
-        all.push((at + 2, has(lane(winner), winner))); // so that there is room to see it
+        all.push((at + 2, has(lane(winner), winner))); // extend the picture, so that the final state is visible
     }
     all.sort_by_key(|(step, _)| *step);
     let moment = |(step, what): (u64, What)| Moment { at: Duration::from_secs(step), step, what };

@@ -1,4 +1,4 @@
-//! Which directory a command is for, and which file in it.
+//! Resolves the directory and path arguments of a command.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
@@ -11,7 +11,7 @@ use super::log::read_log;
 use crate::cli::Failure;
 use crate::merge::RelPath;
 
-/// Adds the synchronised directory to a command line without one, if the user is in such a directory.
+/// Adds the DIR argument if the command line has none and the working directory is inside a synchronised directory.
 pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
     let command = Args::command();
     let Some(name) =
@@ -23,7 +23,8 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
     let names_one = |args: &Args| matches!(args.what, What::Init { .. }) || is_prepared(args.what.dir());
     let here = std::env::current_dir().unwrap_or_default();
     let Some(root) = here.ancestors().find(|dir| is_prepared(dir)) else { return given };
-    // An absolute path that leads elsewhere, or a path to a synchronised directory, is meant as DIR. A script may have left out the word after it.
+    // Treat an argument as DIR if it is a synchronised directory, or an absolute path outside `root`. A script may have passed DIR and
+    // omitted the next argument.
     let takes_only_dirs = given[name] == "run" || given[name] == "once";
     let is_dir = |word: &OsString| {
         let word = Path::new(word);
@@ -42,8 +43,10 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
     if Args::try_parse_from(&complete).is_ok() { complete } else { given }
 }
 
-/// Returns the path in the synchronised directory that the user means. `below` is the user's place in it, if the command line did not name the
-/// directory. Otherwise, the path begins in the directory, or with the directory, as shells complete it.
+/// Converts a path argument to a path relative to the synchronised directory `dir`.
+///
+/// If DIR was omitted, `below` is the working directory relative to `dir`, and `path` is relative to `below`. Otherwise `path` is relative
+/// to `dir`, or starts with `dir`, as shell completion produces it.
 pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result<RelPath, Failure> {
     if path.is_empty() {
         let why = "the path is empty, perhaps because a variable is not set: use . for the whole directory";
@@ -60,7 +63,7 @@ pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result
     let Ok(rest) = Path::new(path).strip_prefix(dir) else { return whole };
     let rest = plain(rest, path);
     match (&whole, &rest) {
-        // The directory may contain, or have contained, a path that begins with its own name.
+        // The path is ambiguous if the log has a subdirectory with the same name as `dir`. Prefer that subdirectory.
         (Ok(whole_path), Ok(rest)) if whole_path != rest => {
             let paths = read_log(dir, false)?.paths();
             let is_known =
@@ -71,7 +74,7 @@ pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result
     }
 }
 
-/// Like [`path_in`], for a command that cannot be undone: rejects a path that can mean two files.
+/// Like [`path_in`], but rejects a path that can refer to two files. Used by commands that cannot be undone.
 pub(super) fn only_path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result<RelPath, Failure> {
     let found = path_in(dir, below, path)?;
     if below.is_some() || Path::new(path).is_absolute() {
@@ -89,7 +92,7 @@ pub(super) fn only_path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> R
     Ok(found)
 }
 
-/// Rejects the directory itself, because a script may pass it twice by mistake.
+/// Rejects a path that is the synchronised directory itself, because a script may pass the directory twice by mistake.
 fn below_root(found: RelPath, given: &OsStr) -> Result<RelPath, Failure> {
     if found.is_root() {
         let why = format!("'{}' is the directory itself: use . for all of its files", given.to_string_lossy());

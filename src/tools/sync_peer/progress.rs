@@ -1,11 +1,11 @@
-//! How much is still to come, on a terminal.
+//! The progress bar for pending downloads.
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::cli::bar;
 use crate::tools::counted;
 
-/// A bar that is there as long as something is to come.
+/// A progress bar that is visible only while downloads are pending.
 pub(super) struct Progress {
     is_shown: bool,
     bar: Option<ProgressBar>,
@@ -16,7 +16,7 @@ impl Progress {
         Self { is_shown, bar: None }
     }
 
-    /// So many files are still to come, and so many bytes of them.
+    /// Updates the bar with the number of files and bytes that remain to be downloaded.
     pub(super) fn show(&mut self, (files, bytes): (usize, u64)) {
         if !self.is_shown || files == 0 {
             if let Some(bar) = self.bar.take() {
@@ -33,7 +33,7 @@ impl Progress {
             bar::show(Some(bar.clone()));
             bar.with_style(style.expect("the template is valid").progress_chars("=> "))
         });
-        let all = bar.length().unwrap_or_default().max(bytes); // more may be to come by now
+        let all = bar.length().unwrap_or_default().max(bytes); // the total may have grown
         bar.set_length(all);
         bar.set_message(counted(files as u64, "file"));
         bar.set_position(all - bytes);

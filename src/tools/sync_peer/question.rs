@@ -1,4 +1,4 @@
-//! What is asked of the process that works on a directory, and how its engine answers.
+//! Requests from other `sync-peer` commands to the process that synchronises a directory, and their handling.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,63 +17,64 @@ use crate::merge::{ContentId, DeviceId, EventId, History, Moment, RelPath, WallT
 use crate::sync::{Engine, Keep, Notice};
 use crate::wire::hex;
 
-/// A question, as it travels between two processes of the same netbelt.
+/// A request on the control socket. Both processes must be the same version of netbelt.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub(super) enum Question {
-    /// How things are.
+    /// Returns the synchronisation status.
     Status,
-    /// To go by the list of peers as it is now.
+    /// Reloads the list of trusted peers.
     Trust,
-    /// What is going on: how things are, what is on its way, and what was told after so many notices.
+    /// Returns the data for `top`: the status, the pending downloads, and all notices except the first `after`.
     Watch { after: u64 },
-    /// To say when these have the same on their disks; without any, those who are connected.
-    /// So many deletes are meant that were held back.
+    /// Waits until `peers` are in sync, or all connected peers if the list is empty. `yes_delete` confirms a mass deletion of up to that
+    /// number of files.
     Wait { peers: Vec<String>, yes_delete: Option<usize> },
     /// Confirms a mass deletion of up to this number of files.
     Confirm { files: usize },
-    /// To let a path, and all that is below it, have what it had at a moment; without one, before its last change. The path is in hexadecimal.
+    /// Restores `path` (in hexadecimal) and everything below it to the time or event `at`. The default is the version before the last
+    /// change.
     Restore { path: String, at: Option<String> },
-    /// To fetch old contents, each with its size in bytes, from whoever has kept them.
+    /// Fetches old versions from peers. Each element is a content id and its size in bytes.
     Bring { contents: Vec<(String, u64)> },
-    /// To let all that a path ever had be nowhere. It is in hexadecimal.
+    /// Deletes all versions of `path` (in hexadecimal) on all peers.
     Forget { path: String },
-    /// To remove old contents, or to count them.
+    /// Removes old versions that exceed the limits. With `is_dry`, only counts them.
     Clean { keep: Duration, bytes: u64, is_dry: bool },
 }
 
-/// So many files that are on their way are named.
+/// Maximum number of pending downloads, and of conflict copies, that a response to `Watch` lists.
 const SHOWN: usize = 20;
 
-/// What came of it; or why nothing did, for people.
+/// The result of a request as JSON, or an error message for the user.
 pub(super) type Answer = Result<Value, String>;
 
-/// A question that is not answered yet.
+/// A request that has no response yet.
 pub(super) struct Open {
     waits: Waits,
     answer: Option<oneshot::Sender<Answer>>,
 }
 
 enum Waits {
-    /// For these to have the same.
+    /// Waits until these peers are in sync.
     Peers(BTreeSet<String>),
-    /// For all to be looked at that users have changed.
+    /// Waits for the scan to finish before the restore starts.
     ToRestore { path: String, at: Option<String> },
-    /// For all to be looked at, too.
+    /// Waits for the scan to finish before the path is forgotten.
     ToForget { path: String },
-    /// For these to be forgotten here.
+    /// Waits until all versions of these paths are deleted locally.
     Forgotten(Vec<RelPath>),
-    /// For these contents.
+    /// Waits until these contents are fetched.
     Brought(BTreeSet<ContentId>),
-    /// For these paths.
+    /// Waits until the paths in `left` are restored.
     Restored { left: BTreeSet<RelPath>, done: Vec<Value>, not: Vec<Value> },
-    /// For the end of the cleaning.
+    /// Waits until the removal of old versions has finished.
     Cleaned,
-    /// For nothing.
+    /// The response is ready to be sent.
     No(Answer),
 }
 
-/// Confirms the deletion of up to this number of files: those that are held, and those that the next scan finds missing.
+/// Confirms the deletion of up to `files` files, counting both held-back deletions and files that the next scan finds missing.
 fn confirm_deletes(engine: &mut Engine<Disk>, files: usize) {
     let held = engine.doubtful_deletes().unwrap_or_default();
     engine.allow_held(files);
@@ -81,7 +82,7 @@ fn confirm_deletes(engine: &mut Engine<Disk>, files: usize) {
 }
 
 impl Open {
-    /// Begins to answer.
+    /// Starts to handle a request.
     pub(super) fn new(
         question: Question,
         answer: oneshot::Sender<Answer>,
@@ -90,7 +91,7 @@ impl Open {
         recent: &Recent,
     ) -> Self {
         let waits = match question {
-            Question::Trust => Waits::No(Ok(Value::Null)), // that has been done
+            Question::Trust => Waits::No(Ok(Value::Null)), // the caller has already reloaded the list
             Question::Status => Waits::No(Ok(standing.json())),
             Question::Watch { after } => Waits::No(Ok(what_is_going_on(engine, standing, recent, after))),
             Question::Confirm { files } => {
@@ -100,7 +101,7 @@ impl Open {
             Question::Wait { peers, yes_delete } => {
                 match yes_delete {
                     Some(files) => confirm_deletes(engine, files),
-                    None => engine.scan_all(), // what was saved a moment ago counts
+                    None => engine.scan_all(), // include files that were saved a moment ago
                 }
                 engine.hurry();
                 Waits::Peers(peers.into_iter().collect())
@@ -130,7 +131,7 @@ impl Open {
         Self { waits, answer: Some(answer) }
     }
 
-    /// The engine rests. True if it is given something to do.
+    /// Advances a restore or forget request while the engine is idle. Returns true if the engine has new work.
     pub(super) fn begin(&mut self, engine: &mut Engine<Disk>) -> io::Result<bool> {
         if let Waits::Forgotten(paths) = &self.waits {
             if engine.has_forgotten(paths) {
@@ -147,7 +148,7 @@ impl Open {
         }
         let versions = match &self.waits {
             Waits::ToRestore { path, at } => {
-                // What is gone or damaged, and was not told, is the last change, whatever the log says.
+                // A damaged file or a held-back deletion is not in the log, but counts as the last change.
                 let untold = match path_of(path) {
                     Ok(path) if at.is_none() => match engine.find_damage(&path)? {
                         Some(entry) => vec![(path, entry)],
@@ -184,7 +185,7 @@ impl Open {
         Ok(true)
     }
 
-    /// Hears what the engine tells.
+    /// Updates the state of the request from a notice of the engine.
     pub(super) fn hear(&mut self, notice: &Notice) {
         match (&mut self.waits, notice) {
             (Waits::Restored { left, done, .. }, Notice::Restored { path }) => {
@@ -201,7 +202,8 @@ impl Open {
         }
     }
 
-    /// Answers, if it can. False as long as there is somebody who waits. When the engine rests, it is told how things are.
+    /// Sends the response if it is ready. Returns true if the request is finished or its client has disconnected.
+    /// `idle_status` is `None` while the engine is busy.
     pub(super) fn is_over(&mut self, rests: Option<&Standing>) -> bool {
         if self.answer.as_ref().is_none_or(oneshot::Sender::is_closed) {
             return true;
@@ -222,15 +224,15 @@ impl Open {
             | Waits::Cleaned => return false,
         };
         let answered = self.answer.take().map(|asker| asker.send(answer));
-        drop(answered); // who has gone does not mind
+        drop(answered); // the client may have disconnected
         true
     }
 }
 
-/// For `top`.
+/// Builds the response to a `Watch` request, which `top` displays.
 fn what_is_going_on(engine: &Engine<Disk>, standing: &Standing, recent: &Recent, after: u64) -> Value {
     let mut coming: Vec<_> = engine.coming().collect();
-    // Those that have begun, and then the others.
+    // List the downloads that have started first.
     coming.sort_by_key(|(path, left, size)| (left == size, *path));
     let coming = coming.into_iter().take(SHOWN);
     let coming = coming.map(|(path, left, size)| json!({ "path": path.to_string(), "left": left, "bytes": size }));
@@ -254,7 +256,7 @@ fn path_of(hexadecimal: &str) -> Result<RelPath, String> {
     if bytes.is_empty() { Ok(RelPath::root()) } else { RelPath::new(bytes).map_err(|bad| bad.to_string()) }
 }
 
-/// What a path had at a moment, with all that was below it.
+/// Returns the entries that `path` and everything below it had at the time or event `at`.
 fn versions(history: &History, path: &str, at: Option<&str>) -> Result<Vec<(RelPath, crate::merge::Entry)>, String> {
     let path = path_of(path)?;
     let last = history.before_last_change(&path);
@@ -270,16 +272,16 @@ fn versions(history: &History, path: &str, at: Option<&str>) -> Result<Vec<(RelP
     Ok(versions)
 }
 
-/// `2026-01-02T03:04:05Z`, `2h` for two hours ago, or how an event's id begins.
+/// Parses a time (`2026-01-02T03:04:05Z`), an age (`2h`) or a prefix of an event id.
 pub(super) fn moment(history: &History, at: &str) -> Result<Moment, String> {
-    // `1234567d` may be both, and is no length of time that anybody means.
+    // `1234567d` is both a valid id prefix and a valid age. Prefer the id, because such an age is implausible.
     if at.len() >= 8
         && let [event] = history.beginning_with(at).take(2).collect::<Vec<_>>()[..]
     {
         return Ok(Moment::After(event));
     }
     if let Ok(WallTime(nanos)) = at.parse() {
-        // Times are shown to the second, and mean all of it.
+        // Times are printed in whole seconds, so a time without a fraction includes all events of that second.
         let rest = if at.contains('.') { 0 } else { 999_999_999 };
         return Ok(Moment::At(WallTime(nanos.saturating_add(rest))));
     }
@@ -298,7 +300,7 @@ pub(super) fn moment(history: &History, at: &str) -> Result<Moment, String> {
     }
 }
 
-/// The ids of devices, as they travel.
+/// Converts device ids to the strings that requests contain.
 pub(super) fn texts<'a>(peers: impl IntoIterator<Item = &'a DeviceId>) -> Vec<String> {
     peers.into_iter().map(ToString::to_string).collect()
 }

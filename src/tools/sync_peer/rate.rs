@@ -1,15 +1,15 @@
-//! No more bytes a second than somebody allows.
+//! The bandwidth limit of `--rate`.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-/// What may go in one direction, over all connections.
+/// Limits the bytes per second in one direction, across all connections.
 pub(super) struct Rate {
-    /// Bytes a second. None: as many as there are.
+    /// Bytes per second, or `None` for no limit.
     limit: Option<usize>,
-    /// When the next bytes may go.
+    /// Earliest time at which the next transfer may start.
     next: Mutex<Option<Instant>>,
 }
 
@@ -18,19 +18,19 @@ impl Rate {
         Self { limit, next: Mutex::new(None) }
     }
 
-    /// So many bytes may go at a time: what takes a tenth of a second.
+    /// Returns the maximum size of one write: the bytes allowed in 100 ms, but at least 1 KiB.
     pub(super) fn piece(&self) -> usize {
         self.limit.map_or(usize::MAX, |limit| (limit / 10).max(1024))
     }
 
-    /// Waits until so many bytes may go.
+    /// Waits until the limit allows a transfer of `bytes`.
     pub(super) async fn take(&self, bytes: usize) {
         if let Some(limit) = self.limit {
             sleep_until(self.reserve(Instant::now(), bytes, limit)).await;
         }
     }
 
-    /// When they may go. Others come after them.
+    /// Reserves a time slot for `bytes` after all earlier reservations, and returns its start.
     fn reserve(&self, now: Instant, bytes: usize, limit: usize) -> Instant {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         let mine = next.map_or(now, |next| next.max(now));
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_has_so_many_bytes_and_a_pause_earns_none() {
+    fn rate_is_enforced_and_idle_time_allows_no_burst() {
         let (rate, now, seconds) = (Rate::new(Some(1000)), Instant::now(), Duration::from_secs);
         let last = (0..31).map(|_| rate.reserve(now, 100, 1000)).last().unwrap();
         assert_eq!(last - now, seconds(3));

@@ -1,17 +1,15 @@
-//! What was told last.
+//! A ring buffer of the engine's latest notices, which `sync-peer top` displays.
 
 use std::collections::VecDeque;
 
 use crate::sync::Notice;
 
-/// So many notices are kept.
 const MOST: usize = 1000;
 
-/// The last things that were told, for who looks on.
 #[derive(Default)]
 pub(super) struct Recent {
     notices: VecDeque<Notice>,
-    /// How many were told before these.
+    /// Number of older notices that have been removed from the buffer.
     before: u64,
 }
 
@@ -24,12 +22,12 @@ impl Recent {
         self.notices.push_back(notice);
     }
 
-    /// How many there have been.
+    /// Returns the total number of notices, including the dropped ones.
     pub(super) fn count(&self) -> u64 {
         self.before + self.notices.len() as u64
     }
 
-    /// All but the first so many, as far as they are still known.
+    /// Returns the buffered notices that follow the first `count` notices.
     pub(super) fn after(&self, count: u64) -> impl Iterator<Item = &Notice> {
         self.notices.iter().skip(usize::try_from(count.saturating_sub(self.before)).unwrap_or(usize::MAX))
     }

@@ -1,4 +1,4 @@
-//! What a directory's log says, and the process that works on it: `status`, `conflicts`, `log`.
+//! The commands `status`, `conflicts` and `log`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -110,10 +110,10 @@ pub(super) async fn status(dir: &Path, output: &Output) -> Result<(), Failure> {
     })
 }
 
-/// How many bytes of old contents there are.
+/// Returns the total size of the stored old versions.
 fn history_bytes(dir: &Path) -> io::Result<u64> {
     if !dir.join(".sync/chunks").exists() {
-        return Ok(0); // nobody has worked on it yet
+        return Ok(0); // the directory has never been synchronised
     }
     let (disk, mut inventory) = (Disk::open(dir)?, Inventory::default());
     while inventory.work(&disk)? {}
@@ -163,7 +163,7 @@ pub(super) fn log(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Fai
     output.results(events, json, text)
 }
 
-/// What the log calls it: a conflict copy has no events of its own, but is there because of those of another path.
+/// Returns the path under which the log records `path`. For a conflict copy, which has no events, this is the path of the original file.
 pub(super) fn told_as<'a>(history: &'a History, path: &'a RelPath) -> &'a RelPath {
     history.tree().at(path).and_then(|node| node.copy_of.as_ref()).unwrap_or(path)
 }

@@ -1,4 +1,4 @@
-//! What happens, as lines for people or programs.
+//! Prints synchronisation events as log lines or as JSON.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use crate::merge::DeviceId;
 use crate::sync::Notice;
 use crate::tools::counted;
 
-/// So many changes have a line of their own until all is up to date again: of a first synchronisation nobody reads thousands.
+/// Maximum number of changes logged at info level until the directory is up to date again. A first synchronisation may have thousands.
 const LINES: usize = 100;
 
-/// What happens while a directory is synchronised.
+/// An event during the synchronisation of a directory.
 pub(super) enum Event<'a> {
     Notice(&'a Notice),
     /// A peer has connected.
@@ -28,18 +28,17 @@ pub(super) enum Event<'a> {
     },
 }
 
-/// Says what the engine tells.
 pub(super) struct Teller {
-    /// None: only what somebody has to know is told, to people.
+    /// The destination of JSON lines. If `None`, only warnings are logged.
     output: Option<Output>,
-    /// The directory, if the process synchronises several ones.
+    /// The name of the directory, if the process synchronises more than one.
     dir: Option<String>,
-    /// How many changes there were since all was up to date.
+    /// Number of changes since the directory was last up to date.
     changes: Cell<usize>,
     totals: Cell<Totals>,
 }
 
-/// The number of changes since the start.
+/// Counters since the start of the process, for the summary.
 #[derive(Clone, Copy, Debug, Default)]
 struct Totals {
     /// Changes in this directory.
@@ -52,33 +51,33 @@ struct Totals {
 }
 
 impl Teller {
-    /// Programs get all of it on stdout, people on stderr. If there is a `dir`, each line for programs names it.
+    /// With `--json`, all events go to stdout and include `dir` if it is set. Otherwise they are logged to stderr.
     pub(super) fn new(output: &Output, dir: Option<String>) -> Self {
         Self { output: Some(output.clone()), dir, changes: Cell::default(), totals: Cell::default() }
     }
 
-    /// Tells programs that one of several directories has failed.
+    /// Prints a JSON `error` event when one of several directories has failed.
     pub(super) fn failed(&self, Failure { kind, message }: &Failure) {
         self.program(|| json!({ "event": "error", "kind": kind.as_str(), "message": message }));
     }
 
-    /// For commands that have a result of their own.
+    /// Creates a printer that logs only warnings, for commands that print their own result.
     pub(super) fn aside() -> Self {
         Self { output: None, dir: None, changes: Cell::default(), totals: Cell::default() }
     }
 
-    /// Prints something for programs only.
+    /// Prints a JSON line if `--json` is set.
     fn program(&self, json: impl FnOnce() -> Value) {
         if let Some(output) = self.output.as_ref().filter(|output| output.is_json()) {
             let mut json = json();
             if let Some(dir) = &self.dir {
                 json["dir"] = dir.as_str().into();
             }
-            let _ = output.line(&json.to_string()); // whoever reads no more does not end the synchronisation
+            let _ = output.line(&json.to_string()); // a closed stdout must not stop the synchronisation
         }
     }
 
-    /// The last line.
+    /// Prints the final JSON `summary` event.
     pub(super) fn summary(&self, took: Duration) {
         let Totals { sent, received, bytes, conflicts } = self.totals.get();
         self.program(|| {
@@ -139,7 +138,7 @@ impl Teller {
     }
 }
 
-/// Whether people have to know it, and what they are told.
+/// Returns whether the notice is a warning, and its message.
 pub(super) fn text(notice: &Notice) -> (bool, String) {
     let (must, no_must) = (|text| (true, text), |text| (false, text));
     match notice {
@@ -196,7 +195,7 @@ pub(super) fn text(notice: &Notice) -> (bool, String) {
     }
 }
 
-/// For programs.
+/// Returns the notice as a JSON event.
 pub(super) fn json(notice: &Notice) -> Value {
     match notice {
         Notice::Sent { path, bytes: Some(bytes) } => about("send", path, json!({ "bytes": bytes })),

@@ -1,4 +1,4 @@
-//! A view that takes the whole terminal, and then restores the terminal.
+//! A full-screen terminal view that restores the terminal when it closes.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -13,24 +13,24 @@ use tokio_util::sync::CancellationToken;
 use crate::cli::stdio;
 use crate::threads;
 
-/// Switches to the terminal's second screen and hides the cursor.
+/// Switches to the terminal's alternate screen and hides the cursor.
 const ENTER: &str = "\x1b[?1049h\x1b[?25l";
-/// Shows the cursor and switches back to the first screen with all that it had.
+/// Shows the cursor and switches back to the normal screen.
 const LEAVE: &str = "\x1b[?25h\x1b[?1049l";
 const CLEAR: &str = "\x1b[2J";
 
-/// The whole terminal. The terminal is restored when this is dropped, and when the process panics.
+/// A full-screen view. The terminal is restored when the view is dropped, and when the process panics.
 pub(super) struct Screen {
     before: Arc<Before>,
     output: Term,
     /// Rows and columns of the terminal when `lines` were drawn.
     size: (u16, u16),
-    /// What the terminal shows.
+    /// The lines that are currently on the screen.
     lines: Vec<String>,
     resized: Signal,
 }
 
-/// The modes that the terminal had before.
+/// The terminal modes from before the view was opened.
 struct Before {
     terminal: File,
     modes: Termios,
@@ -38,10 +38,10 @@ struct Before {
 }
 
 impl Before {
-    /// Restores the terminal once. A second time would move the cursor, and overwrite the message of a panic.
+    /// Restores the terminal at most once, because a second restore would move the cursor and overwrite a panic message.
     fn restore(&self) {
         self.restored.call_once(|| {
-            // Nothing can be done if the terminal is gone.
+            // Ignore errors, because the terminal may be closed.
             let _ = tcsetattr(&self.terminal, OptionalActions::Now, &self.modes);
             let _ = print(LEAVE);
         });
@@ -49,7 +49,7 @@ impl Before {
 }
 
 impl Screen {
-    /// Takes the terminal. Cancels `left` when the user presses q, Escape or Ctrl-C.
+    /// Switches the terminal to full-screen raw mode. Cancels `quit` when the user presses q, Escape or Ctrl-C.
     pub(super) fn open(left: CancellationToken) -> io::Result<Self> {
         let terminal = keyboard()?;
         let mut keys = terminal.try_clone()?;
@@ -116,20 +116,19 @@ impl Drop for Screen {
     }
 }
 
-/// Returns the terminal that keys come from. Another program may have made stdin non-blocking, so the terminal is opened anew if
-/// the process has one.
+/// Opens the terminal for keyboard input. Prefers `/dev/tty`, because another program may have made stdin non-blocking.
 fn keyboard() -> io::Result<File> {
     File::open("/dev/tty").or_else(|_| Ok(io::stdin().as_fd().try_clone_to_owned()?.into()))
 }
 
-/// Returns true if the user wants to leave. An escape sequence, such as that of an arrow key, is longer than the Escape key's.
+/// Returns true if `keys` is q, Ctrl-C or a single Escape. Longer escape sequences, such as arrow keys, do not count.
 fn ends_the_view(keys: &[u8]) -> bool {
     const CTRL_C: u8 = 3;
     const ESCAPE: u8 = 0x1b;
     keys == [ESCAPE] || !keys.starts_with(&[ESCAPE]) && keys.iter().any(|key| matches!(*key, b'q' | CTRL_C))
 }
 
-/// Restores the terminal before the message of a panic is printed, because the second screen would take the message with it.
+/// Installs a panic hook that restores the terminal first. Otherwise the panic message would vanish with the alternate screen.
 fn restore_at_panic(before: Arc<Before>) {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

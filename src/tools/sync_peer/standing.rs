@@ -1,4 +1,4 @@
-//! How things are, for who waits or asks.
+//! The synchronisation status of a directory, as `status`, `wait`, `once` and `top` use it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,39 +7,39 @@ use serde_json::{Value, json};
 use super::paths::shown;
 use crate::cli::{Failure, Kind};
 
-/// How things are in a directory that a process works on.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Standing {
-    /// Peers that are connected, and whether they have the same on their disks.
+    /// For each connected peer, whether it has the same files on its disk.
     pub(super) peers: BTreeMap<String, bool>,
-    /// Those of them that have nothing left to do, and yet cannot have all of it.
+    /// Connected peers that are blocked: no work remains, but some files cannot be synchronised with them.
     pub(super) lacking: BTreeSet<String>,
-    /// Those of them that have written something which is not taken: they may only read.
+    /// Connected read-only peers that have made changes, which this directory rejects.
     pub(super) refused: BTreeSet<String>,
-    /// Those of them that ignore the changes of this directory, because it is read-only there.
+    /// Connected peers that ignore the changes of this directory, because they trust it as read-only.
     pub(super) ignoring: BTreeSet<String>,
-    /// The disk is as the tree says, but for what cannot be.
+    /// True if the local files match the log, except for files that cannot be synchronised.
     pub(super) is_settled: bool,
-    /// What cannot be synchronised: each path with its reason, as programs get it.
+    /// Paths that cannot be synchronised, as JSON objects with the path and the reason.
     pub(super) troubles: Vec<Value>,
-    /// Files that are still to come, and how many bytes of them.
+    /// Number of files and of bytes that remain to be downloaded.
     pub(super) left: (usize, u64),
 }
 
 impl Standing {
-    /// Whether all is done here, and these have the same. Without names: those who are connected, if there are any.
+    /// Returns true if no local work remains and all `peers` are in sync. An empty set means all connected peers, and requires at least
+    /// one.
     pub(super) fn are_in_step(&self, peers: &BTreeSet<String>) -> bool {
         let all_named = peers.iter().all(|peer| self.peers.get(peer) == Some(&true));
         let all_here = !self.peers.is_empty() && self.peers.values().all(|is_in_step| *is_in_step);
         self.is_settled && if peers.is_empty() { all_here } else { all_named }
     }
 
-    /// Whether all is done here, and nobody has the same because all cannot.
+    /// Returns true if no local work remains, at least one peer is connected, and all connected peers are blocked.
     pub(super) fn nobody_can(&self) -> bool {
         self.is_settled && !self.peers.is_empty() && self.peers.keys().all(|peer| self.lacking.contains(peer))
     }
 
-    /// For another process.
+    /// Returns the status as JSON for the control socket.
     pub(super) fn json(&self) -> Value {
         json!({
             "peers": self.peers, "lacking": self.lacking, "refused": self.refused, "settled": self.is_settled, "skipped": self.troubles,
@@ -48,7 +48,7 @@ impl Standing {
     }
 }
 
-/// Names what could not be, each path with its reason: exit 1, if there is any.
+/// Fails with exit code 1 if the status `now` has skipped files. The error lists each path with its reason.
 pub(super) fn skipped(now: &Value) -> Result<(), Failure> {
     let all = now["skipped"].as_array().into_iter().flatten();
     let lines: Vec<_> =
@@ -59,7 +59,8 @@ pub(super) fn skipped(now: &Value) -> Result<(), Failure> {
     Err(Failure::new(Kind::No, format!("some files could not be synchronised:\n{}", lines.join("\n"))))
 }
 
-/// Whether all is done here, and these, or else those who are connected, have the same or cannot: at least one cannot.
+/// Returns true if no local work remains, at least one of `peers` is blocked, and the rest are in sync. An empty list means all connected
+/// peers.
 pub(super) fn cannot(now: &Value, peers: &[String]) -> bool {
     let lacking: BTreeSet<_> = now["lacking"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     let connected = now["peers"].as_object().into_iter().flat_map(serde_json::Map::keys);

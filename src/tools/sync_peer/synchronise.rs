@@ -1,5 +1,5 @@
-//! `sync-peer run` and `once`: an engine, its watcher, and connections. And an engine by itself, for commands that change something while
-//! nobody synchronises.
+//! `sync-peer run` and `once`: starts the engine, the file watcher and the connections. Also starts a temporary engine for commands that
+//! change a directory while `run` is not running.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
@@ -34,30 +34,30 @@ use crate::sync::{Engine, Notice};
 use crate::threads;
 use crate::tools::{bind_failure, resolve};
 
-/// So often it is asked whether the directory is still at its path.
+/// Interval between checks that the directory has not been moved or replaced.
 const LOOK: Duration = Duration::from_secs(2);
 
-/// After so long it is said that nobody is connected yet.
+/// If no peer has connected after this time, a hint is logged.
 const ALONE: Duration = Duration::from_secs(15);
 
-/// For so long a peer must have lacked something before that is believed.
+/// The synchronisation must stay blocked for this time before a command fails.
 pub(super) const LACKS: Duration = Duration::from_secs(3);
-/// What is said then.
+/// Error message for a synchronisation that is blocked on the side of the peer.
 const CANNOT: &str = "some files could not be synchronised on the other side: sync-peer status there shows the reasons";
-/// The same, if a peer ignores the changes of this directory.
+/// Error message for a synchronisation that is blocked because a peer ignores the changes of this directory.
 const READ_ONLY: &str = "a peer ignores the changes made here, because it trusts this directory as read-only: to allow changes, run \
                          sync-peer trust DIR ID on the machine of the peer";
 
-/// How long the process that works on a directory has to say how things are.
+/// Time limit for control requests that need no waiting, such as `Status`.
 const ANSWER: Duration = Duration::from_secs(10);
-/// So many who have connected may shake hands at a time, if there may be as many open files. Others wait to be accepted.
+/// Maximum number of concurrent incoming handshakes, if the open-file limit allows it. Further connections wait to be accepted.
 const STRANGERS: usize = 2000;
 
-/// A directory that this process works on: its engine has a thread of its own.
+/// Handle to the thread that runs the engine for one directory.
 struct Worker {
     dir: PathBuf,
     news: Sender<News>,
-    /// Hears when the log is read.
+    /// Completes when the engine has read the log.
     opened: oneshot::Receiver<()>,
     stands: watch::Receiver<Standing>,
     end: oneshot::Receiver<Result<(), String>>,
@@ -78,7 +78,7 @@ impl Worker {
             let _span = span.enter();
             let read = Engine::open(disk, home.key.clone(), life, engine::clock(epoch));
             let worked = read.map_err(|error| unread_log(&home, &error)).and_then(|mut engine| {
-                let _ = open_now.send(()); // not everybody waits for it
+                let _ = open_now.send(()); // the receiver may have been dropped
                 engine.allow(trusted);
                 engine.keep_old_versions(limits.keep);
                 engine.keep_copies(limits.copies);
@@ -100,13 +100,13 @@ impl Worker {
                 engine::run(&home, engine, epoch, limits, &inbox, tell, stands).map_err(|error| error.to_string())
             });
             told.summary(epoch.elapsed());
-            let _ = ended.send(worked); // whoever waits for it is below
+            let _ = ended.send(worked); // the `Worker` may have been dropped
         };
         let thread = threads::spawn("engine", work).map_err(|error| no_thread(&error))?;
         Ok(Self { dir, news, opened, stands, end, thread, claim })
     }
 
-    /// Why it has ended although nobody has asked for that.
+    /// Waits until the engine thread exits unexpectedly, and returns the error.
     async fn failed(&mut self) -> Failure {
         let ended = (&mut self.end).await;
         let why = ended.map_or_else(
@@ -117,7 +117,7 @@ impl Worker {
     }
 
     async fn stop(self) {
-        let _ = self.news.send(News::Stop); // it has stopped already, if nobody hears
+        let _ = self.news.send(News::Stop); // fails only if the engine has already stopped
         let _ = timeout(Duration::from_secs(5), self.end).await;
         if self.thread.is_finished() {
             self.claim.release();
@@ -133,7 +133,8 @@ fn no_thread(error: &std::io::Error) -> Failure {
     Failure::local(format!("cannot start a thread: {error}"))
 }
 
-/// Has a question answered by the process that works on the directory, or else by this one, which then does so for that long.
+/// Sends a request to the process that synchronises the directory. If no such process runs, starts a temporary engine to handle the
+/// request.
 pub(super) async fn ask(home: &Home, question: Question, limits: Limits) -> Result<Answer, Failure> {
     if let Some(answer) = ask_other(home, &question).await? {
         return Ok(answer);
@@ -146,13 +147,13 @@ pub(super) async fn ask(home: &Home, question: Question, limits: Limits) -> Resu
     Ok(answer)
 }
 
-/// Asks the process that works on the directory. None: there is none.
+/// Sends a request to the process that synchronises the directory. Returns `None` if no such process runs.
 pub(super) async fn ask_other(home: &Home, question: &Question) -> Result<Option<Answer>, Failure> {
     let cannot = |error| Failure::local(format!("sync-peer run for {} does not answer: {error}", home.root.display()));
     control::ask(&home.root, question).await.map_err(cannot)
 }
 
-/// The same, for what is answered at once.
+/// Like `send_request`, but with a time limit. For requests that get an immediate response.
 pub(super) async fn ask_now(home: &Home, question: &Question) -> Result<Option<Answer>, Failure> {
     timeout(ANSWER, ask_other(home, question)).await.map_err(|_| {
         let why = format!("sync-peer run for {} does not answer", home.root.display());
@@ -160,16 +161,16 @@ pub(super) async fn ask_now(home: &Home, question: &Question) -> Result<Option<A
     })?
 }
 
-/// How `run` and `once` synchronise.
+/// The options in which `run` and `once` differ.
 #[derive(Clone)]
 pub(super) struct Mode {
-    /// Ends when one peer has the same files, within this time. None: synchronises until `stop`.
+    /// Time limit of `once`, which ends when one peer is in sync. `None` for `run`, which continues until `stop` is cancelled.
     pub(super) once: Option<Duration>,
     pub(super) stop: CancellationToken,
     pub(super) shows_progress: bool,
 }
 
-/// Synchronises one or more directories. Each further directory has its own thread, and continues if another one fails.
+/// Synchronises one or more directories. With several directories, each has its own thread and continues if another one fails.
 pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result<(), Failure> {
     let rates = Arc::new([Rate::new(run.rate), Rate::new(run.rate)]);
     if run.more.is_empty() {
@@ -193,7 +194,7 @@ pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result
         let (tell, ended) = oneshot::channel();
         let work = move |runtime: &Runtime| {
             let dir = run.dir.display().to_string();
-            let _span = tracing::error_span!("directory", %dir).entered(); // an error must name the directory, too
+            let _span = tracing::error_span!("directory", %dir).entered(); // error level, so that the directory appears in messages of every level
             let told = || Teller::new(&output, Some(dir.clone()));
             let result = runtime.block_on(synchronise_one(run, mode, rates, told(), &output));
             if let Err(failure) = &result {
@@ -201,7 +202,7 @@ pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result
                 told().failed(failure);
                 ready::fail();
             }
-            drop(tell.send(result)); // an interrupted command does not wait for it
+            drop(tell.send(result)); // the receiver is dropped if the command was interrupted
         };
         threads::with_runtime("directory", work).map_err(|error| no_thread(&error))?;
         ends.push(ended);
@@ -215,7 +216,7 @@ pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result
     result.map_err(|first| Failure::new(first.kind, "some directories were not synchronised: see the errors above"))
 }
 
-/// The address for the directory with this number, counted from 0.
+/// Returns the listen address for directory `number` (from 0): the port of `listen` plus `number`. Port 0 stays 0.
 fn nth_port(listen: &str, number: u16) -> Result<String, Failure> {
     let (host, port) = listen.rsplit_once(':').unwrap_or((listen, "0"));
     match port.parse::<u16>() {
@@ -226,7 +227,7 @@ fn nth_port(listen: &str, number: u16) -> Result<String, Failure> {
     }
 }
 
-/// Keeps the directory the same as its peers', until a signal comes; or until one peer has the same, within so long.
+/// Synchronises one directory until `stop` is cancelled. With `once`, ends when one peer is in sync or the time limit expires.
 async fn synchronise_one(
     run: Run,
     Mode { once, stop, shows_progress }: Mode,
@@ -292,7 +293,7 @@ async fn synchronise_one(
     let result = tokio::select! {
         () = stop.cancelled() => Ok(()),
         failure = worker.failed() => return Err(failure),
-        // Without a worker nobody says how things are, which is no success.
+        // `wait_for` fails if the engine thread has exited, which must not count as success.
         Ok(now) = stands.wait_for(is_done) => skipped(&now.json()),
         () = nobody_can(last.clone()), if once.is_some() => Err(cannot(&last.borrow().json())),
         () = crate::tools::at(once.map(|timeout| began + timeout)) => Err(not_in_time(&last.borrow(), &meeting, !run.no_discovery)),
@@ -308,7 +309,7 @@ async fn synchronise_one(
     result
 }
 
-/// Why not all can be had: what is wrong here, or else that something is elsewhere.
+/// Returns the error for a blocked synchronisation. It lists the locally skipped files, or else points to the peer.
 pub(super) fn cannot(now: &serde_json::Value) -> Failure {
     let peers = |key: &str| now[key].as_array().cloned().unwrap_or_default();
     let (lacking, ignoring) = (peers("lacking"), peers("ignoring"));
@@ -316,31 +317,31 @@ pub(super) fn cannot(now: &serde_json::Value) -> Failure {
     skipped(now).err().unwrap_or_else(|| Failure::new(Kind::No, if is_read_only { READ_ONLY } else { CANNOT }))
 }
 
-/// Waits until no peer can have all of it. What was in the way for a moment does not count.
+/// Waits until the synchronisation with all connected peers has been blocked for `BLOCKED_TIMEOUT`.
 async fn nobody_can(mut stands: watch::Receiver<Standing>) {
     while stands.wait_for(Standing::nobody_can).await.is_ok() {
         if timeout(LACKS, stands.wait_for(|now| !now.nobody_can())).await.is_err() {
             return;
         }
     }
-    std::future::pending::<()>().await; // the worker has ended, and says why
+    std::future::pending::<()>().await; // the engine thread has exited, and `Worker::failed` reports the error
 }
 
-/// Waits until the directory's path leads elsewhere. What is open here stays open, but the user works on something else.
+/// Waits until `dir` is moved, removed or replaced. The engine's open files would then no longer be the files that the user edits.
 async fn is_displaced(dir: &Path) {
-    // Whoever removes .sync and makes it anew has another directory, too.
+    // Include the inode of the lock file, to detect that `.sync` was removed and created again.
     let place = || {
         let (at, own) = (std::fs::metadata(dir)?, std::fs::metadata(dir.join(".sync/lock"))?);
         std::io::Result::Ok((at.dev(), at.ino(), own.ino()))
     };
     let Ok(before) = place() else { return };
-    // Other errors say nothing about where it is.
+    // Only a missing path counts as a move. Other errors are ignored.
     while place().map_or_else(|error| !is_absent(&error), |now| now == before) {
         tokio::time::sleep(LOOK).await;
     }
 }
 
-/// Connects to those who are named and those who announce themselves, and takes those who connect.
+/// Spawns the tasks that connect to known addresses, discover peers, and accept incoming connections.
 fn meet_all(meeting: &Arc<Meeting>, run: &Run, port: u16, mut accepting: tcp::Acceptor) {
     let known = meeting.home().addrs().unwrap_or_default().into_iter().filter(|addr| !run.peer.contains(addr));
     let known: Vec<_> = known.collect();
@@ -360,7 +361,7 @@ fn meet_all(meeting: &Arc<Meeting>, run: &Run, port: u16, mut accepting: tcp::Ac
     tokio::spawn(async move {
         let turns = Arc::new(Semaphore::new(tcp::most_connections(STRANGERS)));
         loop {
-            let turn = Arc::clone(&turns).acquire_owned().await.ok(); // it is never closed
+            let turn = Arc::clone(&turns).acquire_owned().await.ok(); // the semaphore is never closed
             let (stream, from) = accepting.next().await;
             let meeting = Arc::clone(&meeting);
             tokio::spawn(async move {

@@ -1,4 +1,4 @@
-//! `sync-peer top`: what goes on in a directory that a process works on.
+//! `sync-peer top`: a live view of a directory that is being synchronised.
 
 use std::collections::VecDeque;
 use std::io::{self, IsTerminal};
@@ -21,18 +21,18 @@ use crate::cli::{Failure, Kind, Output};
 use crate::merge::DeviceId;
 use crate::tools::counted;
 
-/// So often it is asked what goes on.
+/// Interval between status requests.
 const PAUSE: Duration = Duration::from_millis(250);
-/// What came before is shown so far.
+/// Number of past events that are shown at the start.
 const BEFORE: usize = 10;
-/// The speed is that of so many pauses.
+/// Number of polls over which the download speed is averaged.
 const SAMPLES: usize = 20;
-/// Rows that the other lists leave to the list of what happens.
+/// Number of rows that are reserved for the list of events.
 const LEAST: usize = 3;
-/// How wide the bar of a file is.
+/// Width of the progress bar of a file, in characters.
 const BAR: usize = 20;
 
-/// Shows it on a terminal until somebody presses q, and otherwise prints a line for each thing that happens.
+/// Shows the live view until the user presses q. Without a terminal, or with `--json`, prints one line per event.
 pub(super) async fn top(dir: &Path, output: &Output) -> Result<(), Failure> {
     let home = Home::open(dir)?;
     if !io::stdout().is_terminal() || output.is_json() {
@@ -46,14 +46,14 @@ pub(super) async fn top(dir: &Path, output: &Output) -> Result<(), Failure> {
     }
 }
 
-/// Asks again and again what goes on, until nobody works on the directory any more.
+/// Polls the running `sync-peer` and displays each response, until that process stops.
 async fn follow(home: &Home, output: &Output, mut view: Option<View>) -> Result<(), Failure> {
     let mut after = None;
     loop {
         let question = Question::Watch { after: after.unwrap_or(0) };
         let answer = match ask_other(home, &question).await {
             Err(_) if after.is_some() => {
-                tokio::time::sleep(PAUSE).await; // it may have stopped while it answered
+                tokio::time::sleep(PAUSE).await; // retry once, because the process may have stopped during the request
                 ask_other(home, &question).await?
             }
             answer => answer?,
@@ -84,11 +84,10 @@ async fn follow(home: &Home, output: &Output, mut view: Option<View>) -> Result<
     }
 }
 
-/// The view on a terminal.
 struct View {
     screen: Screen,
     told: VecDeque<(bool, String)>,
-    /// How many bytes were still to come, and when.
+    /// Recent samples of the bytes that remain to be downloaded, each with its time.
     left: VecDeque<(Instant, u64)>,
 }
 
@@ -131,7 +130,7 @@ impl View {
         self.screen.draw(lines).map_err(|error| no_terminal(&error))
     }
 
-    /// How fast what is still to come gets less, and when that is over.
+    /// Formats the download speed and the estimated remaining time.
     fn speed(&self, left: u64) -> String {
         let Some((since, before)) = self.left.front().filter(|_| left > 0) else { return String::new() };
         let speed = before.saturating_sub(left) as f64 / since.elapsed().as_secs_f64().max(0.001);
@@ -177,20 +176,20 @@ fn coming(now: &Value) -> Vec<String> {
     titled("Missing files", lines)
 }
 
-/// What somebody has to do something about.
+/// Lists the skipped files and the conflict copies, which the user must resolve.
 fn to_look_at(now: &Value) -> Vec<String> {
     let copies = list(&now["copies"]).iter().map(|copy| format!("  {}: conflict copy", text(copy)));
     let skipped = list(&now["skipped"]).iter().map(|one| format!("  {}: {}", shown(one), text(&one["why"])));
     titled("Needs attention", skipped.chain(copies).map(|line| yellow(plain(&line))))
 }
 
-/// Nothing without a line.
+/// Puts the title `text` above `lines`. Returns an empty list if there are no lines.
 fn titled(text: &str, lines: impl Iterator<Item = String>) -> Vec<String> {
     let mut lines = lines.peekable();
     if lines.peek().is_none() { Vec::new() } else { [title(text)].into_iter().chain(lines).collect() }
 }
 
-/// Shortens the longest of the lists until all fit in so many rows. A title without a line is removed.
+/// Shortens the longest list repeatedly until all lists fit in `rows`. Removes a list if only its title would remain.
 fn shorten(lists: &mut [Vec<String>], rows: usize) {
     while lists.iter().map(Vec::len).sum::<usize>() > rows
         && let Some(longest) = lists.iter_mut().max_by_key(|list| list.len())
@@ -199,7 +198,7 @@ fn shorten(lists: &mut [Vec<String>], rows: usize) {
     }
 }
 
-/// Returns the text in one line, without characters that the terminal would obey.
+/// Returns the text as one line, without terminal control characters.
 fn plain(text: &str) -> String {
     harmless(text).replace(['\n', '\t'], " ")
 }
@@ -234,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_fit_when_the_terminal_is_low() {
+    fn lists_are_shortened_to_fit_terminal_height() {
         let list = |length| vec![String::new(); length];
         for (rows, lengths) in [(14, [3, 8, 3]), (9, [3, 3, 3]), (7, [3, 2, 2]), (4, [2, 2, 0]), (1, [0, 0, 0])] {
             let mut lists = [list(3), list(20), list(3)];

@@ -1,4 +1,4 @@
-//! `sync-peer verify`: whether the directory is what its log says.
+//! `sync-peer verify`: checks that the files of a directory match its log.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -13,11 +13,12 @@ use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind as Is, Manif
 use crate::merge::{Entry, PRIVATE, RelPath, Tree};
 use crate::tools::counted;
 
-/// File systems tell times to two seconds at the worst.
+/// Tolerance for modification times, in nanoseconds. The coarsest file systems have a resolution of two seconds.
 const COARSE: u64 = 2_000_000_000;
 const DAMAGED: &str = "it has another content, though its size and time are as they were: it may be damaged";
 
-/// How many files of the log are not on the disk with the same size and time, and how many bytes they have in the log. No file is read.
+/// Returns the number and the total size of the files in `tree` that are missing on the disk or have another size or time. Reads no file
+/// contents.
 pub(super) fn lacking(disk: &Disk, tree: &Tree) -> io::Result<(u64, u64)> {
     let (rules, _) = IgnoreRules::read(disk)?;
     let (mut files, mut bytes) = (0, 0_u64);
@@ -31,7 +32,7 @@ pub(super) fn lacking(disk: &Disk, tree: &Tree) -> io::Result<(u64, u64)> {
     Ok((files, bytes))
 }
 
-/// Checks every signature, and reads every file.
+/// Verifies every signature in the log, and compares the content of every file with the log.
 pub(super) fn verify(dir: &Path, output: &Output) -> Result<(), Failure> {
     let history = read_log(dir, true)?;
     let cannot = |error: io::Error| Failure::local(format!("cannot read {}: {error}", dir.display()));
@@ -60,9 +61,9 @@ pub(super) fn verify(dir: &Path, output: &Output) -> Result<(), Failure> {
     let known: BTreeSet<_> = history.tree().iter().map(|(path, _)| path).collect();
     let mut open = vec![RelPath::root()];
     while let Some(directory) = open.pop() {
-        let Ok(names) = disk.list(&directory) else { continue }; // which has been told, if it is known
+        let Ok(names) = disk.list(&directory) else { continue }; // the loop above has reported unreadable paths that are in the log
         for (name, stat) in names.into_iter().filter(|(name, _)| !name.eq_ignore_ascii_case(PRIVATE)) {
-            let Ok(path) = directory.join(&name) else { continue }; // status says that it cannot be sent
+            let Ok(path) = directory.join(&name) else { continue }; // `sync-peer status` reports invalid names
             if rules.is_ignored(&path, stat.kind == Is::Directory) || matches!(stat.kind, Is::Other(_)) {
                 continue;
             }
@@ -90,7 +91,7 @@ pub(super) fn verify(dir: &Path, output: &Output) -> Result<(), Failure> {
     Err(Failure::new(Kind::No, format!("{dir} does not match its log. {advice}")))
 }
 
-/// What is wrong at a path.
+/// Describes how the file at `path` differs from `entry`. Returns `None` if they match.
 fn difference(disk: &Disk, path: &RelPath, entry: &Entry) -> io::Result<Option<&'static str>> {
     let Some(stat) = disk.find(path)? else { return Ok(Some("it is missing")) };
     Ok(match (entry, stat.kind) {
