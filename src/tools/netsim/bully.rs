@@ -1,4 +1,4 @@
-//! `netsim bully`: one seed, many seeds, or a script.
+//! `netsim bully`: simulates bully elections with one seed, a range of seeds, or a script.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ const EXAMPLES: &[&str] = &[
     "printf 'nodes 3\\nelapse 500 3\\ndeliver all\\nstate\\n' | netsim bully --script -",
 ];
 
-/// The commands that only scripts of the bully have.
+/// Script commands that are specific to the bully protocol.
 const COMMANDS: &[(&str, &str)] = &[
     (
         "nodes COUNT [OPTION..]",
@@ -58,7 +58,6 @@ pub(super) struct Options {
     trace: Option<String>,
 }
 
-/// On or off.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 enum Switch {
     On,
@@ -74,7 +73,6 @@ impl Switch {
     }
 }
 
-/// Runs what was asked for.
 pub(super) async fn run(options: Options, common: &Common, output: &Output) -> Result<(), Failure> {
     let results = Results::new(output, common.quiet, options.trace.as_deref());
     if let Some(path) = &options.script {

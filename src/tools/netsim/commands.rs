@@ -1,13 +1,13 @@
-//! The commands of scripts, for `--help`.
+//! Formats the list of script commands for `--help`.
 
 use crate::sim::script::Scripted;
 
-/// Lines of examples and commands have at most this many characters, so that a terminal of 80 columns does not wrap them.
+/// Maximum line length, so that a terminal with 80 columns does not wrap the help text.
 const WIDTH: usize = 80;
 /// Column in which the descriptions start.
 const DESCRIPTION: usize = 30;
 
-/// The commands that every protocol has, with what they do.
+/// The script commands that all protocols share, with their descriptions.
 const SHARED: &[(&str, &str)] = &[
     ("elapse MS [N]", "Let MS milliseconds pass for all nodes, or for N only. Timers expire, and messages wait"),
     (
@@ -33,7 +33,7 @@ const SHARED: &[(&str, &str)] = &[
     ("expect N FIELD=VALUE..", "End the script with exit code 1 unless N has these values. `none` means no value"),
 ];
 
-/// The end of a protocol's `--help`: examples, then the commands of its scripts, its own ones first.
+/// Returns the end of a protocol's `--help`: the examples, the protocol's `own` script commands, and the shared commands.
 pub(super) fn help<S: Scripted>(examples: &[&str], own: &[(&str, &str)]) -> String {
     let examples: String = examples.iter().map(|example| format!("  {example}\n")).collect();
     let fields: Vec<_> = S::FIELDS.iter().map(|field| field.name).collect();
@@ -46,7 +46,7 @@ pub(super) fn help<S: Scripted>(examples: &[&str], own: &[(&str, &str)]) -> Stri
     )
 }
 
-/// Two columns. A command that is too long for the first column has a line of its own.
+/// Formats commands and descriptions in two columns. A command that is too long for the first column gets its own line.
 fn table<'a>(rows: impl Iterator<Item = (&'a str, &'a str)>) -> String {
     let mut lines = Vec::new();
     for (command, description) in rows {

@@ -1,4 +1,4 @@
-//! `netsim dht`: a large network in figures, one seed or many of a small one with faults, or a script.
+//! `netsim dht`: measures a large network, tests a small network with faults, or runs a script.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -21,11 +21,11 @@ use crate::sim::kademlia::nodes::Nodes;
 use crate::sim::kademlia::script::DhtScript;
 use crate::threads;
 
-/// More than this are no small network.
+/// Maximum number of nodes in a simulation with faults.
 const MOST_WITH_FAULTS: usize = 99;
-/// Each thing has a port on the liars' side, and figures do not change any more.
+/// Upper limit of `--lookups`. The lying nodes need one port per value, and more lookups would not change the results.
 const MOST_LOOKUPS: usize = 50_000;
-/// How large a network is measured, unless told.
+/// Default size of a measured network.
 const USUAL_NODES: usize = 1000;
 
 const EXAMPLES: &[&str] = &[
@@ -37,7 +37,7 @@ const EXAMPLES: &[&str] = &[
     "netsim dht --seed 7 --faults crash --trace - | netsim draw - > run.svg",
 ];
 
-/// The commands that only scripts of the DHT have.
+/// Script commands that are specific to the DHT.
 const COMMANDS: &[(&str, &str)] = &[
     (
         "nodes COUNT [OPTION..]",
@@ -77,7 +77,7 @@ pub(super) struct Options {
     trace: Option<String>,
 }
 
-/// What a measured network is like. Any of these measures one, also with --seed.
+/// Options for measuring a large network. Any of them selects a measurement, even together with `--seed`.
 #[derive(Debug, Default, PartialEq, clap::Args)]
 #[command(next_help_heading = "Options to measure a network")]
 #[group(multiple = true, conflicts_with = "seeds")]
@@ -114,7 +114,6 @@ struct LargeOptions {
     idle: Option<Duration>,
 }
 
-/// Runs what was asked for.
 pub(super) async fn run(options: Options, common: &Common, output: &Output) -> Result<(), Failure> {
     let results = Results::new(output, common.quiet, options.trace.as_deref());
     if let Some(path) = &options.script {
@@ -164,7 +163,7 @@ impl LargeOptions {
     }
 }
 
-/// Has a network stand up on a thread of its own, so that a signal ends it, and says what it comes to.
+/// Builds and measures a network, and prints the results. The work runs on its own thread, so that a signal can interrupt the command.
 async fn measure(setup: Setup, results: &Results<'_>) -> Result<(), Failure> {
     let (done, measured) = oneshot::channel();
     let Setup { nodes, seed, dead, silent, liars, .. } = setup;
@@ -173,7 +172,7 @@ async fn measure(setup: Setup, results: &Results<'_>) -> Result<(), Failure> {
         let network = Network::stand(setup);
         let stood = Instant::now();
         let (figures, hops) = network.measure();
-        let _ = done.send((figures, hops, stood - began, stood.elapsed())); // unless nobody waits any more
+        let _ = done.send((figures, hops, stood - began, stood.elapsed())); // the command may have been interrupted
     };
     threads::spawn("network", work)
         .map_err(|error| Failure::local(format!("cannot start a thread for the network: {error}")))?;
@@ -197,7 +196,7 @@ async fn measure(setup: Setup, results: &Results<'_>) -> Result<(), Failure> {
     })
 }
 
-/// As dht-get writes them with --trace.
+/// Formats a hop as a JSON line, in the format of `dht-get --trace`.
 fn hop_line(hop: &Hop) -> String {
     json!({
         "event": "hop",
@@ -254,12 +253,12 @@ fn describe(figures: &Figures) -> String {
     text
 }
 
-/// With as many digits as say something.
+/// Formats a number with one decimal place below 10, and with none otherwise.
 fn short(value: f64) -> String {
     if value < 10.0 { format!("{value:.1}") } else { format!("{value:.0}") }
 }
 
-/// The most memory that this process has had, where the system tells.
+/// Returns the peak resident memory of this process in bytes, if the system reports it.
 fn peak_memory() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;

@@ -1,9 +1,10 @@
-//! `netsim`: the protocols in a simulated network, in virtual time.
+//! `netsim`: runs the protocols in a simulated network with virtual time.
 //!
-//! - `sweep`: one seed or many of any protocol's scenario, `raft`, `bully`, `replica`, `sync`: a protocol's own arguments;
-//! - `script`: scenarios of any protocol, a command a line; `commands`: these commands in `--help`;
-//! - `draw`: a trace as a picture;
-//! - `results`: where results and traces go.
+//! - `raft`, `bully`, `replica`, `dht` and `sync` define the options of each protocol.
+//! - `sweep` runs a scenario with one seed or a range of seeds.
+//! - `script` runs a script, and `commands` lists the script commands in `--help`.
+//! - `draw` draws a trace as a picture.
+//! - `results` writes results and traces.
 
 use clap::Parser;
 

@@ -1,4 +1,4 @@
-//! `netsim raft`: one seed, many seeds, or a script.
+//! `netsim raft`: simulates Raft with one seed, a range of seeds, or a script.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ const EXAMPLES: &[&str] = &[
     "printf 'nodes 3\\nfire 1 election\\ndeliver all\\n' | netsim raft --script -",
 ];
 
-/// The commands that only scripts of Raft have.
+/// Script commands that are specific to Raft.
 const COMMANDS: &[(&str, &str)] = &[
     (
         "nodes COUNT [OPTION..]",
@@ -50,7 +50,6 @@ pub(super) struct Options {
     trace: Option<String>,
 }
 
-/// Runs what was asked for.
 pub(super) async fn run(options: Options, common: &Common, output: &Output) -> Result<(), Failure> {
     let results = Results::new(output, common.quiet, options.trace.as_deref());
     if let Some(path) = &options.script {

@@ -1,4 +1,4 @@
-//! `netsim replica`: one seed, many seeds, or a script.
+//! `netsim replica`: simulates `replica-node` with one seed, a range of seeds, or a script.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const EXAMPLES: &[&str] = &[
     "printf 'nodes 3\\nrun 2000\\nput 1 a x\\nrun 100\\n' | netsim replica --script -",
 ];
 
-/// The commands that only scripts of replicas have.
+/// Script commands that are specific to `replica-node`.
 const COMMANDS: &[(&str, &str)] = &[
     (
         "nodes COUNT [OPTION..]",
@@ -68,7 +68,6 @@ pub(super) struct Options {
     trace: Option<String>,
 }
 
-/// Runs what was asked for.
 pub(super) async fn run(options: Options, common: &Common, output: &Output) -> Result<(), Failure> {
     let results = Results::new(output, common.quiet, options.trace.as_deref());
     if let Some(path) = &options.script {

@@ -1,4 +1,4 @@
-//! Where results and traces go.
+//! Writes results and traces to stdout or to a file.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -9,10 +9,10 @@ use crate::cli::{Failure, Output};
 use crate::sim::jsonl;
 use crate::sim::trace::Moment;
 
-/// The path that is no file.
+/// The value of `--trace` that selects stdout.
 const STDOUT: &str = "-";
 
-/// Results go to stdout, and nowhere while that is for the trace.
+/// Prints results to stdout. Results are suppressed if the trace goes to stdout.
 pub(super) struct Results<'a> {
     output: &'a Output,
     quiet: bool,
@@ -20,7 +20,7 @@ pub(super) struct Results<'a> {
 }
 
 impl<'a> Results<'a> {
-    /// The trace, if there is one, goes to this path.
+    /// `trace` is the path given with `--trace`.
     pub(super) const fn new(output: &'a Output, quiet: bool, trace: Option<&'a str>) -> Self {
         Self { output, quiet, trace }
     }
@@ -37,23 +37,21 @@ impl<'a> Results<'a> {
         if self.trace == Some(STDOUT) { Ok(()) } else { self.output.line(line) }
     }
 
-    /// Prints a finding about a script, whose answers on stdout are JSON lines: as another line with `--json`, otherwise as text on
-    /// stderr.
+    /// Prints a finding of a script run: as a JSON line with `--json`, and otherwise as text on stderr, because stdout carries JSON lines.
     pub(super) fn finding(&self, json: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
         if self.is_json() { self.line(&json.to_string()) } else { self.output.beside(self.quiet).line(&text()) }
     }
 
-    /// Whether there is to be a trace.
     pub(super) const fn has_trace(&self) -> bool {
         self.trace.is_some()
     }
 
-    /// Writes the trace, if there is to be one.
+    /// Writes `moments` as a trace if `--trace` is set.
     pub(super) fn trace(&self, nodes: usize, steps: bool, moments: &[Moment]) -> Result<(), Failure> {
         self.write_trace(|mut out| jsonl::write(&mut out, nodes, steps, moments))
     }
 
-    /// Writes a trace of these lines, if there is to be one.
+    /// Writes `lines` as a trace if `--trace` is set.
     pub(super) fn trace_lines(&self, lines: &[String]) -> Result<(), Failure> {
         self.write_trace(|out| lines.iter().try_for_each(|line| writeln!(out, "{line}")))
     }

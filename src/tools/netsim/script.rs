@@ -1,4 +1,4 @@
-//! `netsim PROTOCOL --script`.
+//! `netsim PROTOCOL --script`: runs a script and prints the responses as JSON lines.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -14,10 +14,10 @@ use crate::sim::observe::Facts;
 use crate::sim::script::{Answer, Command, Late, LostWrite, Refusal, Script, Scripted, Unmet};
 use crate::sim::trace::Keep;
 
-/// A line of a script is a command and a short text.
+/// Maximum length of a script line. A valid line has only a command and a short text.
 const LONGEST_LINE: u64 = 64 << 10;
 
-/// Does what the script at `path` says, line by line: whoever writes lines gets their answers.
+/// Runs the script at `path`. Each response is printed before the next line is read, so the script can be interactive.
 pub(super) fn run<S: Scripted>(path: &str, results: &Results<'_>) -> Result<(), Failure> {
     let mut script = Script::<S>::new(if results.has_trace() { Keep::Moments } else { Keep::Nothing });
     let played = play(path, &mut script, results);
@@ -88,7 +88,7 @@ fn play<S: Scripted>(path: &str, script: &mut Script<S>, results: &Results<'_>) 
     Ok(())
 }
 
-/// What was seen in place of what was expected.
+/// Describes a failed `expect` command: the actual values and the expected values.
 fn unlike(node: usize, unmet: &[Unmet]) -> String {
     let fields = |value: fn(&Unmet) -> &str| {
         unmet.iter().map(|unmet| format!("{}={}", unmet.field, value(unmet))).collect::<Vec<_>>().join(" ")
@@ -110,7 +110,8 @@ fn next_line(lines: &mut impl BufRead, path: &str, number: usize) -> Result<Opti
     }
 }
 
-/// One object, but one a node for `state`, and one a message before the last for `pending`.
+/// Converts the response to a command into JSON objects. Most commands yield one object. `state` yields one per node, and `pending` yields
+/// one per message plus a final object.
 fn answers<S: Scripted>(command: &Command<S>, answer: Answer, line: usize, script: &Script<S>) -> Vec<Value> {
     let mut object = json!({ "ok": true, "line": line });
     let mut before = Vec::new();

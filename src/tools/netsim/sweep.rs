@@ -1,4 +1,4 @@
-//! `netsim PROTOCOL`: one seed or many of a protocol's scenario.
+//! `netsim PROTOCOL`: runs the scenario of a protocol with one seed or a range of seeds.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,7 +23,7 @@ use crate::sim::sweep::sweep;
 use crate::sim::trace::Keep;
 use crate::threads;
 
-/// What to run.
+/// The options that all scenarios share.
 #[derive(clap::Args)]
 pub(super) struct SeedOptions<S: Experiment> {
     #[arg(
@@ -56,23 +56,21 @@ pub(super) struct SeedOptions<S: Experiment> {
 }
 
 impl<S: Experiment> SeedOptions<S> {
-    /// How many nodes were asked for, if it was said.
+    /// Returns the number of nodes, if the command line gives it.
     pub(super) const fn nodes(&self) -> Option<usize> {
         self.nodes
     }
 
-    /// The one seed, if one was asked for.
     pub(super) const fn seed(&self) -> Option<u64> {
         self.seed
     }
 
-    /// Whether many were.
     pub(super) const fn has_seeds(&self) -> bool {
         self.seeds.is_some()
     }
 }
 
-/// Kinds of faults, as one argument; None is all of them.
+/// The value of `--faults`. `None` means all kinds of faults.
 #[derive(Clone, Debug)]
 struct Faults(Option<Vec<Fault>>);
 
@@ -80,8 +78,8 @@ fn names<S: Experiment>(separator: &str) -> String {
     S::faults().into_iter().map(Fault::as_str).collect::<Vec<_>>().join(separator)
 }
 
-/// Runs one seed or many; `choices` are what is decided in place of the seeds, by the names of their arguments, and `nothing` is
-/// said when neither was asked for.
+/// Runs the scenario for `--seed` or `--seeds`, and fails with the message `usage` if neither is given.
+/// `choices` maps option names to fixed values for settings that the seed would otherwise select.
 pub(super) async fn run<S: Experiment>(
     command: &str,
     nothing: &'static str,
@@ -114,7 +112,7 @@ struct Job<'a, S: Experiment> {
 }
 
 impl<S: Experiment> Job<'_, S> {
-    /// One seed: what it decides comes first, so that it is known when the run does not come to an end.
+    /// Runs one seed. Prints its settings first, so that they are visible even if the run hangs.
     fn one(&self, seed: u64) -> Result<(), Failure> {
         let Self { plan, results, .. } = self;
         let draws = S::draws(seed, plan);
@@ -136,7 +134,7 @@ impl<S: Experiment> Job<'_, S> {
         }
     }
 
-    /// All seeds, in order, until one fails.
+    /// Runs the seeds and reports them in order. Stops at the first failure.
     async fn many(&self, seeds: Range<u64>, common: &Common) -> Result<(), Failure> {
         let mut signals = Signals::new()?;
         let started = Instant::now();
@@ -202,7 +200,7 @@ impl<S: Experiment> Job<'_, S> {
         }
     }
 
-    /// Prints which property did not hold, and how to see it again.
+    /// Returns an error with the violated property and the command that reproduces it. With `--json`, also prints both.
     fn failed(&self, seed: u64, violation: &Violation) -> Failure {
         let Self { command, options, plan, results } = self;
         let kinds = options.faults.name::<S>();
@@ -251,7 +249,7 @@ fn describe<S: Experiment>(seed: u64, report: &Report<S::Figures>) -> String {
     )
 }
 
-/// Adds what another object has.
+/// Copies the fields of the JSON object `others` into `object`.
 pub(super) fn put(object: &mut Value, others: &Value) {
     if let (Some(object), Some(others)) = (object.as_object_mut(), others.as_object()) {
         object.extend(others.clone());
@@ -267,7 +265,7 @@ fn words<S: Experiment>(faults: &Tally) -> String {
     format!("faults: {}", words.join(", "))
 }
 
-/// What all seeds came to.
+/// Totals over all finished seeds.
 struct Total<S: Experiment> {
     seeds: u64,
     failed: u64,
@@ -354,7 +352,7 @@ fn nodes<S: Experiment>(text: &str) -> Result<usize, String> {
     number.ok_or_else(|| format!("'{text}' is not a number from 1 to {}", S::MOST))
 }
 
-/// `0..1000`: the last one is not run.
+/// Parses a range such as `0..1000`, which excludes its end.
 fn seeds(text: &str) -> Result<Range<u64>, String> {
     let range = text.split_once("..").and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
     range.filter(|seeds| !seeds.is_empty()).ok_or_else(|| {
@@ -378,7 +376,7 @@ fn faults<S: Experiment>(text: &str) -> Result<Faults, String> {
 }
 
 impl Faults {
-    /// As it is given as an argument.
+    /// Formats the faults as a value for `--faults`.
     fn name<S: Experiment>(&self) -> String {
         match &self.0 {
             Some(some) if some.is_empty() => "none".to_owned(),

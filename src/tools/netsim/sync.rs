@@ -1,4 +1,4 @@
-//! `netsim sync`: one storm over the peers of sync-peer, or many.
+//! `netsim sync`: simulates `sync-peer` with one seed or a range of seeds.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,6 @@ pub(super) struct Options {
     trace: Option<String>,
 }
 
-/// Runs what was asked for.
 pub(super) async fn run(options: Options, common: &Common, output: &Output) -> Result<(), Failure> {
     let results = Results::new(output, common.quiet, options.trace.as_deref());
     let choices: BTreeMap<_, _> = options.steps.map(|steps| ("steps", steps.to_string())).into_iter().collect();

@@ -1,8 +1,7 @@
-//! Colours, by day and by night, as classes of a style sheet: `s-NAME` strokes with one and `f-NAME` fills.
+//! The colours of the light and dark themes, as CSS classes: `s-NAME` sets the stroke and `f-NAME` sets the fill.
 
 use super::timeline::{Kind, Role, Words};
 
-/// Which of the two a picture has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, clap::ValueEnum)]
 pub(super) enum Theme {
     /// Light or dark, as the browser of the reader prefers
@@ -14,7 +13,7 @@ pub(super) enum Theme {
     Dark,
 }
 
-/// A name, the colour on white, and on black. The kinds of messages can be told apart by those who see no red or no green.
+/// Each colour as (name, light theme, dark theme). The message colours are distinguishable with red-green colour blindness.
 const COLOURS: &[(&str, &str, &str)] = &[
     ("paper", "#ffffff", "#0d1117"),
     ("card", "#f4f6f8", "#161b22"),
@@ -45,7 +44,7 @@ const COLOURS: &[(&str, &str, &str)] = &[
     ("term5", "#f8d3d3", "#5c2626"),
 ];
 
-/// The style sheet.
+/// Returns the CSS style sheet for `theme`.
 pub(super) fn style(theme: Theme) -> String {
     let rules = |dark: bool| {
         let rule = |&(name, day, night): &(&str, &str, &str)| {
@@ -61,7 +60,7 @@ pub(super) fn style(theme: Theme) -> String {
     }
 }
 
-/// A family of messages: its colour, and its name.
+/// The colour and the legend text of each message kind.
 const KINDS: [(Kind, &str, &str); 8] = [
     (Kind::PreVote, "prevote", "pre-vote"),
     (Kind::Vote, "vote", "vote"),
@@ -73,7 +72,7 @@ const KINDS: [(Kind, &str, &str); 8] = [
     (Kind::Transfer, "transfer", "leadership transfer"),
 ];
 
-/// A role: its colour, and its name.
+/// The colour and the legend text of each role.
 const ROLES: [(Role, &str, &str); 5] = [
     (Role::Leader, "leader", "leader"),
     (Role::Candidate, "candidate", "candidate: asks for votes"),
@@ -82,16 +81,16 @@ const ROLES: [(Role, &str, &str); 5] = [
     (Role::Down, "paper", "down"),
 ];
 
-/// Those of families that have none of their own.
+/// Colours that are reused for the message types of other protocols.
 const OTHERS: [&str; 7] = ["append", "vote", "snapshot", "read", "transfer", "prevote", "forward"];
 
-/// Every family of messages that a picture may have.
+/// Returns all message kinds that the picture may contain, each with its colour and name.
 pub(super) fn kinds(words: &Words) -> Vec<(Kind, &'static str, &str)> {
     let other = |(place, name)| (Kind::Other(place), of_kind(Kind::Other(place)), name);
     KINDS.into_iter().chain(words.types.iter().map(String::as_str).enumerate().map(other)).collect()
 }
 
-/// Every role that a picture may have.
+/// Returns all roles that the picture may contain, each with its colour and name.
 pub(super) fn roles(words: &Words) -> Vec<(Role, String, &str)> {
     let name = |role, name| if role == Role::Candidate && !words.is_raft { "candidate" } else { name };
     let known = ROLES.into_iter().map(move |(role, colour, raft)| (role, colour.to_owned(), name(role, raft)));
@@ -106,7 +105,7 @@ pub(super) fn of_kind(kind: Kind) -> &'static str {
     }
 }
 
-/// The colour and the name of a role; facts alone have no name.
+/// Returns the colour and the name of a role. The name of `Role::Plain` is empty.
 pub(super) fn of_role(role: Role, words: &Words) -> (String, &str) {
     match role {
         Role::Plain(place) => (of_term(place as u64), ""),
@@ -117,7 +116,7 @@ pub(super) fn of_role(role: Role, words: &Words) -> (String, &str) {
     }
 }
 
-/// Terms that follow each other differ.
+/// Returns the colour of a term. Consecutive terms have different colours.
 pub(super) fn of_term(term: u64) -> String {
     format!("term{}", term % 6)
 }

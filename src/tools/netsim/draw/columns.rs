@@ -1,4 +1,4 @@
-//! The columns of the steps of a script.
+//! Assigns the steps of a script to the columns of the picture.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ pub(super) struct Columns {
 }
 
 impl Columns {
-    /// The column of a line of the trace. `sent` returns the message with this number, if it is on its way.
+    /// Returns the column for a line of the trace. `sent` looks up an in-flight message by its number.
     pub(super) fn of<'a>(&mut self, line: &Line, sent: impl Fn(u64) -> Option<&'a Arrow>) -> f64 {
         if line.step != self.step {
             self.step = line.step;

@@ -1,10 +1,10 @@
-//! Removes heartbeats that change nothing. They are most of the messages, and explain nothing.
+//! Removes heartbeats that change no state. They make up most of the messages and would clutter the picture.
 
 use std::collections::BTreeSet;
 
 use super::timeline::{Arrow, Axis, Kind, Timeline, What, Words};
 
-/// Removes idle heartbeats, the replies to them, and the columns of a script that are empty then.
+/// Removes idle heartbeats and their replies. In the trace of a script, also removes the columns that become empty.
 pub(super) fn remove_heartbeats(timeline: &mut Timeline) {
     let changes = changes(timeline);
     let is_idle = |arrow: &Arrow| {
@@ -13,7 +13,7 @@ pub(super) fn remove_heartbeats(timeline: &mut Timeline) {
     let words = std::mem::take(&mut timeline.words);
     let (idle, mut kept): (Vec<_>, Vec<_>) =
         timeline.arrows.drain(..).partition(|arrow| is_heartbeat(arrow, &words) && is_idle(arrow));
-    // A reply is sent when its heartbeat arrives. Long traces have many of both, so they are looked up.
+    // A reply is sent at the time its heartbeat arrives. The arrivals are kept in a set, because long traces have many heartbeats.
     let arrivals: BTreeSet<_> =
         idle.iter().filter_map(|beat| Some((beat.to, beat.from, beat.ended?.to_bits()))).collect();
     let answers_idle = |arrow: &Arrow| arrow.reply && arrivals.contains(&(arrow.from, arrow.to, arrow.sent.to_bits()));
@@ -39,7 +39,7 @@ fn is_heartbeat(arrow: &Arrow, words: &Words) -> bool {
     }
 }
 
-/// The nodes that change, with the time of each change.
+/// Returns the node and the time (as `f64` bits) of every state change.
 fn changes(timeline: &Timeline) -> BTreeSet<(usize, u64)> {
     let marks = timeline.marks.iter().filter_map(|mark| match mark.what {
         What::Commit { node, .. }
@@ -56,7 +56,7 @@ fn changes(timeline: &Timeline) -> BTreeSet<(usize, u64)> {
     marks.chain(bands).chain(logs).map(|(node, at)| (node, at.to_bits())).collect()
 }
 
-/// Moves everything to the left that stands behind an empty column.
+/// Renumbers the columns so that no empty column remains.
 fn remove_empty_columns(timeline: &mut Timeline) {
     let mut used: Vec<f64> =
         timeline.arrows.iter().flat_map(|arrow| [Some(arrow.sent), arrow.ended]).flatten().collect();

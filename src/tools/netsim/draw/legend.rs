@@ -1,4 +1,4 @@
-//! What the signs and numbers in a picture mean; only of those that are in it, and how many there are.
+//! Draws the legend, which explains and counts the symbols that occur in the picture.
 
 use super::colour;
 use super::picture::{LEFT, Picture, escape, is_ballot};
@@ -22,7 +22,7 @@ impl Picture<'_> {
         for (kind, stroke, name) in colour::kinds(&window.words) {
             let arrows = || window.arrows.iter().filter(|arrow| arrow.kind == kind);
             if arrows().next().is_some() {
-                // The reply to an append carries no entries.
+                // Do not count replies to appends, because they carry no entries.
                 let count = arrows().filter(|arrow| kind != Kind::Append || !arrow.reply).count();
                 let dash = if kind == Kind::PreVote { " stroke-dasharray=\"6 3\"" } else { "" };
                 let number = if kind == Kind::Append && window.arrows.iter().any(|arrow| arrow.entries.is_some()) {
@@ -91,7 +91,7 @@ impl Picture<'_> {
         }
     }
 
-    /// Replies; and of votes, which is a yes and which is a no.
+    /// Adds the legend entries for replies, for granted votes and for rejections.
     fn answers(&mut self) {
         let window = self.window;
         if window.arrows.iter().any(|arrow| arrow.reply && !is_ballot(arrow.kind)) {
@@ -170,7 +170,8 @@ impl Picture<'_> {
         }
     }
 
-    /// A sign, 24 wide, its name, and how many there are when that says something; in the next row when there is no room.
+    /// Adds a legend entry: the symbol `sign` (24 px wide), its name, and `count` unless it is 0. Starts a new row if the entry does not
+    /// fit.
     fn entry(&mut self, sign: &str, name: &str, count: usize) {
         let many = if count > 0 { format!(" ×{count}") } else { String::new() };
         let width = 34.0 + 7.4 * (name.chars().count() + many.chars().count()) as f64;

@@ -1,12 +1,12 @@
-//! A line of a trace.
+//! Typed access to the fields of one JSON line of a trace.
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-/// More nodes than this are no picture.
+/// Maximum number of nodes that can be drawn.
 pub(super) const MOST_LANES: usize = 10_000;
 
-/// A line of a trace. What is not known is passed over.
+/// A line of a trace. Unknown fields are not an error.
 #[derive(Deserialize)]
 pub(super) struct Line {
     #[serde(default)]
@@ -24,12 +24,11 @@ impl Line {
         self.facts.get(name)?.as_u64()
     }
 
-    /// A number that was measured.
     pub(super) fn measure(&self, name: &str) -> Option<f64> {
         self.facts.get(name)?.as_f64()
     }
 
-    /// A node, or another number that counts.
+    /// Returns the field `name` as a `usize`, such as a node number or a count.
     pub(super) fn place(&self, name: &str) -> Option<usize> {
         self.number(name)?.try_into().ok()
     }
@@ -47,7 +46,7 @@ impl Line {
         self.facts.get(name)?.as_str()
     }
 
-    /// The node that it is about.
+    /// Returns the number of the node that this line describes.
     pub(super) fn id(&self) -> Result<usize, String> {
         lane(self.place("id").ok_or("it names no id")?)
     }
@@ -57,12 +56,12 @@ impl Line {
         Ok((lane(from)?, lane(to)?))
     }
 
-    /// Entries of a log; none where other things have that name.
+    /// Returns the log entries of this line, or `None` if the field `entries` is missing or has another type.
     pub(super) fn entries(&self) -> Option<Vec<EntryLine>> {
         Deserialize::deserialize(self.facts.get("entries")?).ok()
     }
 
-    /// Everything else, in words.
+    /// Formats the protocol-specific fields as text, without those in `except`.
     pub(super) fn facts(&self, but: &[&str]) -> String {
         let say = |(name, value): (&String, &Value)| match value {
             Value::String(text) => format!("{name} {text}"),
@@ -73,7 +72,7 @@ impl Line {
     }
 }
 
-/// A node that can be drawn: there is a lane for each number up to the largest.
+/// Checks that a node number is in range. The limit is needed because every number up to the largest gets a lane.
 fn lane(node: usize) -> Result<usize, String> {
     if (1..=MOST_LANES).contains(&node) {
         Ok(node)

@@ -1,4 +1,4 @@
-//! One lookup of the DHT: how far from its target each node is that was asked, when it was asked, and whether it has answered.
+//! Draws a DHT lookup. The picture shows each queried node by its distance from the target, the time of the query, and the response.
 
 use std::fmt::Write as _;
 
@@ -9,19 +9,19 @@ use super::picture::escape;
 const WIDTH: f64 = 900.0;
 const LEFT: f64 = 84.0;
 const RIGHT: f64 = 28.0;
-/// A halving of the distance.
+/// Height of a row. Each row halves the distance to the target.
 const ROW: f64 = 26.0;
 const HEAD: f64 = 84.0;
-/// Colours of questions by how many nodes had to be asked before; the last is of all that follow.
+/// Colours of queries by their depth in the lookup. All deeper queries use the last colour.
 const DEPTHS: [&str; 4] = ["append", "read", "vote", "transfer"];
 
-/// A question and its answer. Times are in microseconds since the lookup began.
+/// A query and its response. Times are in microseconds, and `sent_at` counts from the start of the lookup.
 #[derive(Clone, Debug)]
 pub(super) struct Hop {
     depth: usize,
     id: String,
     addr: String,
-    /// How long the distance is in bits.
+    /// Bit length of the XOR distance to the target.
     distance: u64,
     asked: f64,
     took: Option<f64>,
@@ -30,7 +30,7 @@ pub(super) struct Hop {
 }
 
 impl Hop {
-    /// What dht-get and netsim write. None of a node of which only the address was known, and which has not answered.
+    /// Parses a `hop` line from `dht-get` or `netsim`. Returns `None` if the node's id is unknown, because the node never responded.
     pub(super) fn read(line: &Line) -> Result<Option<Self>, String> {
         let (Some(distance), Some(id)) = (line.number("distance_bits"), line.word("id")) else { return Ok(None) };
         if distance > 160 {
@@ -49,13 +49,13 @@ impl Hop {
     }
 }
 
-/// The picture.
+/// Returns the lookup as an SVG document.
 pub(super) fn draw(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
     let answered = |hop: &&Hop| hop.took.is_some();
     let end = hops.iter().map(|hop| hop.asked + hop.took.unwrap_or_default()).fold(1000.0, f64::max);
     let (near, far) = hops.iter().fold((160, 0), |(near, far), hop| (near.min(hop.distance), far.max(hop.distance)));
     let x = |at: f64| LEFT + 14.0 + at / end * (WIDTH - LEFT - RIGHT - 28.0);
-    // Nodes of the same length of distance would cover each other: they share their row, in the order in which they were asked.
+    // Nodes with the same distance share a row. Spread them vertically in query order, so that they do not overlap.
     let y = |hop: &Hop| {
         let row: Vec<_> = hops.iter().filter(|other| other.distance == hop.distance).collect();
         let place = row.iter().position(|other| std::ptr::eq(*other, hop)).unwrap_or_default();
@@ -174,7 +174,7 @@ fn legend(put: &mut impl FnMut(std::fmt::Arguments<'_>), hops: &[Hop], y: f64) {
     ));
 }
 
-/// Milliseconds between two lines: some ten of them.
+/// Returns the interval between grid lines in milliseconds, so that at most ten intervals cover `end`.
 fn step(end: f64) -> f64 {
     let power = 10_f64.powf((end / 10.0).log10().floor());
     [1.0, 2.0, 5.0, 10.0].into_iter().map(|factor| factor * power).find(|step| end / step <= 10.0).unwrap_or(end)

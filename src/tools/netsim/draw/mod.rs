@@ -1,12 +1,10 @@
-//! `netsim draw`: a trace as a space-time diagram.
+//! `netsim draw`: draws a trace as a space-time diagram.
 //!
-//! - `reader`: from a trace, `line` by `line`, to its `timeline`, with the steps of a script in `columns`;
-//! - `idle`: heartbeats that change nothing are not drawn;
-//! - `window`: the part of it that a picture can hold;
-//! - `picture`: where everything has its place, `svg`: what is drawn there, `legend`: what its signs mean, `colour`: by day and
-//!   by night;
-//! - `page`: the same step by step, as a page;
-//! - `lookup`: one lookup of the DHT, by distance and time.
+//! - `reader` parses each `line` of a trace into a `timeline`, and `columns` positions the steps of a script.
+//! - `idle` removes heartbeats that change nothing, and `window` selects the part that is drawn.
+//! - `picture` computes the layout, `svg` and `legend` draw it, and `colour` defines the light and dark themes.
+//! - `page` builds an HTML page that steps through the diagram.
+//! - `lookup` draws a DHT lookup by distance and time.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -70,7 +68,7 @@ pub(super) struct Options {
     heartbeats: bool,
 }
 
-/// A place in a trace.
+/// The value of `--from` or `--to`: a time or a script line.
 #[derive(Clone, Copy, Debug)]
 enum When {
     Time(Duration),

@@ -1,5 +1,5 @@
-//! A page in which a reader goes through a trace step by step: the picture up to each step, what happens in it, and the state of
-//! each node. `page.html` is its frame.
+//! Builds an HTML page that steps through a trace. Each step shows the picture so far, the events of the step, and the state of each node.
+//! `page.html` is the template.
 
 use std::io;
 
@@ -12,7 +12,6 @@ use super::timeline::{Lost, Role, Timeline, What};
 
 const FRAME: &str = include_str!("page.html");
 
-/// The page.
 pub(super) fn page(window: &Timeline, title: Option<&str>, theme: Theme) -> io::Result<String> {
     let mut drawing = Vec::new();
     svg::write(&mut drawing, window, None, theme)?;
@@ -27,7 +26,7 @@ pub(super) fn page(window: &Timeline, title: Option<&str>, theme: Theme) -> io::
         Theme::Light => "light",
         Theme::Dark => "dark",
     };
-    // In a script, `</` would end it.
+    // Escape `</`, which could close the `<script>` element.
     let data = data.to_string().replace("</", "<\\/");
     let parts = [
         ("{scheme}", scheme),
@@ -35,7 +34,7 @@ pub(super) fn page(window: &Timeline, title: Option<&str>, theme: Theme) -> io::
         ("{data}", &data),
         ("{picture}", &String::from_utf8_lossy(&drawing)),
     ];
-    // Each place of the frame is filled once, so that a part cannot contain the name of another.
+    // Fill the template in a single pass, so that placeholder names inside the inserted text are not replaced.
     let mut page = String::new();
     let mut rest = FRAME;
     while let Some((at, name, part)) =
@@ -48,7 +47,7 @@ pub(super) fn page(window: &Timeline, title: Option<&str>, theme: Theme) -> io::
     Ok(page + rest)
 }
 
-/// Where something happens.
+/// Returns the sorted positions on the time axis at which an event occurs.
 fn places(window: &Timeline) -> Vec<f64> {
     let mut places: Vec<f64> =
         window.arrows.iter().flat_map(|arrow| [Some(arrow.sent), arrow.ended]).flatten().collect();
@@ -66,7 +65,7 @@ fn step(window: &Timeline, picture: &Picture<'_>, at: f64) -> Value {
     json!({ "x": picture.x(at), "events": events(window, picture, at), "nodes": nodes })
 }
 
-/// What happens there, in sentences without a verb for the commands of the script.
+/// Describes each event at position `at` in one line of text.
 fn events(window: &Timeline, picture: &Picture<'_>, at: f64) -> Vec<String> {
     let mut events: Vec<_> =
         window.lines.iter().filter(|line| line.0 == at).map(|(_, _, text)| format!("Script: {text}")).collect();
@@ -98,7 +97,7 @@ fn events(window: &Timeline, picture: &Picture<'_>, at: f64) -> Vec<String> {
     events
 }
 
-/// A row of the table: the node, its role, its log, and how much of that is committed.
+/// Returns the table row for `node` at position `at`: its name, role, log and commit index.
 fn state(window: &Timeline, picture: &Picture<'_>, node: usize, at: f64) -> Value {
     let band = window.bands.iter().rfind(|band| band.node == node && band.from <= at && at <= band.to);
     let role = band.map(|band| picture.describe(band));

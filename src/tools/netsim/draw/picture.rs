@@ -1,4 +1,4 @@
-//! A picture while it is drawn: how large it is, and where everything has its place.
+//! The layout of a picture: its size and the coordinates of its elements.
 
 use std::fmt::Write as _;
 
@@ -6,34 +6,35 @@ use super::timeline::{Arrow, Axis, Kind, Timeline};
 
 pub(super) const LEFT: f64 = 64.0;
 const RIGHT: f64 = 30.0;
-/// No picture is wider, so that it fits into the column of a page.
+/// Maximum width of a picture, so that it fits the text column of a web page.
 const MOST_WIDTH: f64 = 900.0;
 /// The minimum width of the picture of a script, without its margins.
 const LEAST_INNER: f64 = 480.0;
-/// A step has so much room, while there is enough.
+/// Preferred width of a script step. Steps are narrower if the picture would be too wide.
 const STEP: f64 = 26.0;
-/// The height of a band, and of the rest of a lane in which there is a log.
+/// Height of a band.
 pub(super) const BAND: f64 = 26.0;
+/// Additional height of a lane that shows a log.
 const LOG: f64 = 62.0;
-/// Between two lanes.
+/// Vertical space between two lanes.
 const GAP: f64 = 84.0;
-/// Lines of a script longer than this are cut, and whole when one hovers over them.
+/// Script lines with more characters are truncated. A tooltip shows the full line.
 const LONGEST_LABEL: usize = 48;
 
 pub(super) struct Picture<'a> {
     pub(super) window: &'a Timeline,
     pub(super) text: String,
     pub(super) title: Vec<String>,
-    /// Of what is drawn, without margins; and of everything.
+    /// Width of the drawing area, without the margins.
     pub(super) inner: f64,
     pub(super) width: f64,
     pub(super) top: f64,
-    /// Where the legend goes on.
+    /// Position of the next legend entry.
     pub(super) pen: (f64, f64),
-    /// Entries, and yes and no, are written at arrows when there are few.
+    /// Whether arrows are labelled with their entry indices, and with yes or no. Labels appear only if there are few such arrows.
     pub(super) label_entries: bool,
     pub(super) label_answers: bool,
-    /// Where labels of arrows stand, and half the width of each.
+    /// The arrow labels that are already placed, as (x, y, half width).
     pub(super) labels: Vec<(f64, f64, f64)>,
 }
 
@@ -43,7 +44,7 @@ impl<'a> Picture<'a> {
         let inner = match window.axis {
             Axis::Time => most,
             Axis::Steps => {
-                // A label to the right of its step must fit, too.
+                // Limit the width so that each label, which extends to the right of its step, stays inside the picture.
                 let room = |(at, _, text): &(f64, usize, String)| {
                     let part = (at - window.from) / (window.to - window.from);
                     (MOST_WIDTH - LEFT - width_beside_step(text)) / part.max(f64::MIN_POSITIVE)
@@ -68,7 +69,7 @@ impl<'a> Picture<'a> {
         };
         let (mut deepest, mut widest) = (0.0, picture.width);
         for (at, _, text) in &window.lines {
-            // At 50 degrees, a letter of 13 px goes some 5.5 px down.
+            // Labels are rotated by 50 degrees, so each 13 px character extends about 5.5 px downwards.
             deepest = f64::max(deepest, 5.5 * label(text).chars().count() as f64);
             widest = f64::max(widest, picture.x(*at) + width_beside_step(text));
         }
@@ -86,7 +87,7 @@ impl<'a> Picture<'a> {
         LEFT + self.inner
     }
 
-    /// The upper edge of a node's lane, which is that of its band.
+    /// Returns the y coordinate of the top of a node's lane and band.
     pub(super) fn y(&self, node: usize) -> f64 {
         self.top + (node as f64 - 1.0) * (self.lane() + GAP)
     }
@@ -95,7 +96,7 @@ impl<'a> Picture<'a> {
         if self.window.logs.is_empty() { BAND } else { BAND + LOG }
     }
 
-    /// Where messages between two lanes begin and end.
+    /// Returns the y coordinates of the start and the end of an arrow between two lanes.
     pub(super) fn between(&self, from: usize, to: usize) -> (f64, f64) {
         if to > from { (self.y(from) + self.lane(), self.y(to)) } else { (self.y(from), self.y(to) + self.lane()) }
     }
@@ -113,19 +114,19 @@ pub(super) const fn is_ballot(kind: Kind) -> bool {
     matches!(kind, Kind::Vote | Kind::PreVote)
 }
 
-/// How far the label of a line of a script goes to the right of its step: at 50 degrees, a letter of 13 px goes some 4.6 px.
+/// Returns how far the label of a script line extends to the right of its step. At 50 degrees, each 13 px character adds about 4.6 px.
 fn width_beside_step(text: &str) -> f64 {
     4.6 * label(text).chars().count() as f64 + 14.0
 }
 
-/// A line of a script without its comment.
+/// Returns a script line without its comment, truncated to `MAX_LABEL_CHARS`.
 pub(super) fn label(text: &str) -> String {
     let text = text.split(" #").next().unwrap_or_default().trim();
     let short: String = text.chars().take(LONGEST_LABEL).collect();
     if short.len() < text.len() { format!("{short}…") } else { short }
 }
 
-/// A title in rows of at most so many letters, ready to be written.
+/// Wraps a title into rows of at most `max_chars` characters, and escapes each row for SVG.
 fn wrap(text: &str, most: usize) -> Vec<String> {
     let mut rows: Vec<String> = Vec::new();
     for word in text.split_whitespace() {

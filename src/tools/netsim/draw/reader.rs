@@ -1,4 +1,4 @@
-//! Reads a trace: by the rules of [`Look`](crate::sim::observe::Look), whatever protocol it is of.
+//! Parses the trace of any protocol. The state of the nodes is interpreted as [`Look`](crate::sim::observe::Look) defines it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead};
@@ -10,10 +10,9 @@ use super::timeline::{
     Arrow, Axis, Band, CutOff, Kind, LONGEST_LOG, LogAt, LogEntry, Lost, Mark, Role, Timeline, What,
 };
 
-/// No line of a trace is longer, unless it is none.
+/// Maximum length of a line. The limit protects against input that is not a trace.
 const LONGEST_LINE: u64 = 16 << 20;
 
-/// Not a trace.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TraceError {
     #[error("{0}")]
@@ -24,16 +23,15 @@ pub(super) enum TraceError {
     Empty,
 }
 
-/// What a trace is of.
+/// A parsed trace.
 #[expect(clippy::large_enum_variant, reason = "there is one")]
 pub(super) enum Trace {
-    /// Nodes in time.
+    /// A simulation run or a script.
     Run(Timeline),
     /// One lookup of the DHT.
     Lookup(Vec<Hop>),
 }
 
-/// Reads a trace.
 pub(super) fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
     let mut reader: Option<Reader> = None;
     let mut hops = Vec::new();
@@ -46,7 +44,7 @@ pub(super) fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
         let line: Line = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
         match &mut reader {
             None if line.event == "hop" => hops.extend(Hop::read(&line).map_err(wrong)?),
-            None if !hops.is_empty() => {} // what dht-get says besides
+            None if !hops.is_empty() => {} // ignore the other output of `dht-get`
             None if line.event == "trace" => reader = Some(Reader::new(&line)),
             None => {
                 return Err(wrong(
@@ -62,29 +60,32 @@ pub(super) fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
     reader.and_then(Reader::finish).map(Trace::Run).ok_or(TraceError::Empty)
 }
 
-/// A trace being read.
+/// The state of the parser.
 #[derive(Default)]
 struct Reader {
-    /// The columns of the steps of a script.
+    /// Assigns the steps of a script to columns.
     columns: Columns,
-    /// The band that each node is in.
+    /// The current, unfinished band of each node.
     open: BTreeMap<usize, Band>,
     flying: BTreeMap<u64, Arrow>,
-    /// Who has voted for each candidate so far, and how many vote.
+    /// For each candidate, the nodes that have voted for it so far.
     votes: BTreeMap<usize, BTreeSet<usize>>,
+    /// For each node, the number of voters in its cluster.
     voters: BTreeMap<usize, usize>,
-    /// The first index and the entries of each log.
+    /// For each node, the first index and the entries of its log.
     logs: BTreeMap<usize, (u64, Vec<LogEntry>)>,
-    /// What a script has just asked a node to write, and when.
+    /// The time, the node and the data of the script's last `propose` command.
     proposal: Option<(f64, usize, String)>,
-    /// Writes of clients that wait for an answer, by leader and index.
+    /// Client writes that are not committed yet, by leader and log index.
     asked: BTreeMap<(usize, u64), String>,
-    /// Links that are cut; and the first and last of neighbours who are cut off, with the time since when.
+    /// The directed links that are currently cut.
     cut: BTreeSet<(usize, usize)>,
+    /// The start time of each current partition, by the first and last lane of the isolated group.
     isolated: BTreeMap<(usize, usize), f64>,
-    /// What [`Role::Plain`] has said so far.
+    /// The distinct texts of [`Role::Plain`] so far. The number in the role is an index into this list.
     plain: Vec<String>,
-    /// Whether it is Raft's, which its roles tell: then messages have its families, and who has said nothing is a follower.
+    /// True if the role events show that this is a Raft trace. Messages then have Raft's kinds, and a node without a reported role is a
+    /// follower.
     is_raft: bool,
     timeline: Timeline,
 }
@@ -150,7 +151,7 @@ impl Reader {
     }
 
     fn wipe(&mut self, node: usize, at: f64) {
-        // It is stopped for that, and starts at once: one sign is enough.
+        // A wipe stops and restarts the node at once, so remove the crash mark and draw only the wipe.
         self.timeline.marks.retain(|mark| mark.at < at || mark.what != What::Crash { node });
         self.mark(at, What::Wipe { node });
         self.open.insert(node, Band { node, from: at, to: at, role: Role::Started, term: None, says: String::new() });
@@ -208,7 +209,7 @@ impl Reader {
         Ok(())
     }
 
-    /// A line of a script, unless it only looks at the nodes.
+    /// Records a script line for the axis, unless its command only inspects state.
     fn script(&mut self, line: &Line, at: f64) {
         let text = line.word("text").unwrap_or_default().to_owned();
         let words: Vec<_> = text.split_whitespace().collect();
@@ -223,7 +224,7 @@ impl Reader {
         }
     }
 
-    /// What a protocol tells of a node, by the rules of [`Look`](crate::sim::observe::Look).
+    /// Records a change of a node's visible state, as [`Look`](crate::sim::observe::Look) defines it.
     fn look(&mut self, line: &Line, at: f64) {
         let Some(node) = line.place("id") else { return };
         let log = || Some((line.number("first")?, line.number("keep")?, line.entries()?));
@@ -282,7 +283,7 @@ impl Reader {
             term,
             says: data.unwrap_or_default(),
         }));
-        // Long logs are not drawn, and need not be remembered at each change.
+        // Long logs are not drawn, so keep only enough entries to detect that a log is too long.
         log.truncate(LONGEST_LOG + 1);
         self.timeline.logs.push(LogAt { node, at, first, entries: log.clone() });
     }
@@ -321,16 +322,16 @@ impl Reader {
     fn enter(&mut self, node: usize, at: f64, role: Role, term: Option<u64>, says: String) {
         self.timeline.nodes = self.timeline.nodes.max(node);
         if role != Role::Leader {
-            self.asked.retain(|(leader, _), _| *leader != node); // these clients get no answer
+            self.asked.retain(|(leader, _), _| *leader != node); // a node that is not the leader never confirms its pending writes
         }
         if let Some(band) = self.open.get_mut(&node) {
             let (term, says) = if role == Role::Down { (band.term, band.says.clone()) } else { (term, says) };
             let has_said_nothing = band.says.is_empty() && term == Some(0);
             if band.role == Role::Started && role == Role::Follower && (has_said_nothing || band.says == says) {
-                (band.role, band.term, band.says) = (role, term, says.clone()); // as every node of Raft's starts
+                (band.role, band.term, band.says) = (role, term, says.clone()); // every Raft node starts as a follower
             }
             if (band.role, &band.says) == (role, &says) {
-                return; // it has only found out whom to follow
+                return; // no visible change, for example if only the known leader has changed
             }
             self.votes.remove(&node);
             band.to = at;
@@ -344,7 +345,7 @@ impl Reader {
         }
     }
 
-    /// A vote that counts: of this candidacy, and not heard before.
+    /// Adds a mark if `reply` grants a vote in the receiver's current election, and the vote is not a duplicate.
     fn count(&mut self, reply: &Arrow, term: Option<u64>, at: f64) {
         let node = reply.to;
         let Some(band) = self.open.get(&node).filter(|_| reply.reply && reply.answer == Some(true)) else { return };
@@ -361,7 +362,8 @@ impl Reader {
         }
     }
 
-    /// Nodes that no link joins with a majority, in either direction, are shown as cut off from it.
+    /// Updates the partitions after a link has changed. A node is isolated if no path of links, in either direction, joins it to a
+    /// majority.
     fn look_at_links(&mut self, at: f64) {
         let nodes: Vec<usize> = self.open.keys().copied().collect();
         let mut off = BTreeSet::new();
@@ -377,7 +379,7 @@ impl Reader {
         }
     }
 
-    /// Groups of neighbouring lanes that are cut off together.
+    /// Returns the first and last lane of each run of adjacent nodes that are in the same minority partition.
     fn groups(&self, nodes: &[usize]) -> Vec<(usize, usize)> {
         let joined = |a: usize, b: usize| !self.cut.contains(&(a, b)) || !self.cut.contains(&(b, a));
         let mut parts: Vec<BTreeSet<usize>> = Vec::new();
@@ -423,7 +425,7 @@ impl Reader {
         self.timeline.words.is_raft = self.is_raft;
         self.timeline.arrows.extend(self.flying.into_values());
         self.timeline.arrows.sort_by(|a, b| a.sent.total_cmp(&b.sent));
-        // The marks of links say nothing more where nodes are shown as cut off.
+        // Remove the marks of single links where a partition frame already shows the change.
         let off = &self.timeline.isolations;
         let covered = |at: f64, from: usize, to: usize| {
             let inside = |group: &CutOff, node| (group.first..=group.last).contains(&node);
@@ -444,7 +446,7 @@ impl Reader {
     }
 }
 
-/// The place of a word among those that there were, or a new one.
+/// Returns the index of `word` in `words`, and appends the word if it is new.
 fn place_of(words: &mut Vec<String>, word: &str) -> usize {
     words.iter().position(|known| known == word).unwrap_or_else(|| {
         words.push(word.to_owned());
@@ -452,7 +454,7 @@ fn place_of(words: &mut Vec<String>, word: &str) -> usize {
     })
 }
 
-/// The family of a type of Raft's messages, if it is one.
+/// Returns the kind of the Raft message type `name`, or `None` if Raft has no such message.
 fn of_raft(name: &str, has_entries: bool) -> Option<Kind> {
     Some(match name.trim_end_matches("_reply") {
         "pre_vote" => Kind::PreVote,
@@ -461,7 +463,7 @@ fn of_raft(name: &str, has_entries: bool) -> Option<Kind> {
         "timeout_now" => Kind::Transfer,
         "read_index" => Kind::Read,
         "append_entries" if name == "append_entries" && !has_entries => Kind::Heartbeat,
-        "heartbeat" => Kind::Heartbeat, // does not wait for the disk of the leader
+        "heartbeat" => Kind::Heartbeat, // a separate message type that does not wait for the leader's disk
         "append_entries" => Kind::Append,
         "forward" | "administer" => Kind::Forward,
         _ => return None,

@@ -1,4 +1,4 @@
-//! The picture: drawn in the order in which things may cover each other.
+//! Draws a timeline as SVG. Elements are drawn from back to front.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -10,7 +10,6 @@ use super::timeline::{Arrow, Axis, Band, Kind, LogAt, LogEntry, Lost, Mark, Role
 /// The width of the box of a snapshot.
 const SNAPSHOT: f64 = 40.0;
 
-/// Writes the picture.
 pub(super) fn write(out: &mut impl Write, window: &Timeline, title: Option<&str>, theme: Theme) -> io::Result<()> {
     let mut picture = Picture::new(window, title);
     picture.axis();
@@ -18,7 +17,7 @@ pub(super) fn write(out: &mut impl Write, window: &Timeline, title: Option<&str>
     for arrow in &window.arrows {
         picture.arrow(arrow);
     }
-    // Text stands above the arrows that cross a lane.
+    // Draw text after the arrows, so that arrows that cross a lane do not cover it.
     for band in &window.bands {
         picture.band_label(band);
     }
@@ -31,7 +30,7 @@ pub(super) fn write(out: &mut impl Write, window: &Timeline, title: Option<&str>
     picture.marks();
     picture.legend();
     let drawn = std::mem::take(&mut picture.text);
-    picture.head(theme); // only now is it known how large it is
+    picture.head(theme); // the header comes last, because it needs the final size
     out.write_all(format!("{}{drawn}</svg>\n", picture.text).as_bytes())
 }
 
@@ -45,7 +44,7 @@ impl Picture<'_> {
         self.put(format_args!("<style>{}\n.halo{{stroke-width:4;paint-order:stroke}}</style>", colour::style(theme)));
         self.put(format_args!("<rect width=\"{width}\" height=\"{height}\" class=\"f-paper\"/><defs>"));
         for (kind, colour, _) in colour::kinds(&self.window.words) {
-            // A yes has a point, a no has a bar.
+            // An arrow ends in a triangle, or in a bar if the message is a rejection.
             for (name, sign) in [
                 ("", format!("<path d=\"M0 1L10 5L0 9z\" class=\"f-{colour}\"/>")),
                 ("no", format!("<path d=\"M8.5 0V10\" fill=\"none\" stroke-width=\"2.6\" class=\"s-{colour}\"/>")),
@@ -85,7 +84,7 @@ impl Picture<'_> {
         let mut tick = (from / step).ceil() * step;
         while tick <= to {
             let (x, label) = (self.x(tick), time(tick, step));
-            // The last label would be cut by the edge.
+            // Right-align a label that the edge of the picture would otherwise clip.
             let anchor = if self.width - x < 5.0 * label.len() as f64 { "end" } else { "middle" };
             let at = if anchor == "end" { self.width - 8.0 } else { x };
             self.put(format_args!(
@@ -97,7 +96,7 @@ impl Picture<'_> {
         }
     }
 
-    /// The lines of the script, under the first step of each; as many as there is room for.
+    /// Draws each script line below its first step. Skips labels that would overlap.
     fn step_axis(&mut self) {
         let (top, bottom) = (self.top - 8.0, self.bottom() + 10.0);
         let mut free = f64::MIN;
@@ -123,7 +122,7 @@ impl Picture<'_> {
             let y = self.y(node);
             let (x, text_y) = (LEFT - 14.0, y + 20.0);
             let name = self.window.names.get(node - 1).map_or_else(|| format!("n{node}"), |name| label(name));
-            // So that it fits beside the lane.
+            // Shrink the font so that the name fits to the left of the lane.
             let size = (72 / name.chars().count().max(1)).clamp(9, 20);
             let name = escape(&name);
             self.put(format_args!(
@@ -175,13 +174,13 @@ impl Picture<'_> {
         ));
     }
 
-    /// The role, and the term or what else is known of the node.
+    /// Returns the role of a band, followed by its term or other facts.
     pub(super) fn describe(&self, band: &Band) -> String {
         let (_, name) = colour::of_role(band.role, &self.window.words);
         [name, &band.says].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ")
     }
 
-    /// The term if there is room, and the role if there is more.
+    /// Labels a band with the most detailed text that fits its width.
     fn band_label(&mut self, band: &Band) {
         let Band { node, role, term, ref says, .. } = *band;
         let (x, y) = (self.x(band.from), self.y(node));
@@ -201,7 +200,7 @@ impl Picture<'_> {
             (Role::Follower, Some(term)) => vec![format!("term {term}"), format!("t{term}")],
             (_, _) => vec![whole, name.to_owned(), says.clone()],
         };
-        // A cross or a triangle stands at the beginning of some.
+        // Leave space for the crash or restart symbol at the start of the band.
         let indent = if role == Role::Down || self.starts_at(node, band.from) { 18.0 } else { 7.0 };
         let fits = |label: &&String| !label.is_empty() && width > indent + 8.0 * label.len() as f64;
         if let Some(label) = labels.iter().find(fits) {
@@ -219,8 +218,7 @@ impl Picture<'_> {
         self.window.marks.iter().any(|mark| mark.at == at && mark.what == What::Start { node })
     }
 
-    /// Draws the log of a node each time that it changed or that more of it was committed, as far as there is room. The last state is always
-    /// drawn.
+    /// Draws the log of `node` after each change or commit, and skips states that would overlap. The last state is always drawn.
     fn logs(&mut self, node: usize) {
         let mut changes: Vec<_> = self.window.logs.iter().filter(|log| log.node == node).cloned().collect();
         for (at, ..) in self.window.commits.iter().filter(|(at, of, _)| *of == node && *at >= self.window.from) {
@@ -280,13 +278,14 @@ impl Picture<'_> {
         }
     }
 
-    /// Where an arrow begins and ends in the picture.
+    /// Returns the start and end coordinates of an arrow.
     fn ends(&self, arrow: &Arrow) -> [f64; 4] {
         let Arrow { from, to, sent, ended, lost, .. } = *arrow;
         let (y1, y2) = self.between(from, to);
         let x1 = self.x(sent);
         let end = ended.map_or(self.right(), |ended| self.x(ended));
-        // What is lost at once has no place to arrive at: it goes a little way.
+        // Lost and in-flight messages end part of the way. A lost message has a minimum length, because it may be lost at the time it is
+        // sent.
         let (x2, y2) = match lost {
             None if ended.is_none() => (x1 + (end - x1).min(30.0), y1 + (y2 - y1) * 0.25),
             None | Some(Lost::AtTheEnd) => (end, y2),
@@ -327,7 +326,7 @@ impl Picture<'_> {
         }
     }
 
-    /// The entries that an arrow carries, or its yes or no; above all arrows.
+    /// Labels an arrow with its entry indices, or with yes or no. Called after all arrows are drawn.
     fn arrow_label(&mut self, arrow: &Arrow) {
         let (Some(_), None) = (arrow.ended, arrow.lost) else { return };
         let label = match (arrow.entries, arrow.answer) {
@@ -339,7 +338,7 @@ impl Picture<'_> {
         };
         let [x1, y1, x2, y2] = self.ends(arrow);
         let half = 4.5 * label.chars().count() as f64;
-        // In the middle, unless something is written there; and rather between lanes than on one.
+        // Use the free position nearest to the middle of the arrow, and prefer positions between lanes.
         let parts = [0.45, 0.55, 0.35, 0.65, 0.25, 0.75, 0.2, 0.8];
         let places = parts.map(|part| (x1 + (x2 - x1) * part, y1 + (y2 - y1) * part + 4.0));
         let is_free = |(x, y): &(f64, f64)| {
@@ -371,7 +370,7 @@ impl Picture<'_> {
     }
 
     fn marks(&mut self) {
-        // Numbers that would stand on each other give way to the later.
+        // If vote counts would overlap, draw only the later one.
         let mut latest: BTreeMap<usize, f64> = BTreeMap::new();
         for mark in self.window.marks.iter().rev() {
             if let What::Votes { node, votes, of, pre } = mark.what {
@@ -442,7 +441,7 @@ impl Picture<'_> {
         ));
     }
 
-    /// A short arrow above the lane: down for a request, up for its answer.
+    /// Draws a short arrow above the lane: downwards for a client's request, upwards for the response.
     fn client(&mut self, x: f64, node: usize, says: &str, answered: bool) {
         let (low, high) = (self.y(node) - 3.0, self.y(node) - 25.0);
         let (from, to, head) = if answered { (low, high, 6) } else { (high, low, -6) };
@@ -459,7 +458,7 @@ impl Picture<'_> {
         ));
     }
 
-    /// On the lower edge of the band; the number is below, or beside it where a log is below.
+    /// Draws a commit mark at the bottom of the band. The index goes below the mark, or beside it if logs are drawn.
     fn commit(&mut self, x: f64, node: usize, index: u64, label: &str) {
         let y = self.y(node) + BAND + if self.window.logs.is_empty() { 0.0 } else { 11.0 };
         let (text_x, text_y, anchor) =
@@ -473,11 +472,11 @@ impl Picture<'_> {
         ));
     }
 
-    /// One direction of a link, where it is cut or joined.
+    /// Draws a mark where one direction of a link is cut or restored.
     fn link_mark(&mut self, x: f64, from: usize, to: usize, colour: &str, what: &str) {
         let down = if to > from { 1.0 } else { -1.0 };
         let (y1, y2) = self.between(from, to);
-        let x = x + down * 2.0; // so that both directions are seen
+        let x = x + down * 2.0; // offset the two directions, so that both are visible
         self.put(format_args!(
             "<path d=\"M{x:.1} {y1:.1}V{y2:.1}m-5 {:.0}l5 {:.0}l5 {:.0}\" fill=\"none\" class=\"s-{colour}\" stroke-width=\"1.6\" \
              stroke-dasharray=\"3 3\"><title>the link from n{from} to n{to} is {what}</title></path>",
@@ -488,7 +487,7 @@ impl Picture<'_> {
     }
 }
 
-/// What stands in an entry's box.
+/// Returns the text for the box of a log entry: at most 8 characters, or a dash for a no-op.
 fn in_box(says: &str) -> String {
     let short: String = says.chars().take(8).collect();
     if says.is_empty() {
@@ -509,13 +508,13 @@ fn box_width(entry: &LogEntry) -> f64 {
     (14.0 + 8.0 * in_box(&entry.says).chars().count() as f64).max(28.0)
 }
 
-/// 1, 2 or 5 times a power of ten, not below `least`.
+/// Returns the smallest step of at least `least` that is 1, 2 or 5 times a power of ten.
 fn nice_step(least: f64) -> f64 {
     let power = 10f64.powf(least.log10().floor());
     [1.0, 2.0, 5.0, 10.0].into_iter().map(|factor| factor * power).find(|step| *step >= least).unwrap_or(power * 10.0)
 }
 
-/// Microseconds, in a unit that suits the distance of the ticks.
+/// Formats the time `at` (in microseconds) in a unit that suits the tick interval `step`.
 fn time(at: f64, step: f64) -> String {
     if step >= 1e6 {
         format!("{:.0} s", at / 1e6)

@@ -1,9 +1,9 @@
-//! What a trace tells: lanes with bands, arrows between them, and marks.
+//! The data of a diagram: one lane per node with bands for its roles, arrows for messages, and marks for events.
 
-/// Logs are drawn when none is longer.
+/// Logs are drawn only if no log has more entries than this.
 pub(super) const LONGEST_LOG: usize = 10;
 
-/// What goes along the picture.
+/// The unit of the horizontal axis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub(super) enum Axis {
     /// Virtual time, in microseconds.
@@ -18,7 +18,7 @@ pub(super) enum Axis {
 pub(super) struct Timeline {
     pub(super) axis: Axis,
     pub(super) nodes: usize,
-    /// What nodes are called, if not n1, n2 and so on.
+    /// Names of the nodes. If empty, the nodes are called n1, n2 and so on.
     pub(super) names: Vec<String>,
     pub(super) from: f64,
     pub(super) to: f64,
@@ -27,34 +27,34 @@ pub(super) struct Timeline {
     pub(super) isolations: Vec<CutOff>,
     pub(super) arrows: Vec<Arrow>,
     pub(super) marks: Vec<Mark>,
-    /// Lines of a script, with the step of each.
+    /// The lines of a script, as (step, line number, text).
     pub(super) lines: Vec<(f64, usize, String)>,
-    /// The logs at each change.
+    /// A copy of a node's log after each change.
     pub(super) logs: Vec<LogAt>,
-    /// Each time a node learned that entries are committed, also before `from`: the time, the node, and the index of the last entry.
+    /// Every advance of a commit index, including those before `from`, as (time, node, index).
     pub(super) commits: Vec<(f64, usize, u64)>,
     pub(super) words: Words,
-    /// What is not to be seen, in words.
+    /// Notes below the legend that describe what the picture omits.
     pub(super) notes: Vec<String>,
 }
 
-/// The words of a trace, if they are not Raft's: [`Kind::Other`] and [`Role::Other`] are places among them.
+/// The names of message types and states of protocols other than Raft. [`Kind::Other`] and [`Role::Other`] hold indices into these lists.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Words {
-    /// Whether the trace is Raft's: then candidates ask for votes.
+    /// True for a Raft trace. The legend then explains that candidates request votes.
     pub(super) is_raft: bool,
-    /// Types of messages.
+    /// Names of message types.
     pub(super) types: Vec<String>,
-    /// States.
+    /// Names of node states.
     pub(super) states: Vec<String>,
 }
 
-/// The log that a node has from here on.
+/// The log of a node from position `at` until its next change.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogAt {
     pub(super) node: usize,
     pub(super) at: f64,
-    /// A snapshot has what was before this index.
+    /// Index of the first entry. Earlier entries are in a snapshot.
     pub(super) first: u64,
     pub(super) entries: Vec<LogEntry>,
 }
@@ -66,7 +66,7 @@ pub(super) struct LogEntry {
     pub(super) says: String,
 }
 
-/// A stretch of a lane.
+/// An interval in which a node keeps the same state, drawn as a coloured part of its lane.
 #[derive(Clone, Debug)]
 pub(super) struct Band {
     pub(super) node: usize,
@@ -74,11 +74,11 @@ pub(super) struct Band {
     pub(super) to: f64,
     pub(super) role: Role,
     pub(super) term: Option<u64>,
-    /// The term, or what else is known of the node.
+    /// The term as text, or other facts about the node.
     pub(super) says: String,
 }
 
-/// Neighbouring lanes that are cut off for a time.
+/// An interval in which the adjacent lanes `first..=last` are partitioned from the majority.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CutOff {
     pub(super) first: usize,
@@ -89,16 +89,16 @@ pub(super) struct CutOff {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
-    /// It has not said yet what it is.
+    /// The node has started, but has not reported a role yet.
     Started,
     Follower,
-    /// Asks whether it could be elected.
+    /// The node requests pre-votes.
     PreCandidate,
     Candidate,
     Leader,
-    /// Of another protocol: a state with a word of its own.
+    /// A named state of another protocol, as an index into `Words::states`.
     Other(usize),
-    /// Only facts: those that follow each other have numbers that do.
+    /// A state that has facts but no name. Such states are numbered in order of appearance, and the number selects the colour.
     Plain(usize),
     Down,
 }
@@ -109,15 +109,15 @@ pub(super) struct Arrow {
     pub(super) from: usize,
     pub(super) to: usize,
     pub(super) sent: f64,
-    /// When it arrived or was lost; None while it was on its way at the end.
+    /// Time at which the message arrived or was lost. `None` if it was still in flight at the end of the trace.
     pub(super) ended: Option<f64>,
     pub(super) lost: Option<Lost>,
     pub(super) kind: Kind,
     pub(super) reply: bool,
     pub(super) says: String,
-    /// The entries it carries.
+    /// First and last index of the log entries in the message.
     pub(super) entries: Option<(u64, u64)>,
-    /// Of a reply: yes or no.
+    /// For a reply, whether the request was granted or succeeded.
     pub(super) answer: Option<bool>,
 }
 
@@ -127,7 +127,7 @@ pub(super) enum Lost {
     AtTheEnd,
 }
 
-/// A family of messages, with a colour of its own. The last to be left out comes first.
+/// A category of messages with its own colour. The most important categories come first, and a crowded picture omits them last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Transfer,
@@ -138,12 +138,12 @@ pub(super) enum Kind {
     Forward,
     Read,
     Heartbeat,
-    /// A type of another protocol.
+    /// A message type of another protocol, as an index into `Words::types`.
     Other(usize),
 }
 
 impl Kind {
-    /// The name of its arrow heads.
+    /// Returns the id of the SVG marker for the arrow heads of this kind.
     pub(super) fn id(self) -> String {
         match self {
             Self::Other(place) => format!("Other{place}"),
@@ -152,7 +152,7 @@ impl Kind {
     }
 }
 
-/// Something at one node at one time.
+/// An event that is drawn at a single point in time.
 #[derive(Clone, Debug)]
 pub(super) struct Mark {
     pub(super) at: f64,
@@ -165,7 +165,7 @@ pub(super) enum What {
         node: usize,
         index: u64,
     },
-    /// A candidate has so many votes of so many.
+    /// A candidate has received `votes` out of `of` possible votes. `pre` is true for pre-votes.
     Votes {
         node: usize,
         votes: usize,
@@ -190,13 +190,13 @@ pub(super) enum What {
         to: usize,
     },
     Heal,
-    /// A client sends a write to a leader, or receives the answer.
+    /// A client sends a write to a leader, or receives the response.
     Client {
         node: usize,
         says: String,
         answered: bool,
     },
-    /// Something else that a protocol tells of a node.
+    /// Any other event that a protocol reports for a node.
     Told {
         node: usize,
         says: String,
@@ -204,13 +204,13 @@ pub(super) enum What {
 }
 
 impl Timeline {
-    /// Returns the index of the last entry that the node knew to be committed at that time.
+    /// Returns the commit index of `node` at `time`.
     pub(super) fn committed(&self, node: usize, time: f64) -> u64 {
         let known = self.commits.iter().filter(|(at, of, _)| *of == node && *at <= time);
         known.map(|(_, _, index)| *index).max().unwrap_or(0)
     }
 
-    /// Where a line of the script begins, or where what it led to ends.
+    /// Returns the first step of a script line, or its last step if `end` is true.
     pub(super) fn step_of_line(&self, line: usize, end: bool) -> Option<f64> {
         let place = self.lines.iter().position(|(_, number, _)| *number >= line)?;
         Some(if end { self.lines.get(place + 1).map_or(self.to, |next| next.0 - 1.0) } else { self.lines[place].0 })

@@ -1,24 +1,24 @@
-//! A part of a timeline that a picture can hold: where most happens, without what tells least.
+//! Selects the part of a timeline that is drawn, and omits the least important details if that part is too crowded.
 
 use super::timeline::{Arrow, Axis, Band, CutOff, Kind, LONGEST_LOG, LogAt, Mark, Role, Timeline, What, Words};
 
-/// Arrows that a picture holds before it is a thicket.
+/// Maximum number of arrows in a picture. More would make it unreadable.
 const MOST_ARROWS: usize = 400;
-/// The same in a picture whose part was not asked for.
+/// Maximum number of arrows if the window is selected automatically.
 const MOST_CHOSEN: usize = 150;
-/// Other marks.
+/// Maximum number of marks in a picture.
 const MOST_MARKS: usize = 200;
-/// A part that is chosen has so many arrows, without those that are left out first ...
+/// An automatic window is selected so that it has at most this many arrows, not counting routine messages.
 const BUSIEST_CHOSEN: usize = 90;
-/// ... and is so many times as long as a message is usually on its way, or the picture would be of upright lines; in
-/// microseconds, not below and above this ...
+/// Maximum length of an automatic window, as a multiple of the median message delay. In a longer window, arrows would look vertical.
 const LONGEST_CHOSEN: f64 = 120.0;
+/// Lower and upper bound for the maximum length of an automatic window, in microseconds.
 const LONGEST_CHOSEN_WITHIN: [f64; 2] = [120e3, 2e6];
-/// ... and begins and ends so much of that before and after.
+/// Margin on each side of an automatic window, as a fraction of its maximum length.
 const MARGIN: f64 = 0.06;
 
-/// The part between two places. Without any, it is the whole, or of a long run the part where most happens. None when
-/// there is nothing in it.
+/// Returns the part of the timeline between `from` and `to`, or `None` if that range is empty.
+/// Without `from` and `to`, returns the whole timeline, or the most eventful part of a long run.
 pub(super) fn window(timeline: &Timeline, from: Option<f64>, to: Option<f64>) -> Option<Timeline> {
     let chosen = if from.is_none() && to.is_none() { choose(timeline) } else { None };
     let (from, to) = chosen.unwrap_or((from.unwrap_or(timeline.from), to.unwrap_or(timeline.to).min(timeline.to)));
@@ -71,7 +71,8 @@ pub(super) fn window(timeline: &Timeline, from: Option<f64>, to: Option<f64>) ->
     })
 }
 
-/// The logs within the part, none when one is long; what a node had when it begins counts as a change there.
+/// Returns the log changes between `from` and `to`, starting with each node's log at `from`. Returns an empty list if any log is too long
+/// to draw.
 fn logs(all: &[LogAt], from: f64, to: f64) -> Vec<LogAt> {
     let mut logs: Vec<LogAt> = Vec::new();
     for log in all.iter().filter(|log| log.at <= to) {
@@ -82,7 +83,8 @@ fn logs(all: &[LogAt], from: f64, to: f64) -> Vec<LogAt> {
     if logs.iter().any(|log| log.entries.len() > LONGEST_LOG) { Vec::new() } else { logs }
 }
 
-/// Of a run too long to be seen at once, the part where most happens: elections, crashes and cuts weigh, heartbeats do not.
+/// Returns the most eventful range of a run that is too long to draw in full. Elections, crashes and partitions count, but heartbeats do
+/// not.
 fn choose(timeline: &Timeline) -> Option<(f64, f64)> {
     if timeline.axis == Axis::Steps || timeline.arrows.len() <= MOST_CHOSEN {
         return None;
@@ -144,12 +146,12 @@ const fn weight(what: &What) -> u32 {
     }
 }
 
-/// Left out first.
+/// Returns true for heartbeats and replies to appends, which a crowded picture omits first.
 fn is_routine(arrow: &Arrow) -> bool {
     arrow.kind == Kind::Heartbeat || (arrow.kind == Kind::Append && arrow.reply)
 }
 
-/// Leaves out what tells least until the rest can be seen, and says so.
+/// Removes the least important arrows and marks until the picture is within its limits. Returns descriptions of what was removed.
 fn thin(arrows: &mut Vec<Arrow>, marks: &mut Vec<Mark>, words: &Words, most: usize) -> Vec<String> {
     let mut left_out = Vec::new();
     let mut leave = |arrows: &mut Vec<Arrow>, what: &str, which: &dyn Fn(&Arrow) -> bool| {
