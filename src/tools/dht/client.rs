@@ -1,4 +1,4 @@
-//! A node that comes, asks, and goes: dht-put and dht-get. It answers nobody, and is in nobody's table (BEP 43).
+//! The short-lived node of `dht-put` and `dht-get`. It is read-only (BEP 43): it responds to no queries and is in no routing table.
 
 use std::fmt::Display;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -18,7 +18,7 @@ use crate::net::udp::Udp;
 use crate::net::writer::NoJournal;
 use crate::tools::{bind_failure, entropy, resolve};
 
-/// How to reach the network, and for how long to try.
+/// The network options that `dht-put` and `dht-get` share.
 #[derive(Clone, Debug, clap::Args)]
 pub(in crate::tools) struct Reach {
     #[command(flatten)]
@@ -32,7 +32,7 @@ pub(in crate::tools) struct Reach {
 }
 
 impl Reach {
-    /// Refuses to go nowhere, before anything is touched.
+    /// Fails if no bootstrap node is given. Call this before the command has any side effects.
     pub(in crate::tools) fn check(&self) -> Result<(), Failure> {
         if self.entrance.names().is_empty() {
             return Err(Failure::usage(
@@ -44,24 +44,24 @@ impl Reach {
     }
 }
 
-/// A node that asks. Cheap to clone.
+/// A read-only DHT node. Cheap to clone.
 #[derive(Clone)]
 pub(in crate::tools) struct Client {
     node: Node,
-    /// The bootstrap nodes as the user has named them.
+    /// The bootstrap nodes as given on the command line.
     names: Vec<String>,
     started: Instant,
     timeout: Option<Duration>,
 }
 
 impl Client {
-    /// Starts a node. `output` is told of each answer in a search that is traced.
+    /// Starts the node. The hops of traced searches are printed to `output`.
     pub(in crate::tools) async fn start(reach: &Reach, output: &Output) -> Result<Self, Failure> {
         let names = reach.entrance.names();
         let started = Instant::now();
         let udp = match &reach.listen {
             Some(listen) => Udp::bind(listen, &resolve(listen).await?),
-            // Where there is no IPv6, the first one fails.
+            // Fall back to IPv4 if the host has no IPv6.
             None => Udp::bind("a free port", &[(Ipv6Addr::UNSPECIFIED, 0).into(), (Ipv4Addr::UNSPECIFIED, 0).into()]),
         };
         let udp = udp.map_err(|error| bind_failure(&error))?;
@@ -92,7 +92,7 @@ impl Client {
         Ok(Self { node, names, started, timeout: reach.timeout })
     }
 
-    /// Remembers the nodes that have answered for later commands, and warns if no bootstrap node is among them.
+    /// Caches the nodes that have responded, for later commands. Warns if cached nodes were needed and no bootstrap node has responded.
     pub(in crate::tools) async fn finish(&self) {
         let contacts =
             self.node.handle.inspect(|node| node.contacts().map(|contact| contact.at).collect::<Vec<_>>()).await;
@@ -106,11 +106,12 @@ impl Client {
         remembered::add(&self.names, &contacts.into_iter().map(Into::into).collect::<Vec<_>>());
     }
 
-    /// Searches. While nobody answers it tries on, and fails in the end; that time was up before the end stands in [`Found::is_late`].
+    /// Runs a search, and retries until a node responds or the time limit expires. [`Found::is_late`] is set if the result is incomplete
+    /// because of the time limit.
     pub(in crate::tools) async fn search(&self, search: Search, trace: bool) -> Result<Found, Failure> {
         let deadline = Instant::now() + self.patience()?;
         let mut way = self.node.way().subscribe();
-        let _ = timeout_at(deadline, way.wait_for(|way| way.is_shown)).await; // it is told below
+        let _ = timeout_at(deadline, way.wait_for(|way| way.is_shown)).await; // the loop below reports a timeout
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
@@ -121,21 +122,21 @@ impl Client {
                 return Ok(found);
             }
             let pause = deadline.min(Instant::now() + *DHT_ENTRANCE_PAUSES.start());
-            let _ = timeout_at(pause, way.changed()).await; // somebody may be known now
+            let _ = timeout_at(pause, way.changed()).await; // retry early if the node has found a contact
         }
     }
 
-    /// Stores something where a search has found places for it.
+    /// Stores `what` on the nodes in `places`, which a search has found.
     pub(in crate::tools) async fn store(&self, what: Store, places: Vec<Place>) -> Result<Stored, Failure> {
         self.node.store(what, places, self.patience()?).await
     }
 
-    /// How long it has been at work, in milliseconds.
+    /// Returns the time since the start of the client, in milliseconds.
     pub(in crate::tools) fn ms(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Time was up: `what` says with what result.
+    /// Returns a timeout error whose message starts with `what`.
     pub(in crate::tools) fn late(&self, what: impl Display) -> Failure {
         let time = humantime::format_duration(Duration::from_millis(self.ms()));
         Failure::new(
@@ -144,7 +145,7 @@ impl Client {
         )
     }
 
-    /// How long the next step may take.
+    /// Returns the time limit for the next search or store. Fails if `--timeout` has expired.
     fn patience(&self) -> Result<Duration, Failure> {
         let Some(timeout) = self.timeout else { return Ok(DHT_PATIENCE) };
         let left = timeout.saturating_sub(self.started.elapsed());
@@ -152,7 +153,7 @@ impl Client {
     }
 }
 
-/// Why nobody has answered.
+/// Returns the error for a search to which no node has responded.
 fn nobody(way: &Way) -> Failure {
     let trouble = if way.trouble.is_empty() { "no node answered in time" } else { &way.trouble };
     if way.is_shown {

@@ -1,4 +1,4 @@
-//! Many requests, several at a time.
+//! Runs many requests with adaptive concurrency.
 
 use std::time::Duration;
 
@@ -9,13 +9,14 @@ use tokio::time::Instant;
 use crate::cli::Failure;
 use crate::defaults::DHT_CHUNKS_AT_ONCE;
 
-/// The number of requests at a time in the beginning, and the lowest number.
+/// Initial and minimum number of concurrent requests.
 const FEWEST: usize = 2;
-/// A request that takes longer has waited in the queue for a node that accepts few queries. More requests at a time would only time out there.
+/// A request that takes longer than this was queued for a rate-limited node. Concurrency is then reduced, because more requests would time
+/// out.
 const SLOW: Duration = Duration::from_secs(4);
 
-/// Does `work` for each of these, and gives what comes of it, in order. `live` draws a bar on stderr. At the first failure it ends,
-/// and tells how many were done by then.
+/// Runs `work` concurrently for all items, and returns the results in order. Stops at the first failure, and returns it with the number of
+/// finished items.
 pub(in crate::tools) async fn each<T, R, F>(
     all: Vec<T>,
     live: bool,
@@ -28,7 +29,7 @@ where
     let bar = if live { ProgressBar::new(all.len() as u64) } else { ProgressBar::hidden() };
     let style =
         ProgressStyle::with_template("[{bar:30}] {pos}/{len} chunks, {elapsed}").expect("the template is valid");
-    let bar = bar.with_style(style.progress_chars("=> ")).with_finish(ProgressFinish::AndClear); // however it ends
+    let bar = bar.with_style(style.progress_chars("=> ")).with_finish(ProgressFinish::AndClear); // also clears the bar after an error
     let mut results: Vec<Option<R>> = all.iter().map(|_| None).collect();
     let (mut left, mut under_way, mut done) = (all.into_iter().enumerate(), JoinSet::new(), 0);
     let mut at_once = FEWEST;

@@ -1,4 +1,4 @@
-//! The way into a network: nodes that are known by their addresses, and asked until somebody answers.
+//! Bootstrapping: joins a network by querying known addresses until a node responds.
 
 use std::net::{Ipv6Addr, SocketAddr};
 
@@ -12,11 +12,11 @@ use crate::net::address::resolve;
 use crate::net::place::local_toward;
 use crate::tools::counted;
 
-/// Nodes of BitTorrent's own network that are there for newcomers.
+/// The public bootstrap nodes of BitTorrent's Mainline DHT.
 const MAINLINE: [&str; 4] =
     ["router.bittorrent.com:6881", "dht.transmissionbt.com:6881", "dht.libtorrent.org:25401", "relay.pkarr.org:6881"];
 
-/// Through whom a node comes into its network.
+/// The options that select the bootstrap nodes.
 #[derive(Clone, Debug, clap::Args)]
 pub(in crate::tools) struct Entrance {
     /// Address of any node of the network; separate several with commas
@@ -27,22 +27,23 @@ pub(in crate::tools) struct Entrance {
     pub(in crate::tools) mainline: bool,
 }
 
-/// An address; nothing between two commas.
+/// Parses one address of `--bootstrap`. Returns `None` for an empty list element.
 fn bootstrap(text: &str) -> Result<Option<String>, String> {
     if text.trim().is_empty() { Ok(None) } else { args::address(text).map(Some) }
 }
 
 impl Entrance {
-    /// The nodes to ask first.
+    /// Returns the `HOST:PORT` names of all bootstrap nodes.
     pub(in crate::tools) fn names(&self) -> Vec<String> {
         let mainline = MAINLINE.iter().filter(|_| self.mainline).map(|name| (*name).to_owned());
         self.bootstrap.iter().flatten().cloned().chain(mainline).collect()
     }
 }
 
-/// In which networks a machine is that listens there: both, on all addresses, if it has IPv6 or was told of a node that has.
+/// Returns the address families for a node that listens on `addr`.
+/// A node on `[::]` uses IPv4, and also IPv6 if the host has an IPv6 route or a bootstrap node has an IPv6 address.
 pub(in crate::tools) fn families(addr: SocketAddr, names: &[String]) -> Vec<Family> {
-    // Nothing is sent there: it is the first address that is somebody's (RFC 4291, 2.4).
+    // The first global unicast address (RFC 4291, 2.4). It only serves to check for a route, and no packet is sent.
     let somewhere = SocketAddr::from((Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0, 1), 9));
     match addr {
         SocketAddr::V4(_) => vec![Family::V4],
@@ -54,10 +55,11 @@ pub(in crate::tools) fn families(addr: SocketAddr, names: &[String]) -> Vec<Fami
     }
 }
 
-/// Shows the node the way whenever it knows nobody, or nobody any more in one of its networks, for ever: asks for the addresses of the names again each time, in longer and
-/// longer pauses. `is_own` tells the node's own address, which a list for all nodes may have, too.
+/// Bootstraps the node whenever it has no contacts, or has lost all contacts of an address family. Each attempt resolves `names` again, and
+/// attempts are repeated with exponential backoff.
 ///
-/// If no node answers the first two attempts, the node also asks the `remembered` nodes.
+/// `is_own` identifies the node's own address, which is skipped, so that all nodes can use the same list. If the first two attempts fail,
+/// the `remembered` nodes are queried too.
 pub(in crate::tools) async fn keep_in(
     node: Node,
     names: Vec<String>,
@@ -75,7 +77,7 @@ pub(in crate::tools) async fn keep_in(
             found.spawn(async move { (resolve(&name).await, name) });
         }
         let (mut entrances, mut trouble) = (Vec::new(), Vec::new());
-        // Who is found first is asked first: a name server may take its time for another.
+        // Query each node as soon as its name is resolved, because DNS may be slow for the other names.
         while let Some(Ok((found, name))) = found.join_next().await {
             match found {
                 Err(error) => trouble.push(error.to_string()),
@@ -92,14 +94,14 @@ pub(in crate::tools) async fn keep_in(
                 }
             }
         }
-        trouble.sort(); // however quickly they were found
+        trouble.sort(); // make the message independent of the order of DNS responses
         let trouble = match &trouble[..] {
             [one] => one.clone(),
             [one, others @ ..] => {
                 let others = counted(others.len() as u64, "other bootstrap node");
                 format!("{one}; {others} cannot be reached either")
             }
-            [] => return, // there is nobody but this node
+            [] => return, // the list has no node other than this one
         };
         node.way().send_modify(|way| way.trouble.clone_from(&trouble));
         if tokio::time::timeout(pause, way.wait_for(Way::is_in)).await.is_ok() {
@@ -114,7 +116,7 @@ pub(in crate::tools) async fn keep_in(
             }
             node.way().send_modify(|way| (way.is_shown, way.bypassed) = (true, Some(entrances)));
         }
-        // Not the first time, when all may just have started.
+        // Do not warn after the first attempt, because the other nodes may still be starting.
         if pause > *DHT_ENTRANCE_PAUSES.start() && told != trouble && way.borrow().known.is_empty() {
             tracing::warn!("{trouble}. Retrying until a node answers");
             told = trouble;

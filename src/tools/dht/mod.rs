@@ -1,4 +1,4 @@
-//! What dht-node, dht-put and dht-get share: the way into the network, requests to a node, and files.
+//! Code that `dht-node`, `dht-put` and `dht-get` share: bootstrapping, requests to the local node, and file handling.
 
 pub(super) mod client;
 pub(super) mod each;

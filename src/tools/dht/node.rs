@@ -1,4 +1,4 @@
-//! A machine that is asked, and who waits for its answers.
+//! An async request and response interface to a running Kademlia machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,7 +11,7 @@ use crate::cli::Failure;
 use crate::kademlia::{Command, Endpoint, Event, Family, Found, Kademlia, Place, RequestId, Search, Store, Stored};
 use crate::net::driver::{Handle, Stopped};
 
-/// What a machine tells, and who waits for it. Cheap to clone.
+/// Routes the events of the machine to the requests that wait for them, and tracks the bootstrap state. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(in crate::tools) struct Answers(Arc<Shared>);
 
@@ -22,23 +22,23 @@ struct Shared {
     way: watch::Sender<Way>,
 }
 
-/// How far a machine is on its way into the network.
+/// The progress of the node in joining the network.
 #[derive(Clone, Debug, Default)]
 pub(in crate::tools) struct Way {
-    /// The networks in which it knows somebody.
+    /// The address families in which the node has contacts.
     pub(in crate::tools) known: BTreeSet<Family>,
-    /// Those in which it knew somebody, and knows nobody any more.
+    /// The address families in which the node has lost all its contacts.
     pub(in crate::tools) lost: BTreeSet<Family>,
-    /// It was told whom to ask.
+    /// True once the machine has received addresses to bootstrap from.
     pub(in crate::tools) is_shown: bool,
-    /// The addresses of the bootstrap nodes, if remembered nodes were asked in addition to them.
+    /// The addresses of the bootstrap nodes. Set only if they did not respond and cached nodes were queried too.
     pub(in crate::tools) bypassed: Option<Vec<Endpoint>>,
-    /// What was in vain the last time; nothing before the first.
+    /// Error message for the latest bootstrap attempt. Empty before the first attempt.
     pub(in crate::tools) trouble: String,
 }
 
 impl Way {
-    /// Whether nobody has to show it the way: it knows somebody, and in each network in which it ever did.
+    /// Returns true if the node has contacts, and has not lost all contacts of any address family.
     pub(in crate::tools) fn is_in(&self) -> bool {
         !self.known.is_empty() && self.lost.is_empty()
     }
@@ -50,7 +50,7 @@ enum Waiting {
     Stored(oneshot::Sender<Stored>),
 }
 
-/// A machine that can be asked. Cheap to clone.
+/// Handle to a running Kademlia machine. Cheap to clone.
 #[derive(Clone)]
 pub(in crate::tools) struct Node {
     pub(in crate::tools) handle: Handle<Kademlia>,
@@ -58,19 +58,18 @@ pub(in crate::tools) struct Node {
 }
 
 impl Answers {
-    /// Of a machine that has not started.
     pub(in crate::tools) fn new() -> Self {
         let way = watch::Sender::new(Way::default());
         Self(Arc::new(Shared { next: AtomicU64::new(0), waiting: Mutex::default(), way }))
     }
 
-    /// Hands an answer to who waits for it, and all other news back.
+    /// Delivers a result to the request that waits for it. Returns other events to the caller, except a repeated `Alone`.
     pub(in crate::tools) fn take(&self, event: Event) -> Option<Event> {
         let waiting = |id| self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
         match event {
             Event::Found { id, found } => {
                 if let Some(Waiting::Found(tell)) = waiting(id) {
-                    let _ = tell.send(*found); // who has stopped waiting is not told
+                    let _ = tell.send(*found); // the caller may have stopped waiting
                 }
                 None
             }
@@ -84,7 +83,7 @@ impl Answers {
                 self.0.way.send_if_modified(|way| way.lost.remove(&family) | way.known.insert(family));
                 Some(event)
             }
-            // Which it says again and again.
+            // The machine repeats this event, so return only the first one.
             Event::Alone { family } => {
                 let is_news = |way: &mut Way| way.known.remove(&family) && way.lost.insert(family);
                 self.0.way.send_if_modified(is_news).then_some(event)
@@ -106,17 +105,16 @@ impl Answers {
 }
 
 impl Node {
-    /// The machine behind `handle`, whose events `answers` takes.
+    /// The caller must pass all events of the machine to `dispatcher`.
     pub(in crate::tools) const fn new(handle: Handle<Kademlia>, answers: Answers) -> Self {
         Self { handle, answers }
     }
 
-    /// How far it is on its way into the network.
     pub(in crate::tools) fn way(&self) -> &watch::Sender<Way> {
         &self.answers.0.way
     }
 
-    /// Searches the network for so long at most.
+    /// Searches the network for at most `timeout`.
     pub(in crate::tools) async fn search(
         &self,
         search: Search,
@@ -129,7 +127,7 @@ impl Node {
         told.await.map_err(|_| gone())
     }
 
-    /// Stores something at these places, within so long.
+    /// Stores `what` on the nodes in `places`, within `timeout`.
     pub(in crate::tools) async fn store(
         &self,
         what: Store,

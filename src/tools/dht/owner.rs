@@ -1,4 +1,4 @@
-//! The owner's key: who has it may change what is under his names.
+//! The user's signing key, which is required to change the values stored under the user's names.
 
 use std::fs;
 use std::io::{ErrorKind, Write};
@@ -12,7 +12,7 @@ use crate::cli::Failure;
 use crate::dht::name;
 use crate::wire::hex;
 
-/// Where the key is: as `--key` says, or in the user's data directory.
+/// Returns the path of the key file: `--key` if given, and otherwise `dht.key` in the user's data directory.
 pub(in crate::tools) fn path(key: Option<&Path>) -> Result<PathBuf, Failure> {
     if let Some(key) = key {
         return Ok(key.to_owned());
@@ -23,14 +23,14 @@ pub(in crate::tools) fn path(key: Option<&Path>) -> Result<PathBuf, Failure> {
     Ok(directory.join("dht.key"))
 }
 
-/// Returns the directory for the files of this user.
+/// Returns the user's data directory for netbelt.
 pub(super) fn data_directory() -> Option<PathBuf> {
     let data = std::env::var_os("XDG_DATA_HOME").map(PathBuf::from).filter(|dir| dir.is_absolute());
     let home = || std::env::home_dir().filter(|dir| dir.is_absolute()).map(|home| home.join(".local/share"));
     Some(data.or_else(home)?.join("netbelt"))
 }
 
-/// The key in that file; None when there is none.
+/// Reads the key file. Returns `None` if the file does not exist.
 pub(in crate::tools) fn read(path: &Path) -> Result<Option<SigningKey>, Failure> {
     let text = match fs::read_to_string(path) {
         Ok(text) => text,
@@ -49,7 +49,7 @@ pub(in crate::tools) fn read(path: &Path) -> Result<Option<SigningKey>, Failure>
     Ok(Some(SigningKey::from_bytes(&seed)))
 }
 
-/// The key in that file, made now if there is none.
+/// Reads the key file, and creates it first if it does not exist.
 pub(in crate::tools) fn read_or_make(path: &Path) -> Result<SigningKey, Failure> {
     if let Some(key) = read(path)? {
         return Ok(key);
@@ -65,7 +65,7 @@ pub(in crate::tools) fn read_or_make(path: &Path) -> Result<SigningKey, Failure>
         file.as_file().sync_all()?;
         match file.persist_noclobber(path) {
             Ok(_) => Ok(true),
-            Err(error) if error.error.kind() == ErrorKind::AlreadyExists => Ok(false), // two were first
+            Err(error) if error.error.kind() == ErrorKind::AlreadyExists => Ok(false), // another process created the file first
             Err(error) => Err(error.error),
         }
     };

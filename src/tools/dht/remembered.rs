@@ -1,7 +1,7 @@
-//! The nodes that answered earlier runs of dht-put and dht-get. They replace bootstrap nodes that do not answer.
+//! A cache of the nodes that responded to earlier runs of `dht-put` and `dht-get`. They are used if the bootstrap nodes do not respond.
 //!
-//! The file has one entry for each list of bootstrap nodes, so that a command never enters another network than the one that it names. The
-//! file is only a cache, so the tools ignore all errors.
+//! The file has one entry per list of bootstrap nodes, so that a command never joins the wrong network. Errors are ignored, because the
+//! file is only a cache.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -13,29 +13,29 @@ use serde::{Deserialize, Serialize};
 
 use super::{files, owner};
 
-/// The limit for the networks in the file, and for the nodes of each network.
+/// Maximum number of cached networks, and of cached nodes per network.
 const MOST: usize = 16;
-/// After this time, the address of a node may belong to another machine.
+/// Cached nodes expire after this time, because their addresses may have been reassigned.
 const LIFETIME: Duration = Duration::from_secs(7 * 24 * 3600);
 
 #[derive(Serialize, Deserialize)]
 struct Network {
     bootstrap: BTreeSet<String>,
-    /// Each node with the Unix time of its last answer, the latest first.
+    /// The address of each node and the Unix time of its last response, newest first.
     nodes: Vec<(SocketAddr, u64)>,
 }
 
-/// Returns the nodes of the network with these bootstrap nodes.
+/// Returns the cached nodes of the network that has these bootstrap nodes.
 pub(super) fn nodes(bootstrap: &[String]) -> Vec<SocketAddr> {
     let bootstrap = bootstrap.iter().cloned().collect();
     let network = read().into_iter().find(|network| network.bootstrap == bootstrap);
     network.into_iter().flat_map(|network| network.nodes).map(|(node, _)| node).collect()
 }
 
-/// Adds nodes that have answered to the network with these bootstrap nodes.
+/// Adds the nodes `new` to the cache entry for these bootstrap nodes.
 pub(super) fn add(bootstrap: &[String], new: &[SocketAddr]) {
     let (mut all, bootstrap) = (read(), bootstrap.iter().cloned().collect());
-    // A search for an immutable value may end after the first answer, so the earlier nodes stay.
+    // Keep the earlier nodes, because a search for an immutable value may end after a single response.
     let earlier = all.extract_if(.., |network| network.bootstrap == bootstrap).flat_map(|network| network.nodes);
     let earlier: Vec<_> = earlier.filter(|(node, _)| !new.contains(node)).collect();
     let nodes = new.iter().map(|node| (*node, now())).chain(earlier).take(MOST).collect();

@@ -1,4 +1,4 @@
-//! A search as it goes: a line for each node that was asked.
+//! The output of `--trace`: one line for each queried node.
 
 use std::io::Write;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::cli::measure::{microseconds, time};
 use crate::cli::stdio;
 use crate::kademlia::Hop;
 
-/// Tells of a node: to programs on stdout, to people on stderr, where the value does not go.
+/// Prints a hop: as JSON on stdout with `--json`, and otherwise as text on stderr, because stdout carries the value.
 pub(super) fn tell(hop: &Hop, output: &Output) {
     let client = hop.client.map(client);
     if output.is_json() {
@@ -27,7 +27,7 @@ pub(super) fn tell(hop: &Hop, output: &Output) {
             "nodes": hop.nodes,
             "has": hop.has,
         });
-        let _ = output.line(&json.to_string()); // the result comes later, and finds out
+        let _ = output.line(&json.to_string()); // a write error is reported when the result is printed
         return;
     }
     let answer = match (hop.took, hop.has, hop.nodes) {
@@ -44,14 +44,14 @@ pub(super) fn tell(hop: &Hop, output: &Output) {
         client.as_deref().map_or("-".into(), escaped),
         hop.at,
     );
-    let _ = stdio::stderr().write_all(line.as_bytes()); // with stderr closed there is nobody to tell
+    let _ = stdio::stderr().write_all(line.as_bytes()); // an error on stderr cannot be reported
 }
 
 fn nanoseconds(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// A program and its version, as most write them: two letters and two numbers.
+/// Formats the client version of a node. By convention, it has two letters and two version numbers.
 fn client([a, b, major, minor]: [u8; 4]) -> String {
     let name = [a, b].map(|byte| if byte.is_ascii_graphic() { char::from(byte) } else { '?' });
     format!("{}{} {major}.{minor}", name[0], name[1])

@@ -1,4 +1,4 @@
-//! A large value, from its parts.
+//! Fetches the chunks of a large value and reassembles it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,14 +11,13 @@ use crate::dht::large::{Damaged, Index};
 use crate::dht::unquoted;
 use crate::kademlia::{Found, Id, Item, Search};
 
-/// A large value.
 pub(in crate::tools) struct Whole {
     pub(in crate::tools) value: Vec<u8>,
-    /// The items that it was made of.
+    /// The DHT items that hold the chunks and the chunk lists.
     pub(in crate::tools) parts: Vec<Item>,
 }
 
-/// Fetches the parts that an index names, each with `search`. `live` draws a bar.
+/// Fetches the chunks that `index` lists, using `search` for each, and joins them.
 pub(in crate::tools) async fn get<S, F>(search: S, index: &Index, live: bool) -> Result<Whole, Failure>
 where
     S: Fn(Search) -> F + Clone + Send + 'static,
@@ -32,14 +31,14 @@ where
     Ok(Whole { value, parts: parts.into_values().chain(lists.into_values()).collect() })
 }
 
-/// What the items hold, in this order.
+/// Returns the byte strings of the items, in the order of `ids`.
 fn strings(ids: &[Id], items: &BTreeMap<Id, Item>) -> Result<Vec<Bytes>, Failure> {
     let string = |id: &Id| unquoted(&items[id].value);
     let strings: Option<_> = ids.iter().map(string).collect();
     strings.ok_or_else(|| Failure::new(Kind::Peer, Damaged.to_string()))
 }
 
-/// All items of these ids.
+/// Fetches the items with these ids. Fails if any item is missing.
 async fn fetch<S, F>(search: S, ids: &[Id], live: bool) -> Result<BTreeMap<Id, Item>, Failure>
 where
     S: Fn(Search) -> F + Clone + Send + 'static,
