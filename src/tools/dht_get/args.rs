@@ -1,4 +1,4 @@
-//! The arguments of `dht-get`, and what they ask for.
+//! The arguments of `dht-get`, and their conversion to a search target.
 
 use std::path::PathBuf;
 
@@ -68,28 +68,26 @@ pub struct Args {
     pub(super) common: Common,
 }
 
-/// What to look for.
+/// The object that `dht-get` searches for.
 #[derive(Debug)]
 pub(super) enum What {
-    /// Who has a torrent.
+    /// The hosts that serve the torrent with this info hash.
     Peers(Id),
-    /// An item.
+    /// A stored value (BEP 44).
     Item {
-        /// Its id.
         target: Id,
-        /// If it is mutable, its salt.
+        /// The salt of a mutable item. `None` if only the id of the item is known.
         salt: Option<Bytes>,
     },
 }
 
 impl Args {
-    /// Returns the user's own value whose name is the argument, if the argument is a link. Links are valid names, and the name has priority.
+    /// If the argument is a link, returns the user's own value with that name. A link is also a valid name, and the name is searched first.
     pub(super) fn own_value(&self) -> Option<What> {
         let wanted = self.wanted.as_deref().filter(|_| !self.public)?;
         (link::is_magnet(wanted) || Link::parse(wanted).is_some()).then(|| self.value(wanted).ok())?
     }
 
-    /// Returns what to search for.
     pub(super) fn what(&self) -> Result<What, Failure> {
         let wanted = match (self.peers, &self.wanted) {
             (Some(info_hash), _) => return Ok(What::Peers(info_hash)),

@@ -1,4 +1,4 @@
-//! `dht-get`: values from a DHT.
+//! `dht-get`: finds a value in a DHT and prints it.
 
 use std::io::IsTerminal;
 
@@ -45,7 +45,8 @@ impl Tool for Args {
     }
 }
 
-/// The item that was found, or why there is none. What was asked for by its id alone is named by its hash, or cannot be verified.
+/// Returns the item that the search has found, or an error that explains why there is none.
+/// `is_bare` means that the user gave only an id, which can verify only an immutable item.
 fn item_of(client: &Client, found: &Found, is_bare: bool) -> Result<Item, Failure> {
     if let Some(item) = &found.item {
         return Ok(item.clone());
@@ -135,7 +136,7 @@ impl Args {
         if let Some(file) = &self.save {
             files::save(file, &items)?;
         }
-        let bencoded = &items[items.len() - 1].value; // what is no string is shown as it is
+        let bencoded = &items[items.len() - 1].value; // a value that is not a string is printed in bencode
         let bytes = value.as_deref().unwrap_or(bencoded);
         let out = self.out.as_deref().filter(|out| out.as_os_str() != "-");
         if let Some(out) = out {
@@ -171,7 +172,7 @@ impl Args {
     }
 }
 
-/// A value for people: bytes that are no text are escaped, too.
+/// Formats a value for a terminal. Escapes control characters, and all non-ASCII bytes if the value is not UTF-8.
 fn for_terminal(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) => harmless(text.strip_suffix('\n').unwrap_or(text)).into_owned(),
