@@ -1,4 +1,4 @@
-//! `--keep`: stores the values of a file in the network again and again, because nodes delete a value after two hours (BEP 44).
+//! `--keep`: periodically republishes the values in a file, because nodes delete a value after two hours (BEP 44).
 
 use std::path::Path;
 
@@ -13,10 +13,10 @@ use crate::tools::dht::each::each;
 use crate::tools::dht::node::Node;
 use crate::tools::dht::{files, whole};
 
-/// The number of nodes that get a value.
+/// Number of nodes on which each item is stored.
 const COPIES: usize = 8;
 
-/// Returns the items of a file, and warns of the lines that are not items.
+/// Reads the items in a file, and logs a warning for each invalid line.
 pub(super) fn read(path: &Path) -> Result<Vec<Item>, Failure> {
     let failed = |error| Failure::local(format!("cannot read --keep {}: {error}", path.display()));
     let text = std::fs::read_to_string(path).map_err(failed)?;
@@ -27,11 +27,11 @@ pub(super) fn read(path: &Path) -> Result<Vec<Item>, Failure> {
     Ok(items.collect())
 }
 
-/// Stores the values of the file in every period of [`DHT_RENEWAL`], and never returns. `items` is the content of the file at the start.
+/// Republishes the values in the file every [`DHT_RENEWAL`], and never returns. `items` is the initial content of the file.
 pub(super) async fn renew(path: &Path, mut items: Vec<Item>, is_first: bool, node: &Node, reporter: &Reporter) {
     if !is_first {
         let mut way = node.way().subscribe();
-        let _ = tokio::time::timeout(DHT_RENEWAL_RETRY, way.wait_for(|way| !way.known.is_empty())).await; // then it stores them alone
+        let _ = tokio::time::timeout(DHT_RENEWAL_RETRY, way.wait_for(|way| !way.known.is_empty())).await; // after a timeout, continue without other nodes
     }
     // Newer versions from the network that could not be added to the file.
     let mut unsaved = Vec::new();
@@ -69,7 +69,7 @@ pub(super) async fn renew(path: &Path, mut items: Vec<Item>, is_first: bool, nod
     }
 }
 
-/// Replaces a value by a newer version from the network, and fetches the chunks that the value lacks. Returns the items that are new.
+/// Replaces `value` if the network has a newer version, and fetches its missing chunks. Returns the new items.
 async fn update(value: &mut Value, node: &Node) -> Vec<Item> {
     let mut new = Vec::new();
     if let Some(signed) = &value.head.signed {
@@ -99,7 +99,7 @@ async fn update(value: &mut Value, node: &Node) -> Vec<Item> {
     new
 }
 
-/// Stores the chunks of a value, and then its head. Returns false if an item has no copy.
+/// Stores the chunks of a value and then its head item. Returns false if any item was stored on no node.
 async fn store(value: &Value, node: &Node, reporter: &Reporter) -> bool {
     let put = |item: Item| {
         let (node, reporter) = (node.clone(), reporter.clone());

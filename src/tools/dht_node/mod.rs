@@ -1,4 +1,4 @@
-//! `dht-node`: a node of a DHT.
+//! `dht-node`: runs a node of a DHT.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -59,14 +59,14 @@ impl Tool for Args {
         };
         let mut machine = Kademlia::new(config);
         let id = machine.id(Family::V4).or(machine.id(Family::V6)).expect("it is in one of them");
-        // A new file that cannot be written fails the start. An unchanged file is not written, so that the node starts on a full disk.
+        // Write the file only if the state has changed, so that a node can restart on a full disk. A write error here fails the start.
         let (old_state, state) = (state, State::of(&machine));
         if let Some(file) = file.as_mut().filter(|_| state != old_state) {
             file.write(&state)?;
         }
         let values = self.state.as_deref().map(|path| ValuesFile::open(path, &mut machine)).transpose()?;
 
-        // People who want it quiet read the ready line alone.
+        // With `--quiet` and without `--json`, only the ready line is printed.
         let events = if self.common.quiet { output.beside(true) } else { output.clone() };
         let reporter = Reporter::start(&events, self.common.verbose > 0);
         let reporter =
@@ -104,7 +104,7 @@ impl Tool for Args {
             tokio::select! {
                 () = of.cancelled() => {}
                 Err(error) = udp.receive(&receiving) => {
-                    let _ = fail.send(error.to_string()); // whoever waits for it is below
+                    let _ = fail.send(error.to_string()); // `failed` is awaited at the end of this function
                     of.cancel();
                 }
             }
@@ -137,7 +137,7 @@ impl Tool for Args {
     }
 }
 
-/// Prints an interval after each SIGUSR1, and cancels `stop` after SIGINT or SIGTERM.
+/// Prints an `interval` event on each SIGUSR1, and cancels `stop` on SIGINT or SIGTERM.
 async fn obey(
     mut signals: Signals,
     stop: CancellationToken,

@@ -1,4 +1,4 @@
-//! What a node tells: lines for people, or JSON.
+//! Prints the events of a node as text or as JSON.
 
 use std::io;
 use std::time::Duration;
@@ -13,15 +13,15 @@ use crate::defaults::DRAIN;
 use crate::kademlia::{Event, Family, Id, Kademlia};
 use crate::tools::counted;
 
-/// The pause between two warnings that the store is full.
+/// Minimum interval between warnings that the store is full.
 const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
-/// Tells events. Never waits for whoever reads them. Cheap to clone.
+/// Prints events without ever blocking on the output. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct Reporter {
     events: Events,
     json: bool,
-    /// Whether people want to hear of each query and each chunk.
+    /// Whether the text output includes every query and every chunk.
     verbose: bool,
     started: Instant,
     /// The earliest time of the next warning that the store is full.
@@ -29,17 +29,17 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    /// For who reads `output`.
+    /// Starts the thread that prints events to `output`.
     ///
     /// # Errors
-    /// When there is no thread.
+    /// Fails if the thread cannot be started.
     pub(super) fn start(output: &Output, verbose: bool) -> io::Result<Self> {
-        // A server does not stop because nobody listens.
+        // The token is unused, because the node must keep running when its output is closed.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
         Ok(Self { events, json: output.is_json(), verbose, started: Instant::now(), warn_at: Instant::now() })
     }
 
-    /// Of the machine.
+    /// Prints an event of the Kademlia machine.
     pub(super) fn event(&mut self, event: &Event) {
         match event {
             Event::Bootstrapped { family, nodes } => {
@@ -56,7 +56,8 @@ impl Reporter {
                     || format!("disconnected from the {network} network: no known node answers"),
                 );
             }
-            // This is the most frequent event. Its fields need no escapes, and a JSON value would take more time than the query.
+            // Format this frequent event by hand, because building a JSON value takes longer than handling the query. The fields need no
+            // escaping.
             Event::Queried { from, method } if self.json => {
                 self.events.put(format!(r#"{{"event":"query","from":"{from}","method":"{method}"}}"#));
             }
@@ -79,7 +80,7 @@ impl Reporter {
                     || json!({ "event": "stored", "target": target.to_string(), "from": from.to_string(), "seq": seq });
                 match seq {
                     Some(seq) => self.put(json, || format!("stored {target}, seq {seq}, from {from}")),
-                    None => self.detail(json, || format!("stored {target} from {from}")), // a large value has a thousand
+                    None => self.detail(json, || format!("stored {target} from {from}")), // only a detail, because a large value can have a thousand chunks
                 }
             }
             Event::Expired { target } => {
@@ -96,14 +97,14 @@ impl Reporter {
         }
     }
 
-    /// An item of `--keep` was put again.
+    /// Reports that an item from `--keep` was republished.
     pub(super) fn renewed(&self, target: Id, copies: usize) {
         let json = || json!({ "event": "renewed", "target": target.to_string(), "copies": copies });
         self.put(json, || format!("stored {target} again on {}", counted(copies as u64, "node")));
     }
 
-    /// Prints the event `summary` or `interval`, which counts everything since the start. `undecodable` is the number of datagrams that were no
-    /// messages.
+    /// Prints a `summary` or `interval` event with the totals since the start. `undecodable` is the number of datagrams that could not be
+    /// decoded.
     pub(super) fn totals(&self, event: &str, node: &Kademlia, undecodable: u64) {
         let (counts, (values, announcements), nodes) = (node.counts(), node.kept(), node.contacts().count());
         let (queries, malformed, rejected) = (counts.queries, counts.malformed + undecodable, counts.rejected);
@@ -121,14 +122,14 @@ impl Reporter {
         });
     }
 
-    /// Waits until all is printed, a while at most.
+    /// Waits a limited time until all events are printed.
     pub(super) async fn finish(&self) {
         if !self.events.written_within(DRAIN / 5).await {
             tracing::debug!("the last events were not printed in time");
         }
     }
 
-    /// Tells programs, and people who want to know everything.
+    /// Prints an event only with `--json` or `--verbose`.
     fn detail(&self, json: impl FnOnce() -> Value, text: impl FnOnce() -> String) {
         if self.json || self.verbose {
             self.put(json, text);

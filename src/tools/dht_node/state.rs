@@ -1,4 +1,4 @@
-//! What a node remembers of an earlier life: its ids, and whom it knew.
+//! The `--state` file, which keeps the ids and the contacts of a node across restarts.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -16,57 +16,57 @@ use crate::kademlia::{Endpoint, Family, Id, InvalidId, Kademlia};
 use crate::net::driver::Handle;
 use crate::tools::dht::files;
 
-/// As it stands in the file.
+/// The JSON format of the state file.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Text {
     format: u32,
-    /// In the network of IPv4.
+    /// The node's id in the IPv4 network.
     id4: Option<String>,
-    /// In that of IPv6.
+    /// The node's id in the IPv6 network.
     id6: Option<String>,
     contacts: Vec<SocketAddr>,
 }
 
-/// The format of this version.
+/// Version of the file format.
 const FORMAT: u32 = 1;
-/// While the file has fewer nodes than this, the state is checked after each short pause. After a crash, the node needs one that still runs.
+/// While the file has fewer contacts than this, the state is checked every `SHORT_PAUSE`. To rejoin after a crash, the node needs at least
+/// one live contact.
 const ENOUGH: usize = 8;
 const SHORT_PAUSE: Duration = Duration::from_millis(250);
 
-/// What is remembered.
+/// The part of a node's state that survives a restart.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct State {
     ids: BTreeMap<Family, Id>,
-    /// Where the nodes are that it knew.
+    /// Addresses of the nodes in the routing table.
     pub(super) contacts: Vec<Endpoint>,
 }
 
 impl State {
-    /// What this node would remember now.
+    /// Returns the current state of `machine`.
     pub(super) fn of(machine: &Kademlia) -> Self {
         let ids =
             [Family::V4, Family::V6].into_iter().filter_map(|family| Some((family, machine.id(family)?))).collect();
         let known: Vec<_> = machine.contacts().map(|contact| contact.at).collect();
-        // Who has met nobody yet has not forgotten whom it knew.
+        // Keep the saved contacts while the routing table is empty.
         Self { ids, contacts: if known.is_empty() { machine.config().contacts.clone() } else { known } }
     }
 
-    /// Its id in that network.
     pub(super) fn id(&self, family: Family) -> Option<Id> {
         self.ids.get(&family).copied()
     }
 }
 
-/// A file that no other node uses.
+/// A state file that is locked against other nodes.
 #[derive(Debug)]
 pub(super) struct StateFile {
     path: PathBuf,
-    /// Locked as long as this node lives; the next version is locked before it takes the place of the last.
+    /// The open file that holds the lock. A new version of the file is locked before it replaces the old version.
     locked: Option<File>,
 }
 
 impl StateFile {
-    /// Opens a file, which need not be there yet, and reads it. One that cannot be understood is worth a warning, not a node.
+    /// Locks and reads the state file, which may be missing. A damaged file causes a warning and yields an empty state.
     pub(super) fn open(path: &Path) -> Result<(Self, State), Failure> {
         let failed = |error: io::Error| Failure::local(format!("cannot read --state {}: {error}", path.display()));
         let locked = match File::open(path) {
@@ -84,7 +84,7 @@ impl StateFile {
             Some(_) => {
                 let text = fs::read(path).map_err(failed)?;
                 read(&text).or_else(|why| {
-                    // It may be another file, named by mistake.
+                    // Keep a copy, because the user may have passed an unrelated file by mistake.
                     let mut aside = path.as_os_str().to_owned();
                     aside.push(".damaged");
                     fs::write(&aside, &text).map_err(failed)?;
@@ -101,7 +101,7 @@ impl StateFile {
         Ok((Self { path: path.to_owned(), locked }, state))
     }
 
-    /// Writes it anew: after a crash it is there whole, as it was or as it is.
+    /// Replaces the file atomically, so that a crash leaves either the old or the new state.
     pub(super) fn write(&mut self, state: &State) -> Result<(), Failure> {
         let mut write = || {
             let mut file = files::new_beside(&self.path)?;
@@ -116,7 +116,7 @@ impl StateFile {
         write().map_err(failed)
     }
 
-    /// Writes the state whenever it has changed, with pauses, and at the end.
+    /// Periodically writes the state if it has changed, and once more when `stop` is cancelled.
     pub(super) async fn keep(mut self, mut written: State, node: Handle<Kademlia>, stop: CancellationToken) {
         let (mut pause, mut has_failed) = (SHORT_PAUSE, false);
         loop {
@@ -170,14 +170,14 @@ mod tests {
         State { ids: [(Family::V4, Id([1; 20]))].into(), contacts: contacts.to_vec() }
     }
 
-    /// The state in a file that no node uses. A process that another test starts shares the lock until its program runs.
+    /// Reads the state file, and retries while it is locked. A child process of another test can hold the lock between fork and exec.
     fn reopened(path: &Path) -> State {
         let opened = (0..1_000_000).find_map(|_| StateFile::open(path).ok());
         opened.expect("the file is not locked for long").1
     }
 
     #[test]
-    fn a_node_remembers_what_it_wrote_and_nothing_of_a_damaged_file() {
+    fn state_is_restored_unless_file_is_damaged() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("dht.json");
         let (mut file, nothing) = StateFile::open(&path).unwrap();
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn two_nodes_do_not_share_a_file() {
+    fn second_node_cannot_open_locked_state_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("dht.json");
         let (mut file, _) = StateFile::open(&path).unwrap();

@@ -1,7 +1,8 @@
-//! The copy on disk of the items that a node stores, so that a restart loses none of them.
+//! Saves the items that a node stores to a file, so that they survive a restart.
 //!
-//! The file has one line for each write: the JSON of [`record::line`] with the fields `from` and `expires` (Unix time). A later line replaces an
-//! earlier one. The node appends the lines before it confirms the writes, but it does not wait for the disk, because other nodes have copies.
+//! The file has one line per write: the JSON of [`record::line`] plus the fields `from` and `expires` (Unix time). A later line replaces an
+//! earlier line for the same item. The node appends a line before it acknowledges the write, but does not sync the file, because other
+//! nodes have copies.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
@@ -23,22 +24,21 @@ use crate::net::driver::Handle;
 use crate::protocol::Time;
 use crate::threads;
 
-/// No valid line is longer.
 const LONGEST_LINE: u64 = 4096;
-/// The node rewrites the file when it has twice as many lines as there are items, plus this number.
+/// The file is compacted when its number of lines exceeds twice the number of items plus this value.
 const SPARE_LINES: usize = 1000;
-/// The pause after a write to the file has failed.
+/// Delay before a failed write to the file is retried.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// The file of a node. The lock of the state file also protects this file.
+/// The values file of a node. The lock on the state file also protects this file.
 pub(super) struct ValuesFile {
     path: PathBuf,
     file: File,
     bytes: u64,
     lines: usize,
-    /// The file contains this many writes of the node ([`Kademlia::items_since`]).
+    /// Number of the node's writes that are already in the file ([`Kademlia::items_since`]).
     writes: u64,
-    /// The time at which the clock of the node began.
+    /// The instant that is time zero for the node.
     epoch: Instant,
     /// The time of the next attempt, if the last write has failed.
     retry_at: Option<Instant>,
@@ -52,7 +52,7 @@ struct Origin {
 }
 
 impl ValuesFile {
-    /// Opens or creates the file that belongs to this state file, and gives its items to the node.
+    /// Opens or creates the values file next to the state file `state`, and loads its items into `node`.
     pub(super) fn open(state: &Path, node: &mut Kademlia) -> Result<Self, Failure> {
         let path = state.with_added_extension("values");
         let failed =
@@ -82,15 +82,15 @@ impl ValuesFile {
                 path.display()
             );
         }
-        file.set_len(end).map_err(failed)?; // a crash may have left a part of a line
+        file.set_len(end).map_err(failed)?; // remove a partial last line that a crash may have left
         Ok(Self { path, file, bytes: end, lines, writes: node.counts().writes, epoch: Instant::now(), retry_at: None })
     }
 
-    /// Keeps the file up to date until `stop`, and then makes it durable.
+    /// Keeps the file up to date until `stop` is cancelled, and then syncs it to the disk.
     pub(super) async fn keep(self, node: Handle<Kademlia>, stop: CancellationToken) {
         let file = Shared(Arc::new(Mutex::new(self)));
         let appender = file.clone();
-        // The driver calls this after each batch of queries, before it sends the answers.
+        // The driver calls this closure after each batch of queries, before it sends the responses.
         let append = node.until(move |node| {
             appender.lock().append(node);
             None::<()>
@@ -108,7 +108,7 @@ impl ValuesFile {
                 file.warn(&error);
             }
         };
-        let _ = node.inspect(close).await; // a node that has stopped has nothing new
+        let _ = node.inspect(close).await; // fails only if the node has stopped, and then there are no new items
     }
 
     /// Appends the items that the node has written since the last call.
@@ -122,7 +122,7 @@ impl ValuesFile {
             lines += 1;
         }
         if let Err(error) = self.file.write_all_at(text.as_bytes(), self.bytes) {
-            let _ = self.file.set_len(self.bytes); // the next attempt overwrites the rest anyway
+            let _ = self.file.set_len(self.bytes); // errors are harmless, because the next attempt overwrites the partial write
             if self.retry_at.replace(Instant::now() + RETRY).is_none() {
                 self.warn(&error);
             }
@@ -135,7 +135,7 @@ impl ValuesFile {
         (self.lines, self.writes, self.retry_at) = (self.lines + lines, node.counts().writes, None);
     }
 
-    /// Returns the Unix time at which the clock of the node began.
+    /// Returns the Unix time that is time zero for the node.
     fn unix_epoch(&self) -> Duration {
         unix_time().saturating_sub(self.epoch.elapsed())
     }
@@ -184,7 +184,7 @@ impl Shared {
                 Err(error) => Err(error),
             };
             if let Err(error) = result {
-                let _ = fs::remove_file(&new_path); // it may not exist
+                let _ = fs::remove_file(&new_path); // the file may not exist
                 tracing::warn!("cannot remove the outdated values from {}: {error}", self.lock().path.display());
                 tokio::time::sleep(12 * RETRY).await;
             }
@@ -192,7 +192,7 @@ impl Shared {
     }
 }
 
-/// Writes a new durable file. A thread does this, so that the node continues to answer.
+/// Writes `items` to a new file and syncs it. Runs on another thread, so that the node continues to respond.
 async fn write_in_background(path: PathBuf, items: Vec<StoredItem>, epoch: Duration) -> io::Result<File> {
     let write = move || {
         let mut file = BufWriter::new(open(&path)?);
@@ -216,7 +216,7 @@ fn line(stored: &StoredItem, epoch: Duration) -> String {
     format!("{},\"from\":\"{}\",\"expires\":{expires}}}\n", item.trim_end_matches('}'), stored.from)
 }
 
-/// Returns the verified item of a line. Its lifetime is counted from `now`, and is zero if the item has expired.
+/// Parses and verifies a line. `expires` in the result is the remaining lifetime at `now`, or zero if the item has expired.
 fn parse(line: &[u8], now: Duration) -> Option<StoredItem> {
     let Origin { from, expires } = serde_json::from_slice(line).ok()?;
     let left = Duration::from_secs(expires).saturating_sub(now).min(LIFETIME);
