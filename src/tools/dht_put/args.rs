@@ -1,4 +1,4 @@
-//! The arguments of `dht-put`, and what they ask for.
+//! The arguments of `dht-put`, and their conversion to an action.
 
 use std::io::{IsTerminal, Read};
 use std::path::PathBuf;
@@ -88,33 +88,32 @@ pub struct Args {
     pub(super) common: Common,
 }
 
-/// What to do.
 #[derive(Debug)]
 pub(super) enum What {
     /// Store a value.
     Value(Place, Vec<u8>),
-    /// Say that this host has a torrent, at a port or at the one from which it speaks.
+    /// Announce that this host serves a torrent. Without a port, the source port of the query is announced.
     Announce(Id, Option<u16>),
 }
 
-/// Where a value goes.
+/// The location of a value in the DHT.
 #[derive(Debug)]
 pub(super) enum Place {
-    /// Where its own hash says.
+    /// The value is stored under its own hash.
     Immutable,
-    /// Where an owner has it.
+    /// The value is stored under a public key and a salt.
     Mutable {
-        /// The owner's.
+        /// The owner's signing key.
         key: Box<SigningKey>,
-        /// Which of his.
+        /// Distinguishes the values of the same owner.
         salt: Bytes,
-        /// What others give to dht-get.
+        /// The address that other users pass to `dht-get`.
         address: String,
     },
 }
 
 impl Args {
-    /// Refuses what cannot work before anything is touched; reads the value, and makes the key if there is none.
+    /// Validates the arguments, reads the value, and creates the key file if it is needed. Invalid arguments cause no side effects.
     pub(super) fn what(&self) -> Result<What, Failure> {
         if let Some(info_hash) = self.announce {
             if self.port.is_none() && !self.implied_port {
@@ -167,7 +166,7 @@ impl Args {
                 Ok(own(name, key))
             }
             Some(Wanted::Name(name)) => Ok(own(name, owner::read_or_make(&owner::path(self.key.as_deref())?)?)),
-            // As dht-put has printed it.
+            // The name is a `KEY/NAME` address, as `dht-put` prints it.
             Some(Wanted::Address(Address { key: wanted, name })) => {
                 let path = owner::path(self.key.as_deref())?;
                 let keys = [owner::read(&path)?, Some(name.public_key())].into_iter().flatten();
@@ -193,7 +192,7 @@ impl Args {
     }
 }
 
-/// The value, from where the argument says.
+/// Reads the value from the argument itself, from a file (`@FILE`), or from stdin.
 fn read(value: Option<&str>) -> Result<Vec<u8>, Failure> {
     let failed = |from: &str, error| Failure::usage(format!("cannot read the value from {from}: {error}"));
     let all = |from: &str, source: &mut dyn Read| {

@@ -1,4 +1,4 @@
-//! `dht-put`: values under names, in a DHT.
+//! `dht-put`: stores a value under a name in a DHT.
 
 use std::io::{IsTerminal, Write};
 
@@ -29,10 +29,10 @@ impl Tool for Args {
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
         self.reach.check()?;
-        let what = self.what()?; // a signal ends it while it reads the value
+        let what = self.what()?; // before the signal handlers are installed, so that a signal can interrupt reading the value
         signals::interruptible(async {
             if let (What::Value(..), Some(file)) = (&what, &self.save) {
-                files::save(file, &[])?; // a file that cannot be written fails the command before anything is stored
+                files::save(file, &[])?; // fail before anything is stored if the file is not writable
             }
             let client = Client::start(&self.reach, output).await?;
             let result = match what {
@@ -96,7 +96,7 @@ impl Args {
         if output.is_json() {
             output.line(&result.to_string())?;
         } else if !self.common.quiet {
-            let _ = writeln!(stdio::stderr(), "{}, {ms} ms", outcome::text(stored)); // with stderr closed there is nobody to tell
+            let _ = writeln!(stdio::stderr(), "{}, {ms} ms", outcome::text(stored)); // an error on stderr cannot be reported
         }
         verdict::check(client, &put, self.min_copies, self.cas).await?;
         if let Some(file) = &self.save {

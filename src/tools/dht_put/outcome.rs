@@ -1,11 +1,11 @@
-//! Describes the answers of the nodes to a put.
+//! Summarises the responses of the nodes to a put.
 
 use serde_json::{Map, Value, json};
 
 use crate::kademlia::{Refusal, Stored};
 use crate::tools::counted;
 
-/// Returns the number of nodes for each outcome: `stored`, the code of a refusal, `missing` or `silent`.
+/// Returns the number of nodes per outcome, as JSON. An outcome is `stored`, an error code, `missing` or `silent`.
 pub(super) fn outcomes(stored: &Stored) -> Value {
     let refused = stored.refused.iter().map(|(code, count)| (code.to_string(), *count));
     let all = [("stored".to_owned(), stored.copies)]
@@ -15,7 +15,7 @@ pub(super) fn outcomes(stored: &Stored) -> Value {
     Value::Object(all.filter(|(_, count)| *count > 0).map(|(what, count)| (what, json!(count))).collect::<Map<_, _>>())
 }
 
-/// The same for people.
+/// Returns the number of nodes per outcome, as text.
 pub(super) fn text(stored: &Stored) -> String {
     let mut text = format!("stored on {}", counted(stored.copies as u64, "node"));
     for (code, count) in &stored.refused {
@@ -30,7 +30,7 @@ pub(super) fn text(stored: &Stored) -> String {
     text
 }
 
-/// What a refusal means (BEPs 5 and 44).
+/// Returns the meaning of an error code (BEPs 5 and 44).
 const fn reason(code: i64) -> &'static str {
     match code {
         Refusal::SERVER => "the node is full or has a problem",

@@ -1,4 +1,4 @@
-//! How an item comes to the nodes closest to it: a search finds them, and what they have already.
+//! Stores items. A search first finds the closest nodes and the version that they already have.
 
 use std::time::SystemTime;
 
@@ -13,25 +13,25 @@ use crate::tools::counted;
 use crate::tools::dht::client::Client;
 use crate::tools::dht::each::each;
 
-/// What was put, and what came of it.
+/// A stored item, with the results of its search and its store.
 #[derive(Debug)]
 pub(super) struct Put {
     pub(super) item: Item,
-    /// What was there before.
+    /// Result of the search that preceded the store.
     pub(super) found: Found,
     pub(super) stored: Stored,
 }
 
-/// The number of nodes that get an item.
+/// Number of nodes on which each item is stored.
 const COPIES: usize = 8;
 
-/// Stores an item that is named by its value.
+/// Stores an immutable item, whose id is the hash of its value.
 pub(super) async fn immutable(client: &Client, item: Item, min_copies: Option<usize>) -> Result<Put, Failure> {
     let found = find(client, Search::Places { target: item.target(), count: COPIES }).await?;
     store(client, item, found, None, min_copies).await
 }
 
-/// Stores an item on the closest nodes. If too few of them keep it, it also goes to the next nodes, where a search still finds it.
+/// Stores an item on the closest nodes. If too few accept it, also stores it on the next closest nodes, where a search still finds it.
 async fn store(
     client: &Client,
     item: Item,
@@ -52,7 +52,7 @@ async fn store(
     Ok(Put { item, found, stored })
 }
 
-/// Stores the parts of a large value, or fails at the first of which there are too few copies.
+/// Stores the chunks of a large value. Fails at the first chunk that gets too few copies.
 pub(super) async fn parts(
     client: &Client,
     parts: &[Item],
@@ -83,12 +83,13 @@ pub(super) async fn parts(
     })
 }
 
-/// Returns the number of copies that are enough, if these nodes may store one.
+/// Returns the required number of copies: `min_copies` if given, and otherwise the default, limited to the number of nodes in `places`.
 pub(super) fn enough(min_copies: Option<usize>, places: &[Place]) -> usize {
     min_copies.unwrap_or(DHT_MIN_COPIES.min(count_nodes(places.iter().map(|place| place.contact))))
 }
 
-/// Stores an owner's value, as the newest: its number is the time in milliseconds, or higher than all that are there.
+/// Signs and stores a new version of a mutable item. Its sequence number is the Unix time in milliseconds, or one above the current number
+/// if that is higher.
 pub(super) async fn mutable(
     client: &Client,
     key: &SigningKey,
@@ -114,7 +115,7 @@ pub(super) async fn mutable(
     store(client, Item::mutable(key, salt, above.max(now()), value), found, cas, min_copies).await
 }
 
-/// Searches for places; that there are none is a failure.
+/// Searches for nodes that can store an item. Fails if there are none.
 pub(super) async fn find(client: &Client, search: Search) -> Result<Found, Failure> {
     let found = client.search(search, false).await?;
     match (found.places.is_empty(), found.is_late) {
@@ -127,7 +128,7 @@ pub(super) async fn find(client: &Client, search: Search) -> Result<Found, Failu
     }
 }
 
-/// The time in milliseconds.
+/// Returns the Unix time in milliseconds.
 fn now() -> i64 {
     #[expect(
         clippy::disallowed_methods,

@@ -10,7 +10,7 @@ use crate::kademlia::{Item, Refusal, Search, Stored};
 use crate::tools::counted;
 use crate::tools::dht::client::Client;
 
-/// Whether the value is there now, in enough copies, and no newer one.
+/// Checks that the value has enough copies and that no other version has replaced it.
 pub(super) async fn check(
     client: &Client,
     put: &Put,
@@ -45,7 +45,8 @@ pub(super) fn enough_of(stored: &Stored, enough: usize) -> Result<(), Failure> {
     }
 }
 
-/// Which value do the nodes have now? Fails unless it is this one, and nobody has refused it for another.
+/// Searches for the item again. Fails if the network has another version, or if `is_refused` shows that a node rejected the item as
+/// outdated.
 async fn look_again(client: &Client, item: &Item, is_refused: bool) -> Result<(), Failure> {
     let Some(signed) = &item.signed else { return Ok(()) };
     let search = Search::Item { target: item.target(), salt: signed.salt.clone(), first: false };
