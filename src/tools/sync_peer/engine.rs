@@ -43,31 +43,18 @@ const TELL: Duration = Duration::from_secs(1);
 /// An input to the engine thread.
 pub(super) enum News {
     /// A peer has connected.
-    Joined {
-        peer: DeviceId,
-        outbox: Outbox,
-    },
+    Joined { peer: DeviceId, outbox: Outbox },
     /// The connection with this number has ended.
-    Left {
-        peer: DeviceId,
-        connection: u64,
-    },
+    Left { peer: DeviceId, connection: u64 },
     /// A message from a peer. `permit` accounts for the memory of the message until it is processed.
-    Said {
-        peer: DeviceId,
-        connection: u64,
-        message: Message,
-        permit: OwnedSemaphorePermit,
-    },
+    Said { peer: DeviceId, connection: u64, message: Message, permit: OwnedSemaphorePermit },
     /// Changes on the disk, and the time up to which they were collected.
     Changed(Vec<Change>, WallTime),
     /// The send queue of a peer has space again.
     Takes,
     /// A request from a local `sync-peer` command.
-    Asked {
-        question: Question,
-        asker: oneshot::Sender<Answer>,
-    },
+    Asked { question: Question, asker: oneshot::Sender<Answer> },
+    /// Closes the engine and ends the thread.
     Stop,
 }
 
