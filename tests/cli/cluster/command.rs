@@ -1,4 +1,4 @@
-//! A command that runs on the leader alone, whatever becomes of electors and guards.
+//! Tests that `bully-elect` runs its command only on the leader, even if electors or guards fail.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,15 +10,17 @@ use serde_json::Value;
 use crate::common::electors::{self, Electors};
 use crate::common::{Process, Server, bully_elect, eventually, run, signal, within, write_script};
 
-/// Times that a busy machine keeps, and those that one does not wait for in vain.
+/// Timing options with enough slack for a busy machine.
 const TIMES: [&str; 6] = ["--heartbeat", "150ms", "--timeout", "3s", "--grace", "600ms"];
+/// Short timing options, for tests that wait for timeouts to expire.
 const QUICK: [&str; 6] = ["--heartbeat", "50ms", "--timeout", "1s", "--grace", "200ms"];
-/// The time-out of [`TIMES`].
+/// The `--timeout` value in [`TIMES`].
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Each instance says when it begins, and in which term; and says `clash` when another one, or anything that one has started,
-/// is alive: they hold a lock as long as they have the file open. `stubborn` ones start somebody who leaves the group and does not
-/// hear SIGTERM.
+/// Writes the test command into `dir` and returns its path.
+///
+/// Each instance logs `begin` with its node and term. It also logs `clash` if another instance, or a child of one, still holds the lock
+/// file. In even terms, the instance starts a child that leaves the process group and ignores SIGTERM.
 fn command_in(dir: &Path) -> PathBuf {
     let path = dir.join("command.sh");
     let text = format!(
@@ -37,7 +39,7 @@ while :; do sleep 0.1; done
     path
 }
 
-/// Which instances have begun, by node and term.
+/// Returns the node id and term of each instance of the command that has started.
 fn begun(dir: &Path) -> Vec<(u64, u64)> {
     let log = fs::read_to_string(dir.join("log")).unwrap_or_default();
     let number = |word: Option<&str>| word.and_then(|word| word.parse().ok()).unwrap_or_else(|| panic!("{log}"));
@@ -50,16 +52,16 @@ fn begun(dir: &Path) -> Vec<(u64, u64)> {
     log.lines().filter(|line| line.starts_with("begin")).map(line).collect()
 }
 
-/// How often one has begun while another was there.
+/// Counts the instances of the command that started while another instance was running.
 fn clashes(dir: &Path) -> usize {
     let log = fs::read_to_string(dir.join("log")).unwrap_or_default();
     log.lines().filter(|line| line.starts_with("clash")).count()
 }
 
-/// Measures for how long at a time this machine runs nothing of this process.
+/// Measures the longest time for which the operating system did not run this process.
 struct Clock {
     longest: Arc<Mutex<Duration>>,
-    /// The thread ends when this is dropped.
+    /// Dropping this sender stops the measuring thread.
     _runs: mpsc::Sender<()>,
 }
 
@@ -81,13 +83,13 @@ impl Clock {
         Self { longest, _runs: runs }
     }
 
-    /// The longest time since this was asked last.
+    /// Returns the longest stall since the previous call.
     fn stood_still(&self) -> Duration {
         std::mem::take(&mut *self.longest.lock().unwrap())
     }
 }
 
-/// All processes but this one whose environment or command line names `dir`.
+/// Returns all other live processes whose environment or command line contains `dir`.
 fn processes_of(dir: &Path) -> Vec<String> {
     let needle = dir.to_str().unwrap();
     let all = fs::read_dir("/proc").unwrap().flatten().filter_map(|entry| {
@@ -107,7 +109,7 @@ fn parent_of(pid: u64) -> Option<u32> {
     stat.rsplit_once(')')?.1.split_ascii_whitespace().nth(1)?.parse().ok()
 }
 
-/// A generator of rounds.
+/// A seeded random number generator that chooses the fault of each round.
 struct Dice(u64);
 
 impl Dice {
@@ -116,7 +118,7 @@ impl Dice {
         (self.0 >> 33) % sides
     }
 
-    /// So many of these, each as often as every other, in an order of its own.
+    /// Returns `count` items by concatenating shuffles of `of`, so that all items occur about equally often.
     fn bags<T: Copy>(&mut self, of: &[T], count: usize) -> Vec<T> {
         let mut all = Vec::new();
         while all.len() < count {
@@ -131,7 +133,7 @@ impl Dice {
     }
 }
 
-/// Waits for the command of a later leadership than those in `before`.
+/// Waits until the command has started more than `before` times and its latest instance runs on the leader.
 #[track_caller]
 fn next_command(electors: &Electors, before: usize, what: &str) {
     within(Duration::from_secs(60), &format!("a command after: {what}"), || {
@@ -148,7 +150,7 @@ fn next_command(electors: &Electors, before: usize, what: &str) {
     });
 }
 
-/// What may become of the leader.
+/// A fault to inject at the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trouble {
     Kill,
@@ -160,8 +162,10 @@ enum Trouble {
     Cut,
 }
 
-/// As many rounds as there are troubles, or as NETBELT_ROUNDS says: one trouble after the other, and never two commands at once.
-/// Leases hold whatever the machine does. Without them a round does not count in which it stood still.
+/// Injects one fault per round and checks that two commands never run at once.
+///
+/// `NETBELT_ROUNDS` sets the number of rounds; the default is one round per fault. With leases (`--quorum`), every round counts. Without
+/// leases, an overlap is tolerated in a round in which the machine stalled.
 fn never_two_at_once(flags: &[&str], troubles: &[Trouble], check: fn(&[(u64, u64)])) {
     if !std::process::Command::new("flock").arg("--version").output().is_ok_and(|output| output.status.success()) {
         assert!(std::env::var_os("NETBELT_CI").is_none(), "CI has flock");
@@ -183,7 +187,7 @@ fn never_two_at_once(flags: &[&str], troubles: &[Trouble], check: fn(&[(u64, u64
     let is_there = |trouble| drawn.contains(trouble);
     assert!(rounds < troubles.len() || troubles.iter().all(is_there), "each has its round: {drawn:?}");
     for (round, trouble) in drawn.into_iter().enumerate() {
-        // Whoever is best takes over, whatever was before.
+        // The node with the highest id takes over after every fault.
         let pid = eventually(&format!("{best} to take over, round {round}"), || {
             let begun = begun(electors.dir());
             let status = electors.status(best).map_err(|error| error.to_string())?;
@@ -203,7 +207,7 @@ fn never_two_at_once(flags: &[&str], troubles: &[Trouble], check: fn(&[(u64, u64
             Trouble::Cut => electors.cut(best, &others),
             Trouble::End => assert_eq!(electors.stop(best), Some(0), "{name}"),
             Trouble::KillCommand => {
-                // Its elector ends as it did.
+                // The elector exits with the exit status of its command.
                 signal(u32::try_from(pid).unwrap(), "KILL");
                 assert_eq!(electors.node_mut(best).process.ended().code(), Some(128 + 9), "{name}");
                 electors.kill(best);
@@ -240,22 +244,22 @@ fn tokens_grow(begun: &[(u64, u64)]) {
 }
 
 #[test]
-fn there_are_never_two_commands_at_once_whatever_is_killed_stopped_or_cut_off() {
+fn commands_never_overlap_in_quorum_mode() {
     use Trouble::{Cut, End, Kill, KillCommand, KillGuard, Stop, StopGuard};
     let troubles = [Kill, Stop, KillGuard, StopGuard, Cut, End, KillCommand];
     never_two_at_once(&["--quorum"], &troubles, tokens_grow);
 }
 
-/// Nor in the classic mode, as long as no network is cut: tokens may repeat there, once a node has been killed.
+/// Tokens are not checked, because in classic mode they may repeat after a node is killed.
 #[test]
-fn in_the_classic_mode_there_are_never_two_either_unless_the_network_is_cut() {
+fn commands_never_overlap_in_classic_mode_without_partition() {
     use Trouble::{End, Kill, KillCommand, KillGuard, Stop, StopGuard};
     let troubles = [Kill, Stop, KillGuard, StopGuard, End, KillCommand];
     never_two_at_once(&[], &troubles, |_| {});
 }
 
 #[test]
-fn nothing_of_a_command_is_left_when_its_elector_is_killed() {
+fn killed_elector_leaves_no_command_processes() {
     let electors = Electors::of(1, &[&QUICK[..], &["--quorum"]].concat());
     let command = command_in(electors.dir());
     let mut electors = electors.with_command(&[command.to_str().unwrap()]).started();
@@ -278,7 +282,7 @@ fn alone(command: &[&str]) -> std::process::Command {
 }
 
 #[test]
-fn the_exit_code_is_the_commands_and_its_output_is_all_there_is_on_stdout() {
+fn elector_passes_on_exit_code_and_output_of_command() {
     let script = "echo \"$NETBELT_ID $NETBELT_LEADER $NETBELT_TERM\"; exit 42";
     let ended = run(alone(&["sh", "-c", script])).expect(42);
     assert_eq!(ended.stdout, "7 7 1\n");
@@ -299,7 +303,7 @@ fn the_exit_code_is_the_commands_and_its_output_is_all_there_is_on_stdout() {
 }
 
 #[test]
-fn what_a_command_leaves_behind_is_ended_before_another_node_may_lead() {
+fn orphans_of_command_are_killed_before_elector_exits() {
     let dir = tempfile::tempdir().unwrap();
     let marker = dir.path().join("marker");
     let script = format!("(setsid sh -c 'trap \"\" TERM; sleep 1000 # {}' &) ; exit 3", marker.display());
@@ -308,7 +312,7 @@ fn what_a_command_leaves_behind_is_ended_before_another_node_may_lead() {
 }
 
 #[test]
-fn with_restart_a_command_that_ends_runs_again_and_a_signal_ends_both() {
+fn restart_option_reruns_command_until_sigterm() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = bully_elect();
     command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json", "--restart"]).args(QUICK);
@@ -331,7 +335,7 @@ fn with_restart_a_command_that_ends_runs_again_and_a_signal_ends_both() {
 }
 
 #[test]
-fn a_script_whose_interpreter_is_missing_is_named_so_and_never_said_to_run() {
+fn missing_script_interpreter_is_reported_as_start_failure() {
     let dir = tempfile::tempdir().unwrap();
     let script = dir.path().join("service");
     write_script(&script, "#!/no/such/interpreter\n");
@@ -342,7 +346,7 @@ fn a_script_whose_interpreter_is_missing_is_named_so_and_never_said_to_run() {
 }
 
 #[test]
-fn a_node_that_cannot_start_its_command_makes_way_for_one_that_can() {
+fn leader_steps_down_if_its_command_cannot_start() {
     let electors = Electors::of(2, &[&QUICK[..], &["--restart"]].concat());
     let service = electors.dir().join("service");
     let mut electors = electors.with_command(&[service.to_str().unwrap()]);
@@ -350,7 +354,7 @@ fn a_node_that_cannot_start_its_command_makes_way_for_one_that_can() {
     write("/bin/sh");
     electors.start(1);
     electors.wait_for(1);
-    // It is gone on the machine of the better one, which takes over, and cannot do it.
+    // Node 2 has the higher id and takes over, but the interpreter is missing when it starts the command.
     write("/no/such/interpreter");
     electors.start(2);
     electors.node(2).process.err.line_with("cannot run");
@@ -368,7 +372,7 @@ fn a_node_that_cannot_start_its_command_makes_way_for_one_that_can() {
 }
 
 #[test]
-fn with_json_stdout_has_events_alone_and_what_the_command_prints_goes_to_stderr() {
+fn json_option_redirects_command_output_to_stderr() {
     let mut command = bully_elect();
     command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json", "--", "sh", "-c", "printf out; printf err >&2"]);
     let ended = run(command).expect(0);
@@ -380,7 +384,7 @@ fn with_json_stdout_has_events_alone_and_what_the_command_prints_goes_to_stderr(
 }
 
 #[test]
-fn a_leadership_whose_guard_is_killed_is_said_to_have_lost_its_command() {
+fn leader_steps_down_if_its_guard_is_killed() {
     let mut command = bully_elect();
     command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json"]).args(QUICK).args(["--", "sleep", "1000"]);
     let mut process = Process::start(command);
@@ -391,10 +395,10 @@ fn a_leadership_whose_guard_is_killed_is_said_to_have_lost_its_command() {
     assert_eq!(process.ended().code(), Some(0));
 }
 
-/// A firewall can let a node connect to others that cannot connect to it. If the leader made way for it, the command would start
-/// and end for ever.
+/// A firewall can allow connections from a node but block connections to it. If the leader yielded to such a node, the command would start
+/// and stop in an endless loop.
 #[test]
-fn leader_does_not_make_way_for_a_node_that_it_cannot_reach() {
+fn leader_does_not_yield_to_unreachable_node() {
     let flags = [&["--quorum"][..], &electors::TIMES].concat();
     let command = ["sh", "-c", "echo $NETBELT_ID >>log; exec sleep 1000"];
     let mut electors = Electors::of(3, &flags).with_command(&command).started();
@@ -406,7 +410,7 @@ fn leader_does_not_make_way_for_a_node_that_it_cannot_reach() {
     let before = log();
     let anywhere = ([127, 0, 0, 1], 0).into();
     let _unreachable = Server::start(electors.invocation_at(3, anywhere));
-    // Until then, the node has asked the leader to make way with every heartbeat.
+    // Until the leader logs this line, node 3 requests the leadership with every heartbeat.
     eventually("that the leader ignores the node", || {
         let log = electors.node(2).process.err.text();
         if log.contains("so it ignores the messages of 3") { Ok(()) } else { Err(log) }

@@ -1,4 +1,4 @@
-//! The majority is lost for good, and one node goes on.
+//! Tests recovery from a single Raft node after the majority is permanently lost.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +12,7 @@ use crate::common::cluster::{Cluster, Writers, assert_holds, status};
 use crate::common::http::{self, set_body};
 use crate::common::{Ended, Node, eventually, raft_ctl, raft_node, run};
 
-/// What is in a directory, whatever else is in those below it.
+/// Returns the contents of all files under `dir`, by relative path.
 fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     let mut left = vec![dir.to_owned()];
@@ -47,7 +47,7 @@ fn forced(mut command: Command) -> Ended {
 }
 
 #[test]
-fn when_two_of_three_lose_their_disks_the_third_goes_on_with_every_acknowledged_key() {
+fn forced_new_cluster_keeps_all_acknowledged_keys() {
     let mut cluster = Cluster::of_three();
     let writers = Writers::start(&cluster.addrs(), "load", 2);
     writers.wait_for_more(100);
@@ -69,7 +69,7 @@ fn when_two_of_three_lose_their_disks_the_third_goes_on_with_every_acknowledged_
         health => Err(format!("{health:?}")),
     });
 
-    // Backups without a leader, of the node and of its directory.
+    // Backups work without a leader, both from the running node and from its data directory.
     let file = cluster.dir().join("backup");
     let name = file.to_str().unwrap();
     ctl(node, &["snapshot", "--out", name, "--timeout", "500ms"]).expect(3).says(&["no leader"]);
@@ -91,7 +91,7 @@ fn when_two_of_three_lose_their_disks_the_third_goes_on_with_every_acknowledged_
     assert!(committed["keys"].as_u64() <= Some(before.len() as u64), "{committed}");
     assert_eq!(content(&dir), untouched, "a dump only reads");
 
-    // It goes on alone.
+    // The survivor becomes a new cluster of one node.
     let told = forced(cluster.command(survivor)).expect(0).json();
     assert_eq!((&told["oldCluster"], &told["through"]), (&old_cluster, &all["last"]));
     assert_eq!(told["lostMembers"].as_array().map(Vec::len), Some(2));
@@ -109,14 +109,15 @@ fn when_two_of_three_lose_their_disks_the_third_goes_on_with_every_acknowledged_
     assert_holds(&listed, &acknowledged);
     assert!(before.iter().all(|(key, held)| listed.get(key) == Some(held)), "versions stay what they were");
 
-    // The old cluster may have used the next versions for writes that are lost: they name no new write, and a watcher is told.
+    // The old cluster may have used the next versions for lost writes. New writes skip those versions, and a watch from an old version
+    // fails.
     let newest = listed.values().map(|(_, version)| *version).max().unwrap();
     node.set("after", "the disaster");
     let listed = http::listing(node.addr, "").unwrap();
     assert!(listed["after"].1 > newest + 900_000_000, "{newest}, then {}", listed["after"].1);
     ctl(node, &["watch", "--after", &newest.to_string()]).expect(1).says(&["are not stored"]);
 
-    // The others come back, and it is a cluster like any other.
+    // The wiped nodes join the new cluster.
     let mut joined = Vec::new();
     for other in others {
         let mut command = cluster.joining(other);
@@ -134,7 +135,7 @@ fn when_two_of_three_lose_their_disks_the_third_goes_on_with_every_acknowledged_
         status(node.addr).unwrap()["members"].as_array().unwrap().iter().map(|m| m["netbelt"].clone()).collect();
     assert_eq!(versions, vec![json!(env!("CARGO_PKG_VERSION")); 3]);
 
-    // There is a leader: to force another cluster would lose what it takes.
+    // `--force-new-cluster` is rejected while the cluster has a leader, because that leader's writes would be lost.
     cluster.kill(survivor);
     eventually("another leader", || match status(joined[0].addr)? {
         status if status["leaderId"].is_string() && status["leaderId"] != json!(id) => Ok(()),
@@ -147,7 +148,7 @@ fn when_two_of_three_lose_their_disks_the_third_goes_on_with_every_acknowledged_
 }
 
 #[test]
-fn a_node_that_knows_less_than_another_one_is_not_the_one_to_go_on() {
+fn force_new_cluster_fails_if_peer_has_newer_data() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (behind, third) = ((leader + 1) % 3, (leader + 2) % 3);

@@ -1,4 +1,4 @@
-//! `kill -9` for some and for all: what was acknowledged stays.
+//! Tests that acknowledged writes survive `kill -9` of some or all Raft nodes.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -7,7 +7,7 @@ use crate::common::cluster::{Cluster, Writers, assert_holds};
 use crate::common::http::listing;
 
 #[test]
-fn what_was_acknowledged_survives_the_death_of_all_three() {
+fn acknowledged_writes_survive_kill_of_all_nodes() {
     let mut cluster = Cluster::of_three();
     let mut acknowledged = Vec::new();
     for round in 0..3 {
@@ -25,14 +25,14 @@ fn what_was_acknowledged_survives_the_death_of_all_three() {
 }
 
 #[test]
-fn ten_rounds_of_killing_random_nodes_lose_nothing_acknowledged() {
+fn acknowledged_writes_survive_random_kills() {
     const SEED: u64 = 20_260_102;
     let mut rng = ChaCha8Rng::seed_from_u64(SEED);
     let mut cluster = Cluster::with_election_timeout("200ms..400ms");
     let writers = Writers::start(&cluster.addrs(), "chaos", 4);
     for round in 0..10 {
         writers.wait_for_more(20 + rng.next_u32() as usize % 30);
-        // Any one, any two, or all of them.
+        // A bit mask that selects one, two or all three nodes.
         let victims = 1 + rng.next_u32() % 7;
         let victims: Vec<_> = (0..3).filter(|number| victims & (1 << number) != 0).collect();
         eprintln!("seed {SEED}, round {round}: kills {victims:?}");
@@ -40,7 +40,7 @@ fn ten_rounds_of_killing_random_nodes_lose_nothing_acknowledged() {
             cluster.kill(*number);
         }
         if victims.len() == 1 && rng.next_u32().is_multiple_of(2) {
-            writers.wait_for_more(20); // two of three go on
+            writers.wait_for_more(20); // the other two nodes keep accepting writes
         }
         for number in victims {
             cluster.restart(number);
@@ -54,9 +54,8 @@ fn ten_rounds_of_killing_random_nodes_lose_nothing_acknowledged() {
     }
 }
 
-/// Without a majority a node that was restarted served nothing, although it had known all of it to be committed.
 #[test]
-fn a_node_that_is_restarted_without_a_majority_shows_what_it_knew_to_be_committed() {
+fn node_restarted_alone_serves_stale_reads_of_committed_data() {
     let mut cluster = Cluster::of_three();
     let writers = Writers::start(&cluster.addrs(), "known", 2);
     writers.wait_for_more(50);
@@ -72,5 +71,5 @@ fn a_node_that_is_restarted_without_a_majority_shows_what_it_knew_to_be_committe
     for (key, value) in &acknowledged {
         assert_eq!(node.get(&format!("/kv/{key}?consistency=stale")).expect(200).json()["value"], **value);
     }
-    node.get("/kv/later?timeout=10ms").expect(503); // it has no majority
+    node.get("/kv/later?timeout=10ms").expect(503); // a linearizable read needs a majority
 }

@@ -1,4 +1,4 @@
-//! Who leads, by number: electors that come, go and are cut off.
+//! Tests of `bully-elect` elections while electors start, stop or are partitioned.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ fn flags(more: &[&'static str]) -> Vec<&'static str> {
     TIMES.iter().chain(more).copied().collect()
 }
 
-/// Waits until the last leader that `id` has told of is that one; gives the event.
+/// Waits until the latest `leader` event of node `id` names `leader`, and returns that event.
 #[track_caller]
 fn last_told(electors: &Electors, id: u64, leader: u64) -> Value {
     eventually(&format!("{id} to tell that {leader} leads"), || {
@@ -23,7 +23,7 @@ fn last_told(electors: &Electors, id: u64, leader: u64) -> Value {
 }
 
 #[test]
-fn the_highest_living_id_leads_and_takes_over_when_it_comes_back() {
+fn highest_live_id_is_leader_and_takes_over_after_restart() {
     let mut electors = Electors::of(3, &TIMES).started();
     let first = electors.wait_for(3);
     electors.kill(3);
@@ -44,7 +44,7 @@ fn the_highest_living_id_leads_and_takes_over_when_it_comes_back() {
 }
 
 #[test]
-fn with_the_rule_lowest_the_lowest_living_id_leads() {
+fn rule_lowest_elects_lowest_live_id() {
     let mut electors = Electors::of(3, &flags(&["--rule", "lowest"])).started();
     electors.wait_for(1);
     electors.kill(1);
@@ -55,7 +55,7 @@ fn with_the_rule_lowest_the_lowest_living_id_leads() {
 }
 
 #[test]
-fn sticky_electors_keep_their_leader_when_a_better_one_comes_back() {
+fn sticky_leader_stays_when_former_leader_restarts() {
     for more in [&["--sticky"][..], &["--sticky", "--quorum"]] {
         let mut electors = Electors::of(3, &flags(more)).started();
         let (first, _) = electors.leader_among(&[1, 2, 3]);
@@ -69,7 +69,7 @@ fn sticky_electors_keep_their_leader_when_a_better_one_comes_back() {
 }
 
 #[test]
-fn with_a_quorum_who_is_cut_off_leads_nobody_and_a_term_has_one_leader() {
+fn partitioned_leader_steps_down_in_quorum_mode() {
     let electors = Electors::of(3, &flags(&["--quorum"])).started();
     let first = electors.wait_for(3);
     electors.cut(3, &[1, 2]);
@@ -92,7 +92,7 @@ fn with_a_quorum_who_is_cut_off_leads_nobody_and_a_term_has_one_leader() {
 }
 
 #[test]
-fn a_leader_that_stood_still_does_not_say_that_it_leads_when_it_goes_on() {
+fn paused_leader_does_not_claim_leadership_after_resuming() {
     let electors = Electors::of(3, &flags(&["--quorum"])).started();
     for _ in 0..3 {
         let term = electors.wait_for(3);
@@ -106,7 +106,7 @@ fn a_leader_that_stood_still_does_not_say_that_it_leads_when_it_goes_on() {
             connection.send(request("GET", "/leader", &[], b"")).unwrap();
         }
         electors.node(3).process.signal("CONT");
-        // Of the four some may be answered so late that it leads again, in a later term; that takes it two rounds of messages.
+        // Node 3 may be re-elected in a later term before it has answered all four requests. That takes two rounds of messages.
         let answers: Vec<_> = connections.iter_mut().map(|connection| connection.answer(false).unwrap()).collect();
         assert_eq!(answers[0].status, 503, "{answers:?}");
         for answer in &answers {
@@ -116,7 +116,7 @@ fn a_leader_that_stood_still_does_not_say_that_it_leads_when_it_goes_on() {
 }
 
 #[test]
-fn without_a_quorum_both_halves_of_a_cut_network_have_a_leader() {
+fn both_sides_of_partition_elect_leader_in_classic_mode() {
     let electors = Electors::of(3, &TIMES).started();
     electors.wait_for(3);
     electors.cut(1, &[3]);
@@ -131,7 +131,7 @@ fn without_a_quorum_both_halves_of_a_cut_network_have_a_leader() {
 }
 
 #[test]
-fn one_of_three_leads_nobody_and_terms_grow_over_a_restart_of_all() {
+fn lone_leader_steps_down_and_term_grows_after_full_restart() {
     let mut electors = Electors::of(3, &flags(&["--quorum"])).started();
     let before = electors.wait_for(3);
     electors.kill(1);
@@ -146,8 +146,9 @@ fn one_of_three_leads_nobody_and_terms_grow_over_a_restart_of_all() {
 }
 
 #[test]
-fn who_is_told_to_stop_hands_over_at_once() {
-    // On a busy machine the leader may end before it has answered the election of the next one, which then waits for a time-out.
+fn leader_hands_over_immediately_on_shutdown() {
+    // Try four times: on a busy machine, the leader may exit before it responds to its successor's election message. The successor then
+    // waits for a timeout.
     assert!((0..4).any(|_| hands_over_before_time_out()), "nobody leads, although the leader has said that it stops");
 }
 
@@ -170,7 +171,7 @@ fn hands_over_before_time_out() -> bool {
 }
 
 #[test]
-fn a_node_that_was_wiped_does_not_vote_and_says_so() {
+fn wiped_node_does_not_vote_and_reports_reason() {
     let mut electors = Electors::of(3, &flags(&["--quorum"])).started();
     let term = electors.wait_for(3);
     electors.kill(1);
@@ -182,7 +183,7 @@ fn a_node_that_was_wiped_does_not_vote_and_says_so() {
         if answer.status == 503 && why.contains(" knows is ") { Ok(why) } else { Err(why) }
     });
     assert!(why.contains("new, empty data directory") && !why.contains("raft"), "{why}");
-    // Who begins anew must not begin with old tokens.
+    // The message includes the highest known term, because a new cluster must not reuse old tokens.
     assert!(why.contains("docs/nodes.md") && why.contains(&format!("knows is {term}")), "{why}");
     electors.kill(3);
     let lone = electors.node(2).process.out.clone();
@@ -194,18 +195,18 @@ fn a_node_that_was_wiped_does_not_vote_and_says_so() {
 }
 
 #[test]
-fn a_newcomer_with_other_settings_or_the_id_of_another_is_refused_and_told_why() {
+fn node_with_wrong_settings_or_id_is_rejected_with_reason() {
     for more in [&[][..], &["--quorum"]] {
         refuses_newcomers(&flags(more));
     }
 }
 
-/// Those who have these flags, whatever the newcomer has promised, which is nothing.
+/// Checks that a cluster started with `flags` rejects misconfigured new nodes, which have not voted yet.
 fn refuses_newcomers(flags: &[&str]) {
     let electors = Electors::of(3, flags).started();
     electors.wait_for(3);
     let dir = tempfile::tempdir().unwrap();
-    // The same command but for one thing, where 3 is.
+    // Runs a node with the same peers as node 3 and with the options in `changed`.
     let peer = |id: u64| format!("{id}={}", electors.addr(id));
     let newcomer = |changed: &[&str]| {
         let mut command = bully_elect();
@@ -239,7 +240,7 @@ fn refuses_newcomers(flags: &[&str]) {
 }
 
 #[test]
-fn of_two_with_one_id_that_start_at_once_the_one_that_is_not_at_its_place_ends() {
+fn node_with_duplicate_id_at_wrong_address_exits() {
     let mut electors = Electors::of(2, &TIMES).with_command(&["sleep", "1000"]);
     electors.start(1);
     let mut twin = bully_elect();
@@ -260,7 +261,7 @@ fn of_two_with_one_id_that_start_at_once_the_one_that_is_not_at_its_place_ends()
 }
 
 #[test]
-fn node_that_lost_its_data_is_replaced_while_the_others_serve() {
+fn wiped_node_is_replaced_without_downtime() {
     let mut electors = Electors::of(3, &flags(&["--quorum"])).started();
     let term = electors.wait_for(3);
     let ask = |electors: &Electors, id| http::ask(electors.addr(id), "POST", "/replace", "{\"id\":1}").unwrap();

@@ -1,4 +1,4 @@
-//! Leaders that die, stop, leave and come back.
+//! Tests of a Raft cluster whose leader is killed, paused, stopped or restarted.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -9,7 +9,6 @@ use crate::common::http::{Http, encoded, request, set_body, value_in};
 use crate::common::saboteur::Saboteur;
 use crate::common::{Process, eventually, raft_ctl};
 
-/// The numbers of the other two.
 fn others(number: usize) -> [usize; 2] {
     [(number + 1) % 3, (number + 2) % 3]
 }
@@ -34,15 +33,15 @@ fn no_acknowledged_write_is_lost_when_the_leader_is_killed() {
     }
 }
 
-/// Same client and sequence through another node, after a snapshot, a restart and a leader change.
+/// The client retries with the same sequence number through other nodes, after a snapshot, a restart and a leader change.
 #[test]
-fn a_retried_command_applied_twice() {
+fn retried_command_is_applied_once() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let [first, second] = others(leader);
     let append = |addr, sequence: u64, value: &str| {
         let name = format!("idempotency-key: client:{sequence}");
-        // A busy node may answer that the outcome is unknown. Then the client repeats the request with the same key.
+        // A busy node may report an unknown outcome. The client then retries with the same idempotency key.
         eventually("an answer to the write", || {
             let mut connection = Http::connect(addr).map_err(|error| error.to_string())?;
             let answer = connection.ask("POST", "/kv", &[&name], set_body("key", value).as_bytes());
@@ -53,7 +52,7 @@ fn a_retried_command_applied_twice() {
     let answer = append(cluster.addr(first), 1, "first");
     let between = append(cluster.addr(leader), 2, "second");
     for number in 0..3 {
-        // A follower may not have applied the second write yet; what matters is that the first is in no log any more.
+        // A follower may not have applied the second write yet. Only the first write must be compacted out of every log.
         let taken = cluster.node(number).ask("POST", "/snapshot", "").expect(200).json();
         assert!(taken["snapshotIndex"].as_u64() > Some(2), "{taken}");
     }
@@ -72,7 +71,7 @@ fn a_retried_command_applied_twice() {
 }
 
 #[test]
-fn a_watch_goes_on_at_the_next_node_without_a_gap_or_a_repetition() {
+fn watch_resumes_on_next_node_without_gaps_or_duplicates() {
     let mut cluster = Cluster::of_three();
     let addrs: Vec<_> = cluster.addrs().iter().map(ToString::to_string).collect();
     let mut command = raft_ctl();
@@ -102,7 +101,7 @@ fn a_watch_goes_on_at_the_next_node_without_a_gap_or_a_repetition() {
 }
 
 #[test]
-fn a_leader_that_is_told_to_stop_ends_well_and_another_one_takes_over() {
+fn leader_shutdown_is_clean_and_another_node_takes_over() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let writers = Writers::start(&others(leader).map(|number| cluster.addr(number)), "graceful", 2);
@@ -116,14 +115,14 @@ fn a_leader_that_is_told_to_stop_ends_well_and_another_one_takes_over() {
 }
 
 #[test]
-fn without_a_majority_nothing_is_acknowledged_and_service_returns_with_it() {
+fn writes_fail_without_majority_and_resume_when_it_returns() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     cluster.node(leader).set("before", "1");
     let [first, second] = others(leader);
     cluster.kill(first);
     cluster.kill(second);
-    // At first it may still take itself for the leader, and write what nobody else will have.
+    // Until the leader steps down, it may append writes that it cannot replicate.
     for number in 0..5 {
         let body = set_body("alone", &number.to_string());
         let answer = cluster.node(leader).ask("POST", "/kv?timeout=300ms", &body);
@@ -140,7 +139,7 @@ fn without_a_majority_nothing_is_acknowledged_and_service_returns_with_it() {
     assert_eq!(cluster.node(leader).get("/kv/before?consistency=stale").expect(200).json()["value"], "1");
     cluster.node(leader).get("/health").expect(503);
 
-    // A client that waits is served as soon as there is a majority again.
+    // A pending write succeeds as soon as there is a majority again.
     let mut waiting = Http::connect(cluster.addr(leader)).unwrap();
     waiting.send(request("POST", "/kv?timeout=20s", &[], set_body("after", "2").as_bytes())).unwrap();
     cluster.restart(first);
@@ -152,15 +151,15 @@ fn without_a_majority_nothing_is_acknowledged_and_service_returns_with_it() {
 }
 
 #[test]
-fn stale_read_a_leader_that_was_paused_never_answers_with_the_old_value() {
+fn paused_leader_never_serves_stale_read() {
     let cluster = Cluster::with_election_timeout("150ms..300ms");
-    // Writes are under way when it stops, so that answers of the others wait for it: to it, they sound fresh.
+    // Keep writes in flight, so that follower responses queue up while the leader is paused and look recent when it resumes.
     let writers = Writers::start(&cluster.addrs(), "background", 4);
     for round in 0..8 {
         let leader = cluster.leader();
         let (old, new) = (format!("old {round}"), format!("new {round}"));
         cluster.node(leader).set("k", &old);
-        // These reads are asked for before, while and after it stands still; all after the new value was acknowledged.
+        // Open the connections before the pause. Their later reads are sent during and after the pause, once the new value is acknowledged.
         let mut connections: Vec<_> = (0..12).map(|_| Http::connect(cluster.addr(leader)).unwrap()).collect();
         for connection in &mut connections {
             assert_eq!(value_in(&connection.ask("GET", "/kv/k", &[], b"").unwrap()).as_deref(), Some(old.as_str()));
@@ -184,7 +183,7 @@ fn stale_read_a_leader_that_was_paused_never_answers_with_the_old_value() {
                 assert_eq!(value_in(&answer).as_deref(), Some(new.as_str()), "round {round}");
             }
         }
-        // A write that it takes for itself now must not be lost either, once it is acknowledged.
+        // If the old leader acknowledges a write after resuming, that write must not be lost.
         let answer = cluster.node(leader).ask("POST", "/kv?timeout=2s", &set_body("w", &new));
         if answer.status == 200 {
             assert_eq!(cluster.node(next).value("w").as_deref(), Some(new.as_str()));
@@ -194,8 +193,9 @@ fn stale_read_a_leader_that_was_paused_never_answers_with_the_old_value() {
     assert_holds(&cluster.converged(), &acknowledged);
 }
 
-/// Increments a counter once, whatever it takes: the value tells how many increments each thread has made, so that one
-/// whose outcome was unknown is found by reading it back.
+/// Increments the counter of `thread` exactly once, retrying as needed.
+///
+/// The stored value has one count per thread, so a read shows whether a write with an unknown outcome was applied.
 fn increment(client: &mut Client, thread: usize, mine: u64) {
     let path = format!("/kv/{}?timeout=2s", encoded("counter"));
     loop {
@@ -215,13 +215,13 @@ fn increment(client: &mut Client, thread: usize, mine: u64) {
         match client.ask("POST", "/kv?timeout=2s", &[&format!("if-match: \"{version}\"")], &body) {
             Ok(answer) if answer.status == 200 => return,
             Ok(answer) => assert!(matches!(answer.status, 412 | 503 | 504), "{answer:?}"),
-            Err(_) => {} // outcome unknown: the next read tells
+            Err(_) => {} // the next read shows whether the write was applied
         }
     }
 }
 
 #[test]
-fn four_threads_that_increment_a_counter_through_different_nodes_lose_no_increment() {
+fn concurrent_increments_are_not_lost_during_failover() {
     const EACH: u64 = 60;
     let mut cluster = Cluster::of_three();
     cluster.node(0).set("counter", "[0,0,0,0]");
@@ -255,7 +255,7 @@ fn four_threads_that_increment_a_counter_through_different_nodes_lose_no_increme
 }
 
 #[test]
-fn a_follower_that_was_away_catches_up_with_large_values() {
+fn restarted_follower_catches_up_with_large_values() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let away = others(leader)[0];
@@ -271,7 +271,7 @@ fn a_follower_that_was_away_catches_up_with_large_values() {
 }
 
 #[test]
-fn the_roles_are_told_as_events() {
+fn role_changes_are_printed_as_events() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let line = cluster.node(leader).process.out.line_with(r#""state":"leader""#);
@@ -288,14 +288,14 @@ fn the_roles_are_told_as_events() {
     cluster.node(next).get("/health").expect(200);
 }
 
-/// Heartbeats waited for the leader's disk, so it lost its leadership at once or, where they do not, for ever kept it.
+/// Heartbeats do not wait for the disk, so a leader with a stalled disk would stay leader for ever unless it handed over.
 #[test]
-fn a_leader_whose_disk_stands_still_hands_over_and_another_node_serves() {
+fn leader_with_stalled_disk_hands_over() {
     let cluster = Cluster::of_three();
     let old = cluster.leader();
     cluster.node(old).set("before", "1");
     let Some(_saboteur) = Saboteur::attach(cluster.node(old), "fdatasync:delay_enter=600000000") else { return };
-    // Its disk has nothing to do until somebody writes.
+    // The disk stalls only when a write needs a sync.
     let stuck = set_body("stuck", "2");
     let answer = cluster.node(old).ask("POST", "/kv?timeout=10s", &stuck);
     assert!([200, 504].contains(&answer.status), "{answer:?}");
@@ -306,9 +306,9 @@ fn a_leader_whose_disk_stands_still_hands_over_and_another_node_serves() {
     cluster.node(old).get("/health").expect(503);
 }
 
-/// With 120 ms a sync on all three there were 23 terms in 13 s, with 250 ms never a leader.
+/// Slow syncs must not cause elections. A faulty version had 23 terms in 13 s at 120 ms per sync, and no leader at 250 ms.
 #[test]
-fn a_cluster_whose_disks_take_a_quarter_of_a_second_a_sync_keeps_its_leader() {
+fn cluster_keeps_leader_when_each_sync_takes_250_ms() {
     let cluster = Cluster::of_three();
     cluster.leader();
     let mut saboteurs = Vec::new();
@@ -316,7 +316,7 @@ fn a_cluster_whose_disks_take_a_quarter_of_a_second_a_sync_keeps_its_leader() {
         let Some(saboteur) = Saboteur::attach(cluster.node(number), "fdatasync:delay_enter=250000") else { return };
         saboteurs.push(saboteur);
     }
-    // Both of these are slow enough for one that takes over in the meantime.
+    // These two slow writes give any leader change time to finish before the terms are recorded.
     for round in 0..2 {
         cluster.node(round).set(&format!("warm/{round}"), "x");
     }

@@ -1,4 +1,4 @@
-//! How a cluster begins: never beside a member that has data.
+//! Tests the first start of a Raft cluster. Empty nodes must not create a new cluster if a member still has data.
 
 use std::fs;
 
@@ -6,10 +6,9 @@ use crate::common::cluster::{Cluster, assert_no_leader, status, wait_for_health}
 use crate::common::http::set_body;
 use crate::common::{Node, eventually, raft_ctl, run};
 
-/// Two of three that had lost their disks began a new cluster beside the third: acknowledged writes were 404, and the third was
-/// told to empty its directory.
+/// If the two wiped nodes created a new cluster, the acknowledged writes on the third node would be lost.
 #[test]
-fn a_majority_that_lost_its_disks_begins_no_cluster_beside_a_member_that_has_everything() {
+fn wiped_majority_creates_no_cluster_if_a_member_has_data() {
     for survivor_is_late in [false, true] {
         let mut cluster = Cluster::of_three();
         let survivor = cluster.leader();
@@ -41,7 +40,7 @@ fn a_majority_that_lost_its_disks_begins_no_cluster_beside_a_member_that_has_eve
             cluster.restart(survivor);
         }
 
-        // Who has data, and what to do, on both sides; nobody is told to give up what the survivor has.
+        // All nodes report which node has the data, and advise keeping its data directory.
         let (name, keep) = (Cluster::id(survivor), format!("Keep the data directory of {}", Cluster::id(survivor)));
         let has_data = format!("{name} has data of cluster {id}");
         for number in wiped {
@@ -62,7 +61,7 @@ fn a_majority_that_lost_its_disks_begins_no_cluster_beside_a_member_that_has_eve
 }
 
 #[test]
-fn a_first_start_waits_for_each_peer_and_a_flag_says_once_that_one_has_no_data() {
+fn first_start_waits_for_all_peers_unless_no_data_flag_is_set() {
     let mut cluster = Cluster::of_three_not_started();
     cluster.restart(0);
     cluster.restart(1);
@@ -70,7 +69,7 @@ fn a_first_start_waits_for_each_peer_and_a_flag_says_once_that_one_has_no_data()
         wait_for_health(&cluster, number, &["waits for n3 (does not answer)", "docs/nodes.md"]);
     }
     assert_no_leader(&cluster, &[0, 1]);
-    // A crash between meeting and beginning leaves nobody waiting for ever.
+    // A node that crashes after contacting a peer, but before the cluster is created, must not block the first start.
     cluster.kill(0);
     cluster.restart(0);
     cluster.restart(2);
@@ -85,7 +84,7 @@ fn a_first_start_waits_for_each_peer_and_a_flag_says_once_that_one_has_no_data()
     cluster.restart_with(1, &["--peers-have-no-data"]);
     let leader = cluster.leader_among(&[0, 1]);
     cluster.node(leader).set("a", "1");
-    // The third comes later, and is the one that was meant; whoever comes under its name after that is not.
+    // n3 is accepted when it starts late. After that, a wiped node with the same name is rejected.
     cluster.restart(2);
     cluster.leader();
     assert_eq!(cluster.node(2).value("a").as_deref(), Some("1"));
@@ -95,9 +94,8 @@ fn a_first_start_waits_for_each_peer_and_a_flag_says_once_that_one_has_no_data()
     wait_for_health(&cluster, 2, &["has data of cluster", "docs/nodes.md"]);
 }
 
-/// With the flag, too, one that has data and says so is believed.
 #[test]
-fn the_flag_does_not_outweigh_a_peer_that_says_that_it_has_data() {
+fn no_data_flag_is_ignored_if_a_peer_reports_data() {
     let mut cluster = Cluster::of_three();
     let survivor = cluster.leader();
     let wiped = [(survivor + 1) % 3, (survivor + 2) % 3];
@@ -113,9 +111,9 @@ fn the_flag_does_not_outweigh_a_peer_that_says_that_it_has_data() {
     assert_no_leader(&cluster, &[0, 1, 2]);
 }
 
-/// A directory that has not begun holds nothing, and takes the members that the command line names now.
+/// A node that never became part of a cluster has no data, so it uses the members from its current command line.
 #[test]
-fn a_node_that_waited_in_vain_may_be_told_of_other_peers_or_join_instead() {
+fn node_blocked_at_first_start_can_restart_with_join() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let victim = (leader + 1) % 3;

@@ -1,4 +1,4 @@
-//! What several clients saw while leaders were killed and paused, and whether one order of events explains all of it.
+//! Records the operations of several clients while leaders are killed and paused, and checks that the history is linearizable.
 
 #![expect(clippy::disallowed_methods, reason = "a history needs the time of each call and return")]
 
@@ -17,10 +17,10 @@ use crate::common::http::{Answer, value_in};
 const KEYS: usize = 4;
 const THREADS: usize = 4;
 
-/// A register that holds a text or nothing.
+/// The value of a key, or `None` if the key does not exist.
 type Register = Option<String>;
 
-/// An operation on it, with what the client was told.
+/// An operation on a register, with the result that the client received.
 #[derive(Clone, Debug)]
 enum Op {
     Read(Register),
@@ -28,7 +28,7 @@ enum Op {
     Delete {
         existed: Option<bool>,
     },
-    /// With the value found when it failed.
+    /// Compare-and-swap. If it failed, `outcome` holds the value that the register had.
     Cas {
         old: String,
         new: String,
@@ -54,7 +54,7 @@ impl Operation<Register> for Op {
     }
 }
 
-/// Draws an operation, carries it out and tells what became of it: nothing when it certainly did not take place.
+/// Runs a random operation. Returns the operation and whether its outcome is known, or `None` if it certainly had no effect.
 fn act(client: &mut Client, rng: &mut ChaCha8Rng, key: usize, fresh: &str, last: &mut Register) -> Option<(Op, bool)> {
     let path = format!("/kv/register-{key}?timeout=1s");
     let draw = rng.next_u32() % 10;
@@ -98,7 +98,7 @@ fn act(client: &mut Client, rng: &mut ChaCha8Rng, key: usize, fresh: &str, last:
 }
 
 #[test]
-fn what_clients_see_during_kills_and_pauses_is_linearizable() {
+fn history_is_linearizable_under_leader_kills_and_pauses() {
     const SEED: u64 = 20_260_103;
     let mut cluster = Cluster::with_election_timeout("200ms..400ms");
     let (addrs, stop, count, epoch) = (cluster.addrs(), AtomicBool::new(false), AtomicUsize::new(0), Instant::now());

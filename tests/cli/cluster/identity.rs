@@ -1,4 +1,4 @@
-//! Who a node is: a member that lost its past, or shares it with another, must not vote.
+//! Tests of node identity. A member whose data directory was wiped or cloned must not vote.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -9,7 +9,7 @@ use crate::common::cluster::{Cluster, assert_no_leader, status, wait_for_health}
 use crate::common::http::{Http, request};
 use crate::common::{Node, eventually, raft_ctl, run};
 
-/// Copies a directory. A running node may remove a temporary file at the same time: then it is copied again.
+/// Copies a directory. Retries if `cp` fails, because a running node may remove a temporary file during the copy.
 fn copy(from: &Path, to: &Path) {
     eventually("a whole copy", || {
         let copied = Command::new("cp").arg("-a").arg(from).arg(to).status().expect("there is cp");
@@ -21,7 +21,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn wiped_data_directory_under_an_old_id_is_refused_with_the_remedy_and_never_votes() {
+fn wiped_data_directory_is_rejected_until_node_is_re_added() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (victim, other) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -49,7 +49,7 @@ fn wiped_data_directory_under_an_old_id_is_refused_with_the_remedy_and_never_vot
     cluster.leader_among(&[leader, other]);
     assert_eq!(cluster.node(other).value("kept").as_deref(), Some("by two"));
 
-    // It does not help to ask nicely. The remedy does.
+    // `--join` alone is rejected too. The member must be removed from the cluster first.
     cluster.kill(victim);
     fs::remove_dir_all(&dir).unwrap();
     let join = |cluster: &Cluster| {
@@ -69,7 +69,7 @@ fn wiped_data_directory_under_an_old_id_is_refused_with_the_remedy_and_never_vot
     wait_for_voter(&cluster, other, &name);
     assert_eq!(again.value("kept").as_deref(), Some("by two"));
     again.stop();
-    cluster.restart(victim); // with --peer or --join, it is what it is
+    cluster.restart(victim); // once the node is a member, it makes no difference whether it starts with --peer or --join
     cluster.kill(leader);
     cluster.leader_among(&[victim, other]);
     cluster.node(victim).set("and now", "it votes");
@@ -77,10 +77,10 @@ fn wiped_data_directory_under_an_old_id_is_refused_with_the_remedy_and_never_vot
     cluster.converged();
 }
 
-/// A node that came later met the others before it heard that they are members. It forgot them, and with its vote a wiped one
-/// took an acknowledged write away.
+/// A joining node contacts its peers before it learns that they are members, and must still remember their incarnations. Otherwise its vote
+/// could elect a wiped member, and an acknowledged write would be lost.
 #[test]
-fn a_node_that_joined_refuses_a_wiped_member_as_the_first_members_do() {
+fn node_that_joined_later_also_rejects_wiped_member() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (newcomer, victim) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -110,7 +110,6 @@ fn a_node_that_joined_refuses_a_wiped_member_as_the_first_members_do() {
     assert_eq!(cluster.node(newcomer).value("precious").as_deref(), Some("acknowledged"));
 }
 
-/// Waits until a node says that `name` votes.
 #[track_caller]
 fn wait_for_voter(cluster: &Cluster, number: usize, name: &str) {
     eventually("a new voter", || {
@@ -121,7 +120,7 @@ fn wait_for_voter(cluster: &Cluster, number: usize, name: &str) {
 }
 
 #[test]
-fn cloned_data_directory_under_an_old_id_is_refused_and_a_moved_one_is_not() {
+fn cloned_data_directory_is_rejected_without_moved_flag() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let victim = (leader + 1) % 3;
@@ -135,7 +134,7 @@ fn cloned_data_directory_under_an_old_id_is_refused_and_a_moved_one_is_not() {
         "docs/nodes.md",
     ]);
 
-    // Moved for good, it is the same node as ever.
+    // With `--moved`, a node whose directory was moved keeps its identity.
     cluster.node(leader).set("kept", "by all");
     cluster.converged();
     cluster.kill(victim);
@@ -154,7 +153,7 @@ fn cloned_data_directory_under_an_old_id_is_refused_and_a_moved_one_is_not() {
     cluster.converged();
 }
 
-/// What a cloned disk, or one that was put back to how it was, has: the same files, with the same inodes.
+/// Simulates a cloned or restored disk: copies the directory and updates the inode in `netbelt.json` to match the copy.
 fn clone_disk(from: &Path, to: &Path) {
     copy(from, to);
     let file = to.join("netbelt.json");
@@ -164,7 +163,7 @@ fn clone_disk(from: &Path, to: &Path) {
 }
 
 #[test]
-fn of_two_copies_of_a_disk_the_one_that_was_met_goes_on_and_the_other_is_refused_however_often_it_starts() {
+fn disk_clone_is_always_rejected_after_original_has_restarted() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (victim, other) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -178,7 +177,7 @@ fn of_two_copies_of_a_disk_the_one_that_was_met_goes_on_and_the_other_is_refused
     cluster.restart(other);
     cluster.converged();
 
-    // Beside the original.
+    // Start the clone while the original is running.
     let refusal = ["refused by", "another copy", "Stop this copy", "docs/nodes.md"];
     let health = |node: &Node| {
         eventually("a health that says why", || {
@@ -192,7 +191,7 @@ fn of_two_copies_of_a_disk_the_one_that_was_met_goes_on_and_the_other_is_refused
         cluster.node(leader).process.err.line_with(&format!("refused {name}: "));
     }
 
-    // In its place. It may not take part, not even where its vote is wanted.
+    // Start the clone in place of the original. It must not vote, even if a majority needs its vote.
     cluster.kill(victim);
     let mut instead = Node::start(cluster.command_with(victim, &cluster.addr(victim).to_string(), &clone));
     health(&instead);
@@ -211,8 +210,7 @@ fn of_two_copies_of_a_disk_the_one_that_was_met_goes_on_and_the_other_is_refused
     cluster.converged();
 }
 
-/// Each start that a peer misses moves a node away from what that peer remembers. After 257 of them it was refused for good, and
-/// two such nodes never found a leader again.
+/// A node must be accepted even if its peers missed more than 256 of its starts. Otherwise the cluster could never elect a leader again.
 #[test]
 fn cluster_elects_leader_after_storm_of_restarts() {
     const STARTS: usize = 260;
@@ -223,7 +221,7 @@ fn cluster_elects_leader_after_storm_of_restarts() {
     for number in 0..3 {
         cluster.kill(number);
     }
-    // All at once, and each alone: told that the others are where nobody is, they never meet.
+    // Restart the nodes in parallel with wrong peer addresses, so that no node sees the starts of the others.
     std::thread::scope(|scope| {
         for number in 0..3 {
             let cluster = &cluster;
@@ -253,9 +251,9 @@ fn cluster_elects_leader_after_storm_of_restarts() {
     cluster.converged();
 }
 
-/// Of two copies both may be right: nobody but a person knows which one is to go on.
+/// Only the operator can know which of two copies of a disk is the right one.
 #[test]
-fn a_person_vouches_for_a_copy_that_is_refused_and_it_is_taken_without_any_leader() {
+fn vouch_command_admits_rejected_copy_without_leader() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (victim, other) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -268,7 +266,7 @@ fn a_person_vouches_for_a_copy_that_is_refused_and_it_is_taken_without_any_leade
     cluster.restart(victim);
     cluster.converged();
     cluster.kill(victim);
-    // The disk is put back to how it was, and one of the others is gone for good: no leader without this one.
+    // Restore the old disk image and kill another node, so that an election needs the vote of the restored node.
     fs::remove_dir_all(&original).unwrap();
     clone_disk(&image, &original);
     cluster.kill(other);
@@ -289,9 +287,8 @@ fn a_person_vouches_for_a_copy_that_is_refused_and_it_is_taken_without_any_leade
     assert_eq!(cluster.node(victim).value("kept").as_deref(), Some("by all"));
 }
 
-/// A dial that is refused again and again was a line each time.
 #[test]
-fn who_is_refused_or_not_there_is_told_of_once_and_not_at_every_dial() {
+fn repeated_connection_failures_are_logged_once() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (victim, gone) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -300,7 +297,7 @@ fn who_is_refused_or_not_there_is_told_of_once_and_not_at_every_dial() {
     cluster.restart(victim);
     wait_for_health(&cluster, victim, &["refused by"]);
     cluster.kill(gone);
-    // Whoever is taken for the one that is gone, and speaks what nobody understands, over and over.
+    // Connect repeatedly with the identity of the killed node, and send invalid bytes.
     let dir = cluster.dir().join(Cluster::id(gone));
     let json =
         |file: &str| -> serde_json::Value { serde_json::from_slice(&fs::read(dir.join(file)).unwrap()).unwrap() };
@@ -323,14 +320,14 @@ fn who_is_refused_or_not_there_is_told_of_once_and_not_at_every_dial() {
         connection.send([0xff; 64]).unwrap();
         drop(connection.until_closed());
     }
-    assert_no_leader(&cluster, &[victim]); // for many dials
+    assert_no_leader(&cluster, &[victim]); // lasts for many connection attempts
     for number in [leader, victim] {
         let log = cluster.node(number).process.err.text();
         let lines = |text: &str| log.lines().filter(|line| line.contains(text)).count();
         let names = [Cluster::id(victim), Cluster::id(gone), Cluster::id(leader)];
         for name in names {
             assert!(
-                // Once more when the number of the cluster becomes known, which is a part of the reason.
+                // A rejection is logged again once the cluster id is known, because the id is part of the message.
                 lines(&format!("refused {name}: ")) <= 2 && lines(&format!("cannot connect to {name} ")) <= 3,
                 "{log}"
             );

@@ -1,4 +1,4 @@
-//! Members come, go and take the lead.
+//! Tests of Raft membership changes and leadership transfers.
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -14,14 +14,14 @@ fn ask(addr: SocketAddr, method: &str, path: &str, body: &Value) -> Answer {
     http::ask(addr, method, path, &body).expect("an answer")
 }
 
-/// Node `id` in the cluster's directory, which joins through the node at `at`.
+/// Returns the command for node `id`, which joins the cluster through the node at `at`.
 fn joining(cluster: &Cluster, id: &str, at: SocketAddr) -> Command {
     let mut command = node_in(cluster.dir(), id);
     command.arg("--join").arg(at.to_string());
     command
 }
 
-/// Waits until a node names these voters and no other member.
+/// Waits until the node at `addr` lists exactly `names` as members, all of them voters.
 #[track_caller]
 fn wait_for_voters(addr: SocketAddr, names: &[&str]) {
     eventually("these voters", || {
@@ -40,7 +40,7 @@ fn ctl(nodes: SocketAddr, arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn a_node_joins_under_load_through_any_member_and_is_still_one_after_a_restart() {
+fn node_joins_under_load_and_stays_member_after_restart() {
     let cluster = Cluster::of_three();
     let follower = (cluster.leader() + 1) % 3;
     let writers = Writers::start(&cluster.addrs(), "load", 2);
@@ -52,7 +52,7 @@ fn a_node_joins_under_load_through_any_member_and_is_still_one_after_a_restart()
     writers.wait_for_more(50);
     assert_eq!(fourth.stop().code(), Some(0));
     let acknowledged = writers.stop();
-    // Where it serves has changed. It says so itself; that the others know it after a restart, too, somebody else must say.
+    // n4 restarts on a new port and announces it to its peers. `members add` stores the new address, so that it survives their restarts.
     let fourth = Node::start(node_in(cluster.dir(), "n4"));
     fourth.wait_healthy();
     let moved = format!("n4={}", fourth.addr);
@@ -76,13 +76,13 @@ fn a_node_joins_under_load_through_any_member_and_is_still_one_after_a_restart()
 }
 
 #[test]
-fn a_node_that_needs_what_was_compacted_gets_a_snapshot_and_old_segments_are_gone() {
+fn new_node_receives_snapshot_after_log_compaction() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--snapshot-every", "64KiB"]);
     let mut first = Node::start(command);
     first.wait_healthy();
-    let value = "v".repeat(50_000); // more than a segment of 16 MiB in all
+    let value = "v".repeat(50_000); // 500 of these values exceed one 16 MiB log segment
     for number in 0..500 {
         first.set(&format!("key/{}", number % 40), &format!("{number} {value}"));
     }
@@ -98,7 +98,7 @@ fn a_node_that_needs_what_was_compacted_gets_a_snapshot_and_old_segments_are_gon
         false => Ok(()),
     });
 
-    // Started anew, it has only what the log has.
+    // Restart n1, so that it has only the entries that remain on disk.
     assert_eq!(first.stop().code(), Some(0));
     let mut first = Node::start(node_in(dir.path(), "n1"));
     first.wait_healthy();
@@ -113,12 +113,12 @@ fn a_node_that_needs_what_was_compacted_gets_a_snapshot_and_old_segments_are_gon
     assert_eq!(http::listing(second.addr, "").unwrap(), expected);
     assert!(second.get("/status").json()["firstIndex"].as_u64() > Some(1), "it got a snapshot");
 
-    // Both begin in the middle of their logs, and have everything.
+    // Both logs start with a snapshot. Both nodes must still have all keys after a restart.
     drop(second);
     assert_eq!(first.stop().code(), Some(0));
     let mut both: Vec<_> = ["n1", "n2"].map(|id| Node::start(node_in(dir.path(), id))).into();
     for (number, other) in [(0, 1), (1, 0)] {
-        // They serve elsewhere now.
+        // The nodes have new ports after the restart.
         let peer = format!("{}={}", both[other].id, both[other].addr);
         both[number].stop();
         let mut command = raft_node();
@@ -133,8 +133,8 @@ fn a_node_that_needs_what_was_compacted_gets_a_snapshot_and_old_segments_are_gon
 }
 
 #[test]
-fn the_leader_can_be_chosen_removed_and_stopped_and_another_one_leads_at_once() {
-    let mut cluster = Cluster::with_election_timeout("2s..4s"); // nobody seeks election on his own
+fn leader_hands_over_on_transfer_shutdown_and_removal() {
+    let mut cluster = Cluster::with_election_timeout("2s..4s"); // long enough that no node starts an election by itself
     let leader = cluster.leader();
     let (next, third) = ((leader + 1) % 3, (leader + 2) % 3);
     let (next_name, leader_name) = (Cluster::id(next), Cluster::id(leader));
@@ -149,14 +149,14 @@ fn the_leader_can_be_chosen_removed_and_stopped_and_another_one_leads_at_once() 
     ask(cluster.addr(third), "POST", "/leader", &json!({ "to": leader_name })).expect(200);
     assert_eq!(cluster.leader(), leader);
 
-    // Stopped, it hands over first.
+    // A leader transfers the leadership before it shuts down.
     let said = cluster.node(leader).process.err.clone();
     assert_eq!(cluster.stop(leader).code(), Some(0));
     assert!(said.text().contains("transferred the leadership"), "{}", said.text());
     let successor = cluster.leader();
     cluster.node(successor).set("goes", "on");
 
-    // Removed, it leaves and says so.
+    // A removed leader leaves the cluster and reports its removal.
     cluster.restart(leader);
     cluster.converged();
     let (removed, left) = (Cluster::id(successor), cluster.addr(leader));
@@ -180,7 +180,7 @@ fn the_leader_can_be_chosen_removed_and_stopped_and_another_one_leads_at_once() 
             Err(std::io::Error::other(health))
         }
     });
-    // It knows no members any more; another node of --nodes does.
+    // The removed node has no member list, so raft-ctl needs another address in `--nodes`.
     let out = cluster.addr(successor);
     let ended = run(ctl(out, &["members", "--timeout", "1s"])).expect(3);
     ended.says(&[&format!("{removed} was removed from the cluster"), "--nodes"]);
@@ -188,7 +188,7 @@ fn the_leader_can_be_chosen_removed_and_stopped_and_another_one_leads_at_once() 
     either.args(["members", "--nodes", &format!("{out},{left}")]);
     let table = run(either).expect(0).stdout;
     assert!(!table.contains(&removed) && names.iter().all(|name| table.contains(name)), "{table}");
-    // Started anew with what it has, it waits, says for what, and does not say that it is a member.
+    // After a restart with its old data, the removed node logs why it is waiting and does not report that it joined.
     assert_eq!(cluster.stop(successor).code(), Some(0));
     let mut command = cluster.joining(successor);
     command.args(["--join", &left.to_string()]);
@@ -198,7 +198,7 @@ fn the_leader_can_be_chosen_removed_and_stopped_and_another_one_leads_at_once() 
 }
 
 #[test]
-fn a_member_that_a_majority_needs_is_not_removed_and_one_that_is_away_is() {
+fn member_removal_is_rejected_only_if_majority_would_be_lost() {
     let mut cluster = Cluster::of_three();
     let away = (cluster.leader() + 1) % 3;
     cluster.kill(away);
@@ -221,7 +221,7 @@ fn a_member_that_a_majority_needs_is_not_removed_and_one_that_is_away_is() {
 }
 
 #[test]
-fn a_name_that_comes_back_elsewhere_is_dialled_there_although_peer_said_where_it_was() {
+fn new_address_of_rejoined_member_overrides_peer_option() {
     let mut cluster = Cluster::of_three();
     let gone = (cluster.leader() + 1) % 3;
     let here: Vec<_> = (0..3).filter(|number| *number != gone).map(|number| cluster.addr(number)).collect();
@@ -243,7 +243,6 @@ fn a_name_that_comes_back_elsewhere_is_dialled_there_although_peer_said_where_it
     }
 }
 
-/// With `-vv`, a node writes down why it rejects a message, with terms and indices.
 #[test]
 fn log_shows_why_entries_are_rejected() {
     let mut cluster = Cluster::of_three();

@@ -1,4 +1,4 @@
-//! Three real processes, and what becomes of them.
+//! Tests of clusters of real processes: `raft-node`, `replica-node` and `bully-elect`.
 
 mod command;
 mod disaster;

@@ -1,4 +1,4 @@
-//! Nodes on machines of their own, which know each other by name: as containers do.
+//! Tests of nodes on separate hosts that find each other by host name, as containers do.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,7 +10,7 @@ use crate::common::{Server, bully_elect, eventually, raft_ctl, raft_node, replic
 
 const NAMES: [&str; 4] = ["node1", "node2", "node3", "node4"];
 
-/// `raft-node`, as a container starts it: all that it is told is in the environment.
+/// Returns a `raft-node` command that is configured through environment variables, as in a container.
 fn container(dir: &Path, name: &str, variables: &[(&str, &str)]) -> Command {
     let mut command = raft_node();
     command.arg("--json").env("NODE_ID", name).env("DATA_DIR", dir.join(name));
@@ -18,7 +18,7 @@ fn container(dir: &Path, name: &str, variables: &[(&str, &str)]) -> Command {
     command
 }
 
-/// Asks the nodes from one of the machines until the answer is the wanted one.
+/// Runs `raft-ctl` on host `from` until it succeeds and `wanted` accepts its output. Returns that output.
 #[track_caller]
 fn ask(net: &Net, from: u8, nodes: &str, question: &[&str], wanted: impl Fn(&str) -> bool) -> String {
     eventually(&format!("{question:?}"), || {
@@ -29,7 +29,7 @@ fn ask(net: &Net, from: u8, nodes: &str, question: &[&str], wanted: impl Fn(&str
     })
 }
 
-/// Where each member is, as a node tells it.
+/// Parses the output of `members --json` into pairs of id and address.
 fn addresses(members: &str) -> Vec<(String, String)> {
     let text = |member: &Value, key: &str| member[key].as_str().unwrap_or_default().to_owned();
     let lines = members.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
@@ -37,7 +37,7 @@ fn addresses(members: &str) -> Vec<(String, String)> {
 }
 
 #[test]
-fn the_lessons_environment_forms_a_cluster_over_three_machines_and_a_fourth_joins() {
+fn cluster_forms_and_grows_from_environment_variables() {
     let Some(net) = Net::of(4, &NAMES) else { return };
     let dir = tempfile::tempdir().unwrap();
     let all = [("PORT", "3000"), ("INSECURE", "1")];
@@ -47,7 +47,7 @@ fn the_lessons_environment_forms_a_cluster_over_three_machines_and_a_fourth_join
     };
     let mut nodes = vec![
         start(1, ("PEER_IDS", "node2:3000,node3:3000")),
-        start(2, ("PEER_IDS", "node1:3000, node3:3000,")), // as people write lists
+        start(2, ("PEER_IDS", "node1:3000, node3:3000,")), // spaces and a trailing comma are allowed
         start(3, ("PEER_IDS", "http://node1:3000,http://node2:3000,node3:3000")),
     ];
     ask(&net, 1, "http://node1:3000", &["set", "colour", "green"], |_| true);
@@ -57,7 +57,7 @@ fn the_lessons_environment_forms_a_cluster_over_three_machines_and_a_fourth_join
     nodes.push(start(4, ("JOIN", "http://node1:3000/")));
     nodes[3].process.out.event("joined");
     ask(&net, 2, "node4:3000", &["get", "colour"], |value| value == "green\n");
-    // Every node tells the same of where all are, and nobody is nowhere.
+    // All nodes report the same addresses, and every member has an address.
     let told = ["node1:3000", "node2:3000", "node3:3000"].map(|node| {
         let all_there =
             |members: &str| addresses(members).len() == 4 && members.matches(r#""voter":true"#).count() == 4;
@@ -68,7 +68,7 @@ fn the_lessons_environment_forms_a_cluster_over_three_machines_and_a_fourth_join
         let (ids, addrs): (Vec<_>, Vec<_>) = told.into_iter().unzip();
         assert_eq!((ids, &addrs), (NAMES.map(str::to_owned).to_vec(), &expected));
     }
-    // Two go, and one of them comes back: it is found where it was, and three of four are a majority.
+    // Kill two nodes and restart one of them at its old address. Three of four nodes are a majority again.
     for node in &mut nodes[..2] {
         node.process.kill();
     }
@@ -78,7 +78,7 @@ fn the_lessons_environment_forms_a_cluster_over_three_machines_and_a_fourth_join
 }
 
 #[test]
-fn a_node_on_every_address_and_who_joins_it_find_each_other() {
+fn nodes_on_wildcard_address_advertise_reachable_address() {
     let Some(net) = Net::of(3, &[]) else { return };
     let dir = tempfile::tempdir().unwrap();
     let start = |number: u8, arguments: &[&str]| {
@@ -88,7 +88,7 @@ fn a_node_on_every_address_and_who_joins_it_find_each_other() {
         Server::start(net.on(number, &command))
     };
     let _first = start(1, &["--listen", "0.0.0.0:7001"]);
-    // A client on another machine finds the leader, who has met nobody yet.
+    // A client on another host gets a usable leader address, although the leader has had no contact with a peer yet.
     ask(&net, 2, "10.99.0.1:7001", &["leader", "--json"], |leader| leader.contains(r#""addr":"10.99.0.1:7001""#));
     let second = start(2, &["--listen", "[::]:7001", "--join", "10.99.0.1:7001"]);
     second.process.out.event("joined");
@@ -104,27 +104,27 @@ fn a_node_on_every_address_and_who_joins_it_find_each_other() {
 }
 
 #[test]
-fn whom_the_others_could_not_reach_is_told_why() {
+fn node_on_loopback_reports_that_remote_peers_cannot_reach_it() {
     let Some(net) = Net::of(2, &["n1", "n2"]) else { return };
     let dir = tempfile::tempdir().unwrap();
     let first = container(dir.path(), "n1", &[("LISTEN", "n1:7001"), ("INSECURE", "yes")]);
     let first = Server::start(net.on(1, &first));
     assert_eq!(first.addr.to_string(), "10.99.0.1:7001");
 
-    // On loopback, it asks another machine to let it in.
+    // A node that listens on loopback tries to join a node on another host.
     let mut second = container(dir.path(), "n2", &[]);
     second.args(["--listen", "127.0.0.1:7001", "--join", "n1:7001"]);
     run(net.on(2, &second)).expect(2).says(&["--join n1:7001", "10.99.0.1:7001 is on another machine", "--listen"]);
     assert!(!dir.path().join("n2").exists(), "nothing was begun");
 
-    // And a cluster begins with members on other machines: as a container without INSECURE.
+    // A container without INSECURE listens on loopback, but has a peer on another host.
     let third = container(dir.path(), "n3", &[("PORT", "7001"), ("PEER_IDS", "n1:7001")]);
     let third = Server::start(net.on(2, &third));
     assert!(third.addr.ip().is_loopback());
     let said = third.process.err.line_with("n1:7001 cannot reach this node");
     assert!(said.contains("10.99.0.1:7001 is on another machine") && said.contains("INSECURE=1"), "{said}");
 
-    // The other nodes with peers say the same. Each of several replicas would lead.
+    // replica-node and bully-elect log the same warning. Without contact, each replica would become a leader.
     let lesson =
         [("replica", replica_node(), ("PEERS", "http://n1:7001")), ("2", bully_elect(), ("PEER_IDS", "1=n1:7001"))];
     for (name, mut command, (variable, peers)) in lesson {

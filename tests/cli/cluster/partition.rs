@@ -1,4 +1,4 @@
-//! A leader that is cut off from the others and does not notice for a long while.
+//! Tests a Raft leader that is partitioned from the other nodes and is slow to detect the partition.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -10,7 +10,7 @@ use crate::common::cluster::{reserve_port, status};
 use crate::common::http::{self, set_body, value_in};
 use crate::common::{Node, eventually, raft_node};
 
-/// A cable that can be cut: while it is, nothing comes through, and nobody is told.
+/// A TCP proxy that simulates a network cable. While the cable is cut, it forwards no data but keeps its connections open.
 #[derive(Clone, Debug, Default)]
 struct Cable(Arc<(Mutex<bool>, Condvar)>);
 
@@ -20,7 +20,7 @@ impl Cable {
         self.0.1.notify_all();
     }
 
-    /// An address that leads to `to` through this cable.
+    /// Returns a new address that forwards connections to `to` through this cable.
     fn to(&self, to: SocketAddr) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = listener.local_addr().unwrap();
@@ -51,11 +51,11 @@ impl Cable {
     }
 }
 
-/// Three nodes; what n1 says to the others and they to it goes through one cable.
+/// Three nodes. All traffic between n1 and the other two passes through one `Cable`.
 struct Scene {
     addrs: [SocketAddr; 3],
     cable: Cable,
-    /// How each node reaches each other one.
+    /// `routes[from][to]` is the address at which node `from` reaches node `to`.
     routes: [[SocketAddr; 3]; 3],
     dir: TempDir,
 }
@@ -83,7 +83,7 @@ impl Scene {
         Node::start(command)
     }
 
-    /// Waits until these nodes follow one leader among `candidates`; gives its number.
+    /// Waits until all `nodes` follow the same leader from `candidates`, and returns the index of that leader.
     #[track_caller]
     fn wait_for_leader(&self, nodes: &[usize], candidates: &[usize]) -> usize {
         eventually("a leader", || {
@@ -98,13 +98,13 @@ impl Scene {
 }
 
 #[test]
-fn a_leader_that_was_cut_off_never_answers_with_the_old_value() {
+fn partitioned_leader_never_returns_stale_value() {
     let scene = Scene::new();
-    // n1 leads, for the others are slow to seek election; and it believes in itself for 3 s without hearing from them.
+    // n1 has the shortest election timeout, so it wins. It remains leader for 3 s without contact with the others.
     let n1 = scene.start(0, "3s..3100ms");
     let slow = [1, 2].map(|number| scene.start(number, "10s..11s"));
     scene.wait_for_leader(&[0, 1, 2], &[0]);
-    // Restarted one after the other, they become quick.
+    // Restart n2 and n3 one at a time with a short election timeout.
     let others: Vec<_> = slow
         .into_iter()
         .zip([1, 2])

@@ -1,4 +1,4 @@
-//! Three replica-nodes: what one leader writes is read everywhere, and another leads when it is gone.
+//! Tests of replication and failover with three `replica-node` processes.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use crate::common::http::{self, Http};
 use crate::common::replicas::Replicas;
 
 #[test]
-fn what_the_leader_writes_is_read_at_every_node_and_only_the_leader_writes() {
+fn only_leader_accepts_writes_and_all_nodes_serve_reads() {
     let replicas = Replicas::of_three(&[]);
     let leader = replicas.leader();
     assert_eq!(leader, 0, "the lowest id leads");
@@ -42,11 +42,11 @@ fn what_the_leader_writes_is_read_at_every_node_and_only_the_leader_writes() {
 }
 
 #[test]
-fn a_read_waits_for_what_was_written_and_says_when_it_does_not_come() {
+fn read_waits_for_requested_offset_or_times_out() {
     let replicas = Replicas::of_three(&["--cut"]);
     let offset = replicas.put(0, "a", "1")["offset"].as_u64().unwrap();
     replicas.get(1, &format!("/key/a?after={offset}&timeout=30s")).expect(200);
-    // What cannot come before the two hear each other again is waited for.
+    // Node 1 cannot receive the next write until the partition heals, so a read of that offset must wait.
     replicas.cut(&[&[1], &[0], &[]]);
     let offset = replicas.put(0, "a", "2")["offset"].as_u64().unwrap();
     let early = replicas.get(1, &format!("/key/a?after={offset}&timeout=10ms"));
@@ -60,7 +60,7 @@ fn a_read_waits_for_what_was_written_and_says_when_it_does_not_come() {
 }
 
 #[test]
-fn with_votes_another_node_leads_when_the_leader_is_killed_and_nothing_is_lost() {
+fn failover_with_vote_rule_and_semi_sync_loses_no_write() {
     let mut replicas = Replicas::of_three(&["--rule", "vote", "--replication", "semi-sync"]);
     let first = replicas.leader();
     for number in 0..20 {
@@ -79,7 +79,7 @@ fn with_votes_another_node_leads_when_the_leader_is_killed_and_nothing_is_lost()
     replicas.start(first);
     replicas.wait_for(first, "after", Some("true"));
     replicas.wait_same();
-    // Two of three are gone: nobody leads, and a write is refused before it is done.
+    // With two of three nodes down, the leader steps down and rejects writes without applying them.
     let others: Vec<_> = (0..3).filter(|number| *number != second).collect();
     others.iter().for_each(|number| replicas.kill(*number));
     eventually("that it leads no longer", || {
@@ -92,7 +92,7 @@ fn with_votes_another_node_leads_when_the_leader_is_killed_and_nothing_is_lost()
 }
 
 #[test]
-fn a_leader_that_was_paused_writes_nothing_on_waking() {
+fn paused_leader_accepts_no_write_after_resuming() {
     let replicas = Replicas::of_three(&["--rule", "vote", "--replication", "semi-sync"]);
     let first = replicas.leader();
     let term = replicas.put(first, "a", "1")["term"].as_u64().unwrap();
@@ -100,7 +100,7 @@ fn a_leader_that_was_paused_writes_nothing_on_waking() {
     let others: Vec<_> = (0..3).filter(|number| *number != first).collect();
     let second = replicas.leader_among(&others);
     replicas.put(second, "a", "2");
-    // Asked while it sleeps: these are the first that it sees on waking.
+    // Send the requests while the old leader is paused, so that they are waiting when it resumes.
     let mut connections: Vec<_> = (0..2).map(|_| Http::connect(replicas.addr(first)).unwrap()).collect();
     for (connection, request) in connections.iter_mut().zip([
         http::request("PUT", &format!("/key/a?term={term}"), &[], b"3"),
@@ -111,7 +111,7 @@ fn a_leader_that_was_paused_writes_nothing_on_waking() {
     replicas.node(first).process.signal("CONT");
     for mut connection in connections {
         let answer = connection.answer(false).unwrap();
-        // What peers had sent before they gave it up may still let it think that they hear it: then nobody has the write.
+        // Old messages from peers may still make the old leader assume that it has followers. The write then times out unreplicated.
         assert!(matches!(answer.status, 409 | 503 | 504), "{answer:?}");
     }
     let fenced = eventually("that it follows", || {
@@ -122,9 +122,9 @@ fn a_leader_that_was_paused_writes_nothing_on_waking() {
     replicas.wait_for(first, "a", Some("2"));
 }
 
-/// `async` acknowledges on one disk: nothing but the leader's own doubt keeps it from acknowledging what nobody else has.
+/// In `async` mode a leader acknowledges a write without waiting for followers, so it must detect by itself that it was replaced.
 #[test]
-fn a_leader_that_was_paused_acknowledges_nothing_that_is_lost_without_a_trace() {
+fn paused_async_leader_loses_no_acknowledged_write_silently() {
     let replicas = Replicas::of_three(&["--rule", "vote"]);
     let first = replicas.leader();
     replicas.put(first, "a", "1");
@@ -133,7 +133,7 @@ fn a_leader_that_was_paused_acknowledges_nothing_that_is_lost_without_a_trace() 
     let others: Vec<_> = (0..3).filter(|number| *number != first).collect();
     let second = replicas.leader_among(&others);
     replicas.put(second, "a", "2");
-    // The first that it sees on waking, and before it reads what its peers have sent, or afterwards.
+    // These writes are waiting when the old leader resumes. It may read them before or after the messages from its peers.
     let asked = |method: &str, path: &str, body: &[u8]| {
         let mut connection = Http::connect(replicas.addr(first)).unwrap();
         connection.send(http::request(method, path, &[], body)).unwrap();
@@ -157,13 +157,13 @@ fn a_leader_that_was_paused_acknowledges_nothing_that_is_lost_without_a_trace() 
         }
         replicas.get(first, &format!("/key/late{number}")).expect(404);
     }
-    // What peers had sent before they gave it up lies in its sockets, and may be heard before the clock is asked.
+    // The old leader may read old peer messages from its sockets before it checks the clock, so it may acknowledge some writes.
     assert!(acknowledged == 0 || fenced.status == 503, "{statuses:?}, and {told} leads");
     assert!(acknowledged < statuses.len(), "nothing was fenced: {statuses:?}");
 }
 
 #[test]
-fn leadership_is_handed_over_and_taken_by_hand() {
+fn step_down_and_promote_requests_change_leader() {
     let replicas = Replicas::of_three(&[]);
     replicas.put(0, "a", "1");
     let unknown = replicas.ask(0, "POST", "/step-down", r#"{"to":"node-9"}"#).expect(404);
@@ -178,7 +178,7 @@ fn leadership_is_handed_over_and_taken_by_hand() {
         let answer = replicas.get(0, "/replica?lag=1MiB");
         if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
     });
-    // Sticky: the better id came back, and does not take over; it may be told to.
+    // Leadership is sticky: node-1 has the lowest id, but takes over only on request.
     let promoted = replicas.ask(0, "POST", "/promote?timeout=10s", "").expect(200).json();
     assert_eq!((&promoted["success"], &promoted["mayLose"]), (&json!(true), &json!(0)), "{promoted}");
     assert_eq!(replicas.leader(), 0);
@@ -186,9 +186,9 @@ fn leadership_is_handed_over_and_taken_by_hand() {
 }
 
 #[test]
-fn who_is_behind_is_promoted_by_force_alone_and_hears_what_that_may_lose() {
+fn promoting_lagging_node_needs_force_and_reports_risk() {
     let replicas = Replicas::of_three(&["--cut"]);
-    // node-1 and node-3 do not hear each other, and node-2 hears both.
+    // Partition node-1 from node-3. Both stay connected to node-2.
     replicas.put(0, "a", "0");
     replicas.wait_for(2, "a", Some("0"));
     replicas.cut(&[&[2], &[], &[0]]);
@@ -209,22 +209,22 @@ fn who_is_behind_is_promoted_by_force_alone_and_hears_what_that_may_lose() {
         if peers.as_array().unwrap().iter().any(is_gone) { Ok(()) } else { Err(peers.to_string()) }
     });
     let forced = replicas.ask(2, "POST", "/promote?timeout=5s", r#"{"force":true}"#).expect(200).json();
-    // It hears nothing of node-1, which may have more than node-2 has told.
+    // The possible loss is unknown, because node-1 is unreachable and may have more entries than node-2 reported.
     assert_eq!((&forced["mayLose"], &forced["unheard"]), (&Value::Null, &json!(["node-1"])), "{forced}");
 }
 
 #[test]
-fn a_leader_that_is_told_to_stop_hands_over_first() {
+fn leader_hands_over_before_shutdown() {
     let mut replicas = Replicas::of_three(&[]);
     replicas.put(0, "a", "1");
     let reasons = |replicas: &Replicas, number: usize| -> Vec<Value> {
         replicas.node(number).process.out.events().into_iter().filter(|event| event["role"] == "leader").collect()
     };
     let led_before: usize = [1, 2].iter().map(|number| reasons(&replicas, *number).len()).sum();
-    replicas.wait_same(); // so that there is one to hand over to
+    replicas.wait_same(); // the handover needs an up-to-date follower
     assert!(replicas.stop(0).success());
     let second = replicas.leader();
-    // On a busy machine its successor may be missed in turn: but the first change was by hand.
+    // On a busy machine the successor may time out and be replaced too, so only require exactly one handover.
     let by_hand = |event: &&Value| event["reason"] == "handed-over";
     let led = eventually("the successor to say that it leads", || {
         let led: Vec<_> = [1, 2].iter().flat_map(|number| reasons(&replicas, *number)).collect();
@@ -243,7 +243,7 @@ fn a_leader_that_is_told_to_stop_hands_over_first() {
 }
 
 #[test]
-fn a_better_id_that_comes_back_takes_over_where_that_is_wanted() {
+fn take_over_option_makes_restarted_lowest_id_leader() {
     let mut replicas = Replicas::of_three(&["--take-over"]);
     replicas.put(0, "a", "1");
     replicas.kill(0);
@@ -254,7 +254,7 @@ fn a_better_id_that_comes_back_takes_over_where_that_is_wanted() {
 }
 
 #[test]
-fn nodes_keep_their_data_over_a_restart_of_all() {
+fn data_survives_restart_of_all_nodes() {
     let mut replicas = Replicas::of_three(&["--replication", "sync"]);
     let written = replicas.put(0, "a", "1");
     assert_eq!(written["acks"], 3, "{written}");
@@ -267,7 +267,7 @@ fn nodes_keep_their_data_over_a_restart_of_all() {
 }
 
 #[test]
-fn a_wiped_node_takes_a_whole_copy_where_nobody_votes() {
+fn wiped_node_receives_full_copy_without_vote_rule() {
     let mut replicas = Replicas::of_three(&["--backlog", "1MiB"]);
     let value = format!("\"{}\"", "x".repeat(200_000));
     for number in 0..20 {
@@ -285,7 +285,7 @@ fn a_wiped_node_takes_a_whole_copy_where_nobody_votes() {
 }
 
 #[test]
-fn less_than_half_go_on_alone_without_votes_and_warn_loudly() {
+fn lone_leader_without_vote_rule_accepts_writes_and_warns() {
     let mut replicas = Replicas::of_three(&[]);
     replicas.put(0, "a", "1");
     replicas.kill(1);
@@ -303,11 +303,11 @@ fn less_than_half_go_on_alone_without_votes_and_warn_loudly() {
 }
 
 #[test]
-fn events_are_heard_as_they_happen_and_go_on_after_the_last_one_seen() {
+fn event_stream_is_live_and_resumes_after_last_event_id() {
     let replicas = Replicas::of_three(&[]);
     let mut stream = Http::connect(replicas.addr(1)).unwrap();
     stream.send(http::request("GET", "/events", &[], b"")).unwrap();
-    while !stream.line().unwrap().is_empty() {} // the head
+    while !stream.line().unwrap().is_empty() {} // skip the response headers
     replicas.ask(0, "POST", "/step-down?timeout=10s", r#"{"to":"node-2"}"#).expect(200);
     let (mut id, mut data) = (None, None);
     while data.is_none() {
@@ -335,7 +335,7 @@ fn events_are_heard_as_they_happen_and_go_on_after_the_last_one_seen() {
 }
 
 #[test]
-fn voter_that_lost_its_data_is_replaced_while_the_others_serve() {
+fn wiped_voter_is_replaced_without_downtime() {
     let mut replicas = Replicas::of_three(&["--rule", "vote", "--replication", "semi-sync"]);
     let leader = replicas.put_at_leader("a", "1");
     let (lost, other) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -353,7 +353,7 @@ fn voter_that_lost_its_data_is_replaced_while_the_others_serve() {
     replicas.put(leader, "b", "2");
     replicas.start(lost);
     replicas.wait_for(lost, "b", Some("2"));
-    // Its vote is needed for the next leader.
+    // The next election needs the vote of the replaced node.
     replicas.kill(leader);
     replicas.put_at_leader("c", "3");
     replicas.wait_for(lost, "c", Some("3"));

@@ -1,4 +1,4 @@
-//! Writes that a failover takes back: they are in a file, to the last one.
+//! Tests that `replica-node` saves to a file every write that a failover rolls back.
 
 #![expect(clippy::disallowed_methods, reason = "how long a real process acknowledges is measured by a real clock")]
 
@@ -12,10 +12,9 @@ use serde_json::Value;
 use crate::common::replicas::Replicas;
 use crate::common::{eventually, replica_node, run};
 
-/// A leader that is cut off goes on, acknowledges, and comes back to a cluster that has another leader (Jepsen on Redis
-/// Sentinel, 2013).
+/// A partitioned leader keeps acknowledging writes, then reconnects to a cluster that has a new leader (Jepsen on Redis Sentinel, 2013).
 #[test]
-fn every_acknowledged_write_of_a_leader_that_was_cut_off_is_kept_or_in_its_file() {
+fn acknowledged_writes_are_kept_or_saved_to_rejected_file() {
     let replicas = Replicas::of_three(&["--cut"]);
     let mut acknowledged = BTreeSet::new();
     let write = |number: usize, key: String, acknowledged: &mut BTreeSet<String>| {
@@ -58,7 +57,7 @@ fn every_acknowledged_write_of_a_leader_that_was_cut_off_is_kept_or_in_its_file(
     assert_eq!(acknowledged, &kept | &rejected, "acknowledged = kept + rejected, exactly");
     assert_eq!(rejected.len(), 20);
 
-    // The same over HTTP, a page at a time.
+    // `/rejected` returns the same writes, one page at a time.
     let (mut paged, mut after) = (Vec::new(), String::new());
     loop {
         let page = replicas.get(0, &format!("/rejected?limit=7{after}")).expect(200).json();
@@ -77,17 +76,17 @@ fn every_acknowledged_write_of_a_leader_that_was_cut_off_is_kept_or_in_its_file(
     assert!(table.lines().count() == 21 && table.contains("lost0") && table.contains("yes"), "{table}");
 }
 
-/// What cannot be saved is not taken out; the node says so, and tries again.
+/// A node that cannot save the writes it must roll back keeps them in its log, reports the error and retries.
 #[test]
-fn what_cannot_be_saved_stays_in_the_log_until_it_can() {
+fn rollback_waits_until_rejected_writes_are_saved() {
     let mut replicas = Replicas::of_three(&["--cut"]);
     replicas.put(0, "a", "1");
     replicas.wait_for(1, "a", Some("1"));
     replicas.cut(&[&[1, 2], &[0], &[0]]);
     replicas.put(0, "lost", "2");
     let second = replicas.leader_among(&[1, 2]);
-    replicas.put(second, "kept", "3"); // without a write, it would give way to node 0
-    // A file in its place is as good as a disk that takes no more.
+    replicas.put(second, "kept", "3"); // without a write of its own, the new leader would yield to node 0
+    // A file in place of the `rejected` directory makes saving fail, as a full disk would.
     let rejected = replicas.data_dir(0).join("rejected");
     fs::write(&rejected, "in the way").unwrap();
     replicas.cut(&[&[], &[], &[]]);
@@ -99,7 +98,7 @@ fn what_cannot_be_saved_stays_in_the_log_until_it_can() {
     assert!(health.text().contains("rolls back nothing"), "{health:?}");
     assert_eq!(replicas.get(0, "/key/lost").expect(200).json()["value"], 2);
     replicas.node(0).process.out.event("not_saved");
-    // Nor does a crash take it away.
+    // The unsaved write also survives a crash.
     fs::remove_file(&rejected).unwrap();
     replicas.kill(0);
     replicas.start(0);
@@ -111,18 +110,18 @@ fn what_cannot_be_saved_stays_in_the_log_until_it_can() {
     assert_eq!(replicas.get(0, "/health").expect(200).json()["status"], "ok");
 }
 
-/// With votes and a majority to be close, a leader that is cut off acknowledges no longer than that, and so no more is lost.
+/// With `--rule vote` and `--min-replicas 1`, the lag timeout limits how many writes a failover can lose.
 #[test]
-fn a_leader_that_is_cut_off_acknowledges_for_the_lag_time_out_and_loses_no_more() {
+fn partitioned_leader_stops_acknowledging_after_lag_timeout() {
     let lag = Duration::from_millis(400);
-    // A busy machine may delay a leader once, but not each time.
+    // Retry, because a busy machine may delay the leader in a single run.
     eventually("a leader that stops in time", || {
         let last = last_acknowledged_while_cut_off();
         if last <= 2 * lag { Ok(()) } else { Err(format!("acknowledged {last:?} after the cut")) }
     });
 }
 
-/// Cuts off a leader with a lag time-out of 400 ms, and returns when it was sent the last write that it acknowledged.
+/// Partitions a leader whose lag timeout is 400 ms. Returns the time from the partition until its last acknowledged write was sent.
 fn last_acknowledged_while_cut_off() -> Duration {
     let flags = ["--rule", "vote", "--cut", "--min-replicas", "1", "--lag-timeout", "400ms"];
     let replicas = Replicas::of_three(&flags);
@@ -132,7 +131,7 @@ fn last_acknowledged_while_cut_off() -> Duration {
     let of_first = [first];
     let mut cut = [&of_first[..]; 3];
     cut[first] = &others;
-    // When each write was acknowledged, since the cut began: the leader may have heard a follower just before.
+    // Measure from the start of the partition, because the leader may have had contact with a follower just before it.
     replicas.cut(&cut);
     let begun = Instant::now();
     let (mut acknowledged, mut last) = (BTreeSet::new(), Duration::ZERO);
@@ -160,9 +159,9 @@ fn last_acknowledged_while_cut_off() -> Duration {
     last
 }
 
-/// The id that leads comes back empty, and first: those that have something are not emptied.
+/// The node with the lowest id restarts first with an empty directory and becomes leader. The other nodes must keep their data.
 #[test]
-fn a_wiped_node_that_would_lead_and_is_there_first_takes_nothing_from_the_others() {
+fn wiped_leader_does_not_erase_data_of_followers() {
     restart_with_a_wiped_leader(|_| {});
 }
 
@@ -203,9 +202,10 @@ fn restart_with_a_wiped_leader(while_down: impl FnOnce(&Replicas)) {
     }
 }
 
-/// PostgreSQL's cancelled wait: the write is there, not acknowledged, and nobody sees it until it has its copies.
+/// Like a cancelled synchronous commit in PostgreSQL, the write is stored but not acknowledged. Reads do not return the write until enough
+/// replicas have it.
 #[test]
-fn a_write_without_its_copies_is_504_and_unseen_until_it_has_them() {
+fn under_replicated_write_returns_504_and_is_not_yet_visible() {
     let replicas = Replicas::of_three(&["--replication", "semi-sync", "--min-replicas", "2", "--cut"]);
     replicas.put(0, "a", "1");
     replicas.cut(&[&[2], &[], &[0]]);
@@ -229,7 +229,7 @@ fn flip(pid: u32, word: &str) {
         let [from, to] = [from, to].map(|address| u64::from_str_radix(address, 16).unwrap());
         let mut bytes = vec![0; usize::try_from(to - from).unwrap()];
         if memory.read_exact_at(&mut bytes, from).is_err() {
-            continue; // the kernel's own
+            continue; // a mapping of the kernel, which cannot be read
         }
         for at in memchr::memmem::find_iter(&bytes, word.as_bytes()) {
             memory.write_all_at(&[bytes[at] ^ 1], from + at as u64).unwrap();
@@ -240,7 +240,7 @@ fn flip(pid: u32, word: &str) {
 }
 
 #[test]
-fn a_bit_that_flips_in_a_followers_state_is_found_within_one_hash_interval() {
+fn bit_flip_in_follower_is_detected_within_one_hash_interval() {
     let replicas = Replicas::of_three(&["--hash-every", "50"]);
     let word = "a value that stands nowhere else";
     replicas.put(0, "k", &format!("{word:?}"));

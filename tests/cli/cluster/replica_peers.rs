@@ -1,4 +1,4 @@
-//! How replica-nodes find out who is who, and whom they refuse.
+//! Tests how `replica-node` identifies its peers and which peers it rejects.
 
 use std::fs;
 use std::process::Command;
@@ -10,7 +10,7 @@ use crate::common::replicas::{Replicas, TIMES, status};
 use crate::common::{Ended, Server, eventually, node_in, replica_node, run};
 
 #[test]
-fn peers_that_are_urls_tell_their_names_and_a_list_may_have_the_node_itself() {
+fn peer_names_are_learned_from_urls_and_own_url_is_skipped() {
     let mut replicas = Replicas::by_url(&[]);
     let leader = replicas.leader();
     replicas.put(leader, "a", "1");
@@ -20,7 +20,7 @@ fn peers_that_are_urls_tell_their_names_and_a_list_may_have_the_node_itself() {
     ids.sort_by_key(ToString::to_string);
     assert_eq!(ids, [json!("node-2"), json!("node-3")], "{status}");
     replicas.node(0).process.err.line_with("is this node itself");
-    // A name is remembered while its node is down, once it was learned and is on the disk.
+    // A node stores the names of its peers on disk, so it knows them even while the peers are down.
     eventually("the names on the disk", || {
         let names = fs::read_to_string(replicas.data_dir(1).join("names.json")).map_err(|error| error.to_string())?;
         if names.contains("node-1") && names.contains("node-3") { Ok(()) } else { Err(names) }
@@ -38,7 +38,7 @@ fn peers_that_are_urls_tell_their_names_and_a_list_may_have_the_node_itself() {
 }
 
 #[test]
-fn with_votes_a_majority_is_counted_of_the_nodes_that_there_are() {
+fn own_url_in_peer_list_does_not_raise_majority() {
     let mut replicas = Replicas::by_url(&["--rule", "vote", "--replication", "semi-sync"]);
     let first = replicas.leader();
     replicas.put(first, "a", "1");
@@ -52,7 +52,7 @@ fn with_votes_a_majority_is_counted_of_the_nodes_that_there_are() {
 }
 
 #[test]
-fn with_votes_nothing_begins_before_all_names_are_known() {
+fn vote_rule_elects_no_leader_until_all_peer_names_are_known() {
     let mut replicas = Replicas::not_started(3, &["--rule", "vote"], true);
     replicas.start(0);
     replicas.start(1);
@@ -73,14 +73,14 @@ fn with_votes_nothing_begins_before_all_names_are_known() {
 }
 
 #[test]
-fn a_wiped_node_does_not_vote_and_the_remedy_that_it_is_told_works() {
+fn wiped_node_is_rejected_and_documented_recovery_works() {
     let vote = ["--rule", "vote", "--replication", "semi-sync"];
     let mut replicas = Replicas::of_three(&vote);
     let leader = replicas.leader();
     replicas.put(leader, "a", "1");
     replicas.wait_same();
     let (wiped, behind) = ((leader + 1) % 3, (leader + 2) % 3);
-    // One that has data is behind when the other one loses its own: the leader alone has the last writes then.
+    // One follower misses the last writes and the other is wiped, so only the leader has those writes.
     replicas.kill(behind);
     for number in 0..20 {
         replicas.put(leader, &format!("late{number}"), "1");
@@ -92,10 +92,10 @@ fn a_wiped_node_does_not_vote_and_the_remedy_that_it_is_told_works() {
         let health = status(replicas.addr(wiped)).map_err(|error| error.to_string())?["health"].to_string();
         if health.contains("docs/nodes.md, 'A lost data directory'") { Ok(()) } else { Err(health) }
     });
-    // The steps of the page.
+    // Follow the recovery steps in docs/nodes.md.
     let with_data = [leader, behind];
     replicas.start(behind);
-    let now = replicas.leader_among(&with_data); // the others go on
+    let now = replicas.leader_among(&with_data); // the two nodes with data keep serving
     replicas.put(now, "b", "2");
     let other = with_data[usize::from(now == leader)];
     eventually("entries 0 in lag", || {
@@ -127,7 +127,7 @@ fn a_wiped_node_does_not_vote_and_the_remedy_that_it_is_told_works() {
 }
 
 #[test]
-fn with_votes_the_nodes_stay_the_same() {
+fn vote_rule_rejects_changed_node_list() {
     let mut replicas = Replicas::of_three(&["--rule", "vote"]);
     let leader = replicas.leader();
     replicas.put(leader, "a", "1");
@@ -144,7 +144,7 @@ fn refused_by_a_running_node(command: Command) -> Ended {
 }
 
 #[test]
-fn settings_that_differ_are_named_and_so_is_who_has_them() {
+fn settings_mismatch_error_names_setting_and_node() {
     let mut replicas = Replicas::of_three(&[]);
     replicas.kill(2);
     for (flags, said) in [
@@ -158,7 +158,7 @@ fn settings_that_differ_are_named_and_so_is_who_has_them() {
         let mut command = replicas.command(2);
         command.args(flags);
         let ended = refused_by_a_running_node(command).says(&["refuses this node", "the settings of node-3"]);
-        // The one that is dialled says it, from its side.
+        // The node that accepts the connection writes the message, so "here" and "there" are swapped.
         let (theirs, ours) = said.split_once(" there and ").unwrap();
         let (name, theirs) = theirs.split_once(" is ").unwrap();
         let turned = format!("{name} is {} there and {theirs} here", ours.trim_end_matches(" here"));
@@ -167,7 +167,7 @@ fn settings_that_differ_are_named_and_so_is_who_has_them() {
 }
 
 #[test]
-fn settings_change_node_by_node() {
+fn settings_can_be_changed_by_rolling_restart() {
     let mut replicas = Replicas::of_three(&[]);
     replicas.reflag(&["--replication", "semi-sync", "--hash-every", "7", "--change-settings"]);
     for number in 0..3 {
@@ -182,11 +182,11 @@ fn settings_change_node_by_node() {
     command.args(["--rule", "highest"]);
     let ended = refused_by_a_running_node(command);
     let sides = ["rule is lowest there and highest here", "rule is highest there and lowest here"];
-    assert!(sides.iter().any(|said| ended.stderr.contains(said)), "{}", ended.stderr); // the node that is dialled says it
+    assert!(sides.iter().any(|said| ended.stderr.contains(said)), "{}", ended.stderr); // either node may report it
 }
 
 #[test]
-fn two_nodes_of_one_name_are_found_out() {
+fn duplicate_node_name_is_rejected() {
     let replicas = Replicas::of_three(&[]);
     let dir = tempfile::tempdir().unwrap();
     let mut twin = replica_node();
@@ -195,7 +195,7 @@ fn two_nodes_of_one_name_are_found_out() {
         twin.args(["--peer", &format!("{}={}", Replicas::id(number), replicas.addr(number))]);
     }
     refused_by_a_running_node(twin).says(&["there are two nodes node-1"]);
-    // By URL it meets the other one itself.
+    // With URLs as peers, the duplicate connects directly to the real node-1.
     let mut twin = replica_node();
     twin.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json"]).args(TIMES).arg("--data-dir").arg(dir.path());
     for number in 0..3 {
@@ -206,9 +206,9 @@ fn two_nodes_of_one_name_are_found_out() {
     assert_eq!(replicas.leader(), 0);
 }
 
-/// Without votes whoever has less takes what the other has; but not from those that it has nothing to do with.
+/// Without `--rule vote`, a node with less data copies from a node with more. It must never copy from a node of another cluster.
 #[test]
-fn two_clusters_that_are_pointed_at_each_other_keep_what_they_have() {
+fn nodes_of_different_clusters_do_not_merge_data() {
     let mut replicas = Replicas::not_started(3, &[], false);
     let only = |replicas: &Replicas, number: usize| {
         eventually("a write alone", || match replicas.ask(number, "PUT", &format!("/key/of{number}"), "1") {
@@ -230,7 +230,7 @@ fn two_clusters_that_are_pointed_at_each_other_keep_what_they_have() {
     let dir = replicas.data_dir(0);
     let says = ["node-2 has data of cluster", "node-1 has data of cluster", dir.to_str().unwrap()];
     refused_by_a_running_node(replicas.command(1)).says(&says);
-    // An empty one belongs to whom it meets first, and to nobody else afterwards.
+    // An empty node joins the first cluster that it contacts, and then rejects nodes of other clusters.
     replicas.start(2);
     replicas.wait_for(2, "of0", Some("1"));
     replicas.kill(0);
@@ -242,7 +242,7 @@ fn two_clusters_that_are_pointed_at_each_other_keep_what_they_have() {
 }
 
 #[test]
-fn a_node_of_another_protocol_is_no_peer() {
+fn raft_node_is_rejected_as_peer() {
     let dir = tempfile::tempdir().unwrap();
     let raft = Server::start(node_in(dir.path(), "n1"));
     for peer in [format!("n1={}", raft.addr), format!("http://{}", raft.addr)] {
@@ -254,7 +254,7 @@ fn a_node_of_another_protocol_is_no_peer() {
 }
 
 #[test]
-fn a_directory_of_somebody_else_is_left_alone() {
+fn data_directory_of_other_program_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let mut raft = Server::start(node_in(dir.path(), "n1"));
     raft.process.kill();

@@ -1,4 +1,4 @@
-//! A healthy cluster: every node serves, and all agree.
+//! Tests that all nodes of a healthy Raft cluster serve requests and return the same results.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use crate::common::http::{self, set_body};
 use crate::common::{Node, node_in, raft_ctl, run};
 
 #[test]
-fn any_node_takes_any_request_and_sees_at_once_what_another_one_wrote() {
+fn write_through_any_node_is_immediately_visible_on_all() {
     let cluster = Cluster::of_three();
     let leader = cluster.leader();
     for round in 0..20 {
@@ -20,7 +20,7 @@ fn any_node_takes_any_request_and_sees_at_once_what_another_one_wrote() {
                 assert_eq!(read, written, "written through node {writer}, read through node {reader}");
                 assert_eq!(cluster.node(reader).get("/kv?prefix=key/").json()["items"][writer], written);
             }
-            // A stale read answers, too, with this value or an older one.
+            // A stale read returns this value or an older one.
             let stale = cluster.node((writer + 1) % 3).get(&format!("{path}?consistency=stale"));
             assert!(
                 stale.status == 404 || stale.json()["version"].as_u64() <= written["version"].as_u64(),
@@ -40,7 +40,7 @@ fn any_node_takes_any_request_and_sees_at_once_what_another_one_wrote() {
 }
 
 #[test]
-fn conditions_hold_through_every_node() {
+fn conditional_writes_work_through_every_node() {
     let cluster = Cluster::of_three();
     let client = |number: usize, headers: &[&str], body: &Value| {
         let mut connection = http::Http::connect(cluster.addr(number)).unwrap();
@@ -65,7 +65,7 @@ fn conditions_hold_through_every_node() {
 }
 
 #[test]
-fn every_node_tells_the_same_story() {
+fn all_nodes_report_same_leader_and_members() {
     let cluster = Cluster::of_three();
     let leader = cluster.leader();
     cluster.node(0).set("a", "1");
@@ -89,7 +89,7 @@ fn every_node_tells_the_same_story() {
             );
         }
     }
-    // raft-ctl needs one address to find them all.
+    // raft-ctl finds all nodes from a single address.
     let ctl = |arguments: &[&str]| {
         let mut command = raft_ctl();
         command.args(["--nodes", &cluster.addr((leader + 1) % 3).to_string()]).args(arguments);
@@ -107,7 +107,7 @@ fn every_node_tells_the_same_story() {
 }
 
 #[test]
-fn a_node_with_a_wrong_member_list_is_refused_and_learns_why() {
+fn node_with_wrong_member_list_is_rejected_and_logs_reason() {
     let cluster = Cluster::of_three();
     let dir = tempfile::tempdir().unwrap();
     let stranger = |id: &str, peer: &str, addr: String| {
@@ -116,15 +116,15 @@ fn a_node_with_a_wrong_member_list_is_refused_and_learns_why() {
         Node::start(command)
     };
     let before = status(cluster.addr(0)).unwrap();
-    // A node nobody knows.
+    // A node that is not a member.
     let unknown = stranger("n9", "n1", cluster.addr(0).to_string());
     let said = unknown.process.err.line_with("refused");
     assert!(said.contains("403") && said.contains("n9 is not a member of the cluster of n1"), "{said}");
-    // A node that takes n1 for n7.
+    // A node that has the address of n1 configured under the name n7.
     let mistaken = stranger("n2", "n7", cluster.addr(0).to_string());
     let said = mistaken.process.err.line_with("refused");
     assert!(said.contains("421") && said.contains("this is n1, not n7") && said.contains("--peer"), "{said}");
-    // A node that takes some other server for a peer.
+    // Nodes whose peer address is a closed port, or a server that never responds.
     let elsewhere = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = elsewhere.local_addr().unwrap();
     let lost = stranger("n4", "n1", format!("127.0.0.1:{}", reserve_port()));
