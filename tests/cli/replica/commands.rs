@@ -1,4 +1,4 @@
-//! `replica-node status`, `dump` and `restore`.
+//! Tests of `replica-node status`, `dump` and `restore`.
 
 use std::fs;
 
@@ -15,7 +15,7 @@ fn replica(arguments: &[&str]) -> Ended {
 }
 
 #[test]
-fn restored_dump_is_the_same_data() {
+fn dump_and_restore_preserve_data() {
     let (first, dir) = alone();
     put(&first, "/key/a/b%20%25", "{\"x\":\n1.0}").expect(200);
     put(&first, "/key/nothing", "null").expect(200);
@@ -46,7 +46,7 @@ fn restored_dump_is_the_same_data() {
 }
 
 #[test]
-fn writes_that_were_rolled_back_can_be_written_again() {
+fn rolled_back_writes_can_be_restored() {
     let (node, dir) = alone();
     let (addr, file) = (node.addr.to_string(), dir.path().join("1-2.jsonl"));
     put(&node, "/key/gone", "1").expect(200);
@@ -62,7 +62,7 @@ fn writes_that_were_rolled_back_can_be_written_again() {
     assert_eq!(ended.stdout, "1 key written, 1 kept (--force replaces existing keys)\n");
     assert_eq!(replica(&[&restore[..], &["--force"]].concat()).expect(0).stdout, "1 key written, 1 deleted\n");
     assert_eq!(replica(&["dump", &addr]).expect(0).stdout, "{\"key\":\"a\",\"value\":2}\n");
-    // A line that makes no sense: nothing is written.
+    // If any line is invalid, nothing is written.
     for bad in [r#"{"key":"b"}"#, r#"{"key":"b","value":}"#, r#"{"kei":"b","value":1}"#, "[1]"] {
         fs::write(&file, format!("{{\"key\":\"c\",\"value\":1}}\n{bad}\n")).unwrap();
         replica(&restore).expect(1).says(&["1-2.jsonl, line 2"]);
@@ -71,7 +71,7 @@ fn writes_that_were_rolled_back_can_be_written_again() {
 }
 
 #[test]
-fn commands_find_the_leader_and_the_table_shows_every_node() {
+fn dump_finds_leader_and_status_lists_every_node() {
     let mut replicas = Replicas::of_three(&[]);
     let leader = replicas.put_at_leader("a", "1");
     let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);

@@ -1,4 +1,4 @@
-//! Disks that are full. These need root and mount; without them they say so and pass.
+//! Tests of `replica-node` on a full disk. They need root and `mount`, and are skipped with a message otherwise.
 
 use std::fs;
 
@@ -10,9 +10,9 @@ use crate::common::{Server, eventually};
 use crate::disk::Mount;
 
 #[test]
-fn a_node_on_a_full_disk_acknowledges_nothing_more_says_why_and_recovers() {
+fn node_on_full_disk_halts_with_reason_and_recovers() {
     let dir = tempfile::tempdir().unwrap();
-    // Segments have 16 MiB: the first one fits, the second one does not.
+    // Log segments are 16 MiB, so only one fits on this disk.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "24m") else { return };
     let mut node = Server::start(command_in(&mount.0, &[]));
     wait_leader(&node);
@@ -54,11 +54,11 @@ fn a_node_on_a_full_disk_acknowledges_nothing_more_says_why_and_recovers() {
 }
 
 #[test]
-fn a_node_whose_disk_is_full_shortens_its_log_with_what_was_kept_back_for_that() {
+fn node_on_full_disk_uses_reserve_to_compact_log() {
     let dir = tempfile::tempdir().unwrap();
-    // Room for three segments of 16 MiB and for one that is kept back.
+    // The disk holds three 16 MiB segments and the 16 MiB reserve.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "68m") else { return };
-    let flags = ["--backlog", "1GiB"]; // of itself it writes no snapshot
+    let flags = ["--backlog", "1GiB"]; // so large that the backlog limit never triggers a snapshot
     let mut node = Server::start(command_in(&mount.0, &flags));
     wait_leader(&node);
     let reserve = mount.0.join("node-1.replica/log/reserve");
@@ -70,7 +70,7 @@ fn a_node_whose_disk_is_full_shortens_its_log_with_what_was_kept_back_for_that()
         let body = format!("\"{number} {value}\"");
         connection.ask("PUT", &format!("/key/{}", number % 3), &[], body.as_bytes()).unwrap().expect(200);
     };
-    // Nearly twice the disk.
+    // Write nearly twice the capacity of the disk.
     (0..400).for_each(&mut write);
     node.process.err.line_with("the disk is full: used the reserve");
     node.process.err.line_with("the log begins with a new snapshot");

@@ -1,4 +1,4 @@
-//! `/key/KEY`, row by row.
+//! Tests of the `/key/KEY` endpoint.
 
 use serde_json::json as object;
 
@@ -8,7 +8,7 @@ use crate::common::http::Http;
 const MIB: usize = 1 << 20;
 
 #[test]
-fn a_value_is_any_json_and_comes_back_as_the_text_that_it_was() {
+fn any_json_value_is_returned_verbatim() {
     let (node, _dir) = alone();
     let values =
         ["1.0", "1e400", r#"{"b":1,"a":[2,{"c":null}],"b":3}"#, "null", "false", r#""é\u00e9\ud800""#, "-0", "\"\""];
@@ -34,7 +34,7 @@ fn a_value_is_any_json_and_comes_back_as_the_text_that_it_was() {
 }
 
 #[test]
-fn keys_may_have_slashes_percent_signs_and_whatever_else() {
+fn keys_may_contain_special_characters() {
     let (node, _dir) = alone();
     for (path, key) in [
         ("a/b", "a/b"),
@@ -70,7 +70,7 @@ fn keys_may_have_slashes_percent_signs_and_whatever_else() {
 }
 
 #[test]
-fn json_that_is_none_and_values_that_are_too_large_change_nothing() {
+fn invalid_json_and_oversized_values_are_rejected() {
     let (node, _dir) = alone();
     put(&node, "/key/k", "1").expect(200);
     for none in ["", "{", "1 2", "nul", "'a'", "{\"a\":1,}", "\u{feff}1", "NaN"] {
@@ -85,7 +85,7 @@ fn json_that_is_none_and_values_that_are_too_large_change_nothing() {
     assert!(get(&node, "/key/large").expect(200).text().contains(&largest));
     let refused = put(&node, "/key/k", &format!("\"{}\"", "x".repeat(MIB - 1))).expect(413);
     assert!(refused.error().contains("at most 1048576 bytes"), "{refused:?}");
-    // One beyond what any body may be is not even taken.
+    // A request whose `content-length` exceeds the body limit is rejected before the body is read.
     let mut connection = Http::connect(node.addr).unwrap();
     connection.send("PUT /key/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 99999999\r\n\r\n").unwrap();
     connection.answer(false).unwrap().expect(413);
@@ -93,7 +93,7 @@ fn json_that_is_none_and_values_that_are_too_large_change_nothing() {
 }
 
 #[test]
-fn what_is_not_there_is_404_and_other_methods_and_parameters_are_refused() {
+fn unknown_keys_paths_methods_and_parameters_return_errors() {
     let (node, _dir) = alone();
     assert_eq!(get(&node, "/key/no/such").expect(404).json(), object!({ "error": "Key not found", "key": "no/such" }));
     let deleted = ask(&node, "DELETE", "/key/no", &[], "").expect(404).json();
@@ -129,7 +129,7 @@ fn what_is_not_there_is_404_and_other_methods_and_parameters_are_refused() {
 }
 
 #[test]
-fn a_term_fences_writes() {
+fn write_with_wrong_term_is_rejected() {
     let (node, _dir) = alone();
     let term = json(put(&node, "/key/k", "1"))["term"].as_u64().unwrap();
     put(&node, &format!("/key/k?term={term}"), "2").expect(200);
@@ -143,7 +143,7 @@ fn a_term_fences_writes() {
 }
 
 #[test]
-fn without_a_leader_writes_are_refused_before_they_are_done_and_reads_are_answered() {
+fn node_without_leader_rejects_writes_but_serves_reads() {
     let (node, _dir) = without_leader();
     for (method, body) in [("PUT", "1"), ("DELETE", "")] {
         let refused = ask(&node, method, "/key/k", &[], body).expect(503);

@@ -1,4 +1,4 @@
-//! replica-node as people and scripts use it: its command line, and one node of it over HTTP.
+//! Tests of the command line of `replica-node`, and of the HTTP API of a single node.
 
 mod commands;
 mod disk;
@@ -17,14 +17,14 @@ use crate::common::http::{Answer, Http};
 use crate::common::replicas::TIMES;
 use crate::common::{Server, eventually, replica_node};
 
-/// One that knows no other, with its data in `dir`.
+/// Returns the command for a node named node-1 that keeps its data in `dir`.
 fn command_in(dir: &Path, flags: &[&str]) -> Command {
     let mut command = replica_node();
     command.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json"]).args(TIMES).args(flags).current_dir(dir);
     command
 }
 
-/// The same, once it leads.
+/// Starts a single node with `flags` and waits until it is the leader.
 fn alone_with(flags: &[&str]) -> (Server, TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let node = Server::start(command_in(dir.path(), flags));
@@ -36,7 +36,7 @@ fn alone() -> (Server, TempDir) {
     alone_with(&[])
 }
 
-/// One whose only peer does not run: it hears no leader and may not lead.
+/// Starts a node that cannot elect a leader, because its only peer is not running.
 fn without_leader() -> (Server, TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["--rule", "vote", "--peer", "node-2=127.0.0.1:9", "--peers-have-no-data"];
@@ -50,7 +50,7 @@ fn wait_leader(node: &Server) {
     });
 }
 
-/// A request on a connection of its own.
+/// Sends a request on a new connection.
 #[track_caller]
 fn ask(node: &Server, method: &str, path: &str, headers: &[&str], body: &str) -> Answer {
     let mut connection = Http::connect(node.addr).expect("it listens");
@@ -73,9 +73,9 @@ fn json(answer: Answer) -> Value {
     answer.expect(200).json()
 }
 
-/// A firewall can let a node connect to others that cannot connect to it. If they followed it, all writes would fail.
+/// A firewall can allow connections from a node but block connections to it. If other nodes followed such a node, all writes would fail.
 #[test]
-fn peer_that_cannot_be_reached_is_not_followed() {
+fn unreachable_peer_is_not_accepted_as_leader() {
     let dir = tempfile::tempdir().unwrap();
     let first = Server::start(command_in(dir.path(), &["--rule", "highest", "--peer", "node-2=127.0.0.1:1"]));
     let mut command = replica_node();

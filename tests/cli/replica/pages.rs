@@ -1,4 +1,4 @@
-//! What pages of other hosts may do: read, and more where that was said.
+//! Tests of cross-origin requests. Any web page may read, but only origins listed in `--allow-origin` may write.
 
 use super::{alone_with, ask, put};
 use crate::common::Server;
@@ -18,7 +18,7 @@ fn as_host(node: &Server, path: &str, host: &str) -> Answer {
 }
 
 #[test]
-fn every_page_may_read_and_none_may_write() {
+fn cross_origin_requests_are_read_only_by_default() {
     let (node, _dir) = alone_with(&[]);
     put(&node, "/key/k", "1").expect(200);
     for path in ["/key/k", "/status", "/health", "/key/none"] {
@@ -42,7 +42,7 @@ fn every_page_may_read_and_none_may_write() {
 }
 
 #[test]
-fn a_page_that_was_named_may_write_too() {
+fn allowed_origin_may_write() {
     let (node, _dir) = alone_with(&["--allow-origin", "http://app.example:3000"]);
     let asked = ask(&node, "OPTIONS", "/key/k", &[PAGE, "access-control-request-method: PUT"], "").expect(204);
     assert!(asked.header("access-control-allow-methods").unwrap().contains("PUT"), "{asked:?}");
@@ -52,7 +52,7 @@ fn a_page_that_was_named_may_write_too() {
 }
 
 #[test]
-fn on_loopback_a_node_answers_to_its_own_names_alone() {
+fn node_on_loopback_rejects_foreign_host_header() {
     let (node, _dir) = alone_with(&[]);
     for host in ["127.0.0.1", "localhost:1", "[::1]:80", "node-1"] {
         as_host(&node, "/status", host).expect(200);

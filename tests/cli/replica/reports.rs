@@ -1,4 +1,4 @@
-//! What a node says of itself.
+//! Tests of the status, health checks, metrics and events of `replica-node`.
 
 use serde_json::{Value, json as object};
 
@@ -6,7 +6,7 @@ use super::{alone, ask, get, json, put, without_leader};
 use crate::common::Server;
 
 #[test]
-fn a_status_has_what_the_lesson_shows_and_what_an_acknowledgement_is_worth() {
+fn status_reports_role_keys_and_durability_guarantee() {
     let (node, _dir) = alone();
     let written = json(put(&node, "/key/a", "1"));
     let status = json(get(&node, "/status"));
@@ -36,7 +36,7 @@ fn a_status_has_what_the_lesson_shows_and_what_an_acknowledgement_is_worth() {
 }
 
 #[test]
-fn health_and_the_load_balancers_paths_say_yes_or_no_with_their_status() {
+fn health_endpoints_report_node_state_by_status_code() {
     let (node, _dir) = alone();
     assert_eq!(json(get(&node, "/health")), object!({ "status": "ok" }));
     for path in ["/readyz", "/livez"] {
@@ -67,7 +67,7 @@ fn health_and_the_load_balancers_paths_say_yes_or_no_with_their_status() {
 }
 
 #[test]
-fn bodies_of_orders_are_read_strictly() {
+fn admin_endpoints_reject_invalid_bodies_and_methods() {
     let (node, _dir) = alone();
     for (path, body) in
         [("/promote", "{\"forec\":true}"), ("/promote", "[true]"), ("/step-down", "{\"to\":7}"), ("/promote", "{")]
@@ -91,7 +91,7 @@ fn metric(node: &Server, name: &str) -> f64 {
 }
 
 #[test]
-fn metrics_count_what_happens() {
+fn metrics_count_reads_and_writes() {
     let (node, _dir) = alone();
     let before = metric(&node, "writes_total");
     put(&node, "/key/a", "1").expect(200);
@@ -102,7 +102,7 @@ fn metrics_count_what_happens() {
 }
 
 #[test]
-fn events_on_stdout_are_one_object_a_line() {
+fn stdout_has_one_json_event_per_line() {
     let (mut node, _dir) = alone();
     let role = node.process.out.event("role");
     let fields: Vec<_> = role.as_object().unwrap().keys().collect();

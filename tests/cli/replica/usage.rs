@@ -1,4 +1,4 @@
-//! Command lines that cannot work, and what a node says when it starts.
+//! Tests of invalid command lines and of the start-up messages of `replica-node`.
 
 use std::fs;
 
@@ -13,7 +13,7 @@ fn replica(arguments: &[&str]) -> Ended {
 }
 
 #[test]
-fn what_cannot_work_is_refused_with_what_to_do() {
+fn invalid_options_are_rejected_with_advice() {
     for bad in ["", "a b", "a=b", "a/b", "a,b"] {
         replica(&["--id", bad]).expect(2).says(&["--id", "cannot name a node", "printable ASCII"]);
     }
@@ -43,7 +43,7 @@ fn what_cannot_work_is_refused_with_what_to_do() {
 }
 
 #[test]
-fn the_lessons_variables_are_read() {
+fn options_are_read_from_environment_variables() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = replica_node();
     command
@@ -64,7 +64,7 @@ fn the_lessons_variables_are_read() {
 }
 
 #[test]
-fn a_list_that_has_this_node_alone_is_one_of_a_single_node() {
+fn peer_list_with_only_own_url_gives_single_node_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let port = crate::common::cluster::reserve_port();
     for rule in ["lowest", "vote"] {
@@ -78,7 +78,7 @@ fn a_list_that_has_this_node_alone_is_one_of_a_single_node() {
         node.process.err.line_with("is this node itself");
         assert!(node.stop().success());
     }
-    // What was to wait for a copy there has nobody to wait for.
+    // `semi-sync` needs a follower, and the node's own URL does not count as one.
     let mut command = replica_node();
     command.args(["--id", "node-1", "--listen", &format!("127.0.0.1:{port}"), "--replication", "semi-sync"]);
     command.args(["--peer", &format!("http://127.0.0.1:{port}")]).arg("--data-dir").arg(dir.path().join("semi"));
@@ -86,7 +86,7 @@ fn a_list_that_has_this_node_alone_is_one_of_a_single_node() {
 }
 
 #[test]
-fn one_directory_has_one_node() {
+fn locked_foreign_copied_or_damaged_directory_is_rejected() {
     let (node, dir) = alone_with(&[]);
     run(command_in(dir.path(), &[])).expect(6).says(&["another process uses"]);
     drop(node);
@@ -109,7 +109,7 @@ fn one_directory_has_one_node() {
 }
 
 #[test]
-fn semi_sync_without_votes_is_warned_of() {
+fn semi_sync_without_vote_rule_logs_warning() {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["--replication", "semi-sync", "--peer", "node-2=127.0.0.1:9"];
     let node = Server::start(command_in(dir.path(), &flags));
@@ -120,7 +120,7 @@ fn semi_sync_without_votes_is_warned_of() {
 }
 
 #[test]
-fn options_that_mean_nothing_are_warned_of() {
+fn ineffective_options_log_warning() {
     for (flags, says) in [
         (
             &["--replication", "semi-sync", "--lag-timeout", "1s"][..],
@@ -136,7 +136,7 @@ fn options_that_mean_nothing_are_warned_of() {
 }
 
 #[test]
-fn nothing_rejected_is_no_error() {
+fn rejected_command_succeeds_if_nothing_was_rolled_back() {
     let (node, dir) = alone_with(&[]);
     for json in [&["--json"][..], &[]] {
         let mut command = replica_node();
