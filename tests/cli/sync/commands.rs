@@ -1,4 +1,4 @@
-//! `wait`, `restore`, `verify`, `gc`: of a directory that somebody works on, and of one that nobody does.
+//! Tests of `wait`, `restore`, `verify` and `gc`, with and without a running `sync-peer run`.
 
 use std::fs;
 
@@ -6,7 +6,7 @@ use super::{Folder, sync};
 use crate::common::{Server, eventually};
 
 impl Folder {
-    /// The arguments of a command about the first directory.
+    /// Returns the arguments that run subcommand `what` on the directory of peer 0.
     fn about<'a>(&'a self, what: &'a str, rest: &[&'a str]) -> Vec<String> {
         let dir = self.dir(0).display().to_string();
         [what.to_owned(), dir].into_iter().chain(rest.iter().map(|word| (*word).to_owned())).collect()
@@ -21,7 +21,7 @@ impl Folder {
 }
 
 #[test]
-fn what_was_comes_back_from_whoever_has_kept_it() {
+fn restore_fetches_old_versions_from_peer() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     let large: Vec<u8> = (0..100_000_u32).flat_map(u32::to_le_bytes).collect();
@@ -32,7 +32,7 @@ fn what_was_comes_back_from_whoever_has_kept_it() {
     assert!(folder.ask("wait", &[], 0).contains("in sync with 1 peer"));
     assert_eq!(fs::read(folder.dir(1).join("d/large")).unwrap(), large);
 
-    // What he overwrites himself, only the other one has kept.
+    // When a file is overwritten locally, only the other peer keeps the old version.
     fs::write(a.join("d/small"), "second").unwrap();
     folder.ask("wait", &[], 0);
     assert_eq!(folder.ask("restore", &["d/small"], 0), "d/small\n");
@@ -52,7 +52,7 @@ fn what_was_comes_back_from_whoever_has_kept_it() {
 }
 
 #[test]
-fn a_directory_that_nobody_works_on_is_restored_verified_and_cleaned_up_too() {
+fn restore_verify_and_gc_work_without_running_peer() {
     let folder = Folder::of(2);
     let b = folder.dir(0);
     fs::write(folder.dir(1).join("a"), "first").unwrap();
@@ -78,7 +78,7 @@ fn a_directory_that_nobody_works_on_is_restored_verified_and_cleaned_up_too() {
 }
 
 #[test]
-fn a_slow_rate_holds_up_no_small_file() {
+fn rate_limited_large_file_does_not_delay_small_file() {
     let folder = Folder::of(2);
     let first = Server::start({
         let mut command = folder.command(0, &[], "run");

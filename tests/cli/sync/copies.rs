@@ -1,4 +1,4 @@
-//! Copies of the current files, which become old versions.
+//! Tests of `--copies`, which keeps copies of the current files so that old versions are available without a peer.
 
 use std::fs;
 use std::process::Command;
@@ -9,7 +9,7 @@ use super::{Folder, save, sync, tree};
 use crate::common::{Server, eventually};
 use crate::disk::Mount;
 
-/// Changes files that no peer has, and checks their old versions out.
+/// Changes files that no peer has, and verifies that `checkout` restores their old versions.
 fn check_old_versions(folder: &Folder, options: &[&str]) {
     let (dir, large) = (folder.dir(0), "many words ".repeat(20_000));
     save(&dir, &[("changed", "old"), ("deleted", "x"), ("large", &large)]);
@@ -35,7 +35,7 @@ fn check_old_versions(folder: &Folder, options: &[&str]) {
     let read = |name: &str| fs::read_to_string(out.join(name)).unwrap();
     assert_eq!((tree(&out).len(), &*read("changed"), &*read("deleted")), (3, "old", "x"));
     assert!(read("large") == large);
-    // The copies of the current files are no old versions, so nothing removes them.
+    // `gc` removes only old versions, so the copies of the current files remain.
     sync(&["gc", root, "--keep", "0s"]).expect(0).says(&[]);
     has_copies(2);
 }
@@ -46,7 +46,7 @@ fn old_versions_without_a_peer_come_from_copies() {
 }
 
 #[test]
-fn copies_are_made_where_they_share_blocks() {
+fn copies_are_made_by_default_on_reflink_file_system() {
     let folder = Folder::of(1);
     let Some(mount) = Mount::xfs(&folder.home.path().join("disk")) else { return };
     folder.move_to(0, &mount);
@@ -54,7 +54,7 @@ fn copies_are_made_where_they_share_blocks() {
 }
 
 #[test]
-fn copies_leave_the_disk_to_files_of_peers() {
+fn copies_are_removed_to_make_space_for_incoming_files() {
     let folder = Folder::of(2);
     let Some(mount) = Mount::tmpfs(&folder.home.path().join("disk"), "24m") else { return };
     folder.move_to(1, &mount);
@@ -65,12 +65,12 @@ fn copies_leave_the_disk_to_files_of_peers() {
     command.args(["--copies", "always"]);
     let second = Server::start(command);
     eventually("the copy", || fs::metadata(folder.dir(1).join(".sync/copies")).map(drop));
-    fs::write(folder.dir(0).join("b"), bytes(5_000_000, 4_000_000)).unwrap(); // it does not fit beside the copy
+    fs::write(folder.dir(0).join("b"), bytes(5_000_000, 4_000_000)).unwrap(); // this file fits only if the copy is removed
     second.process.out.line_with("so the copies of the current files were removed");
     folder.agree("both to have both", |tree| tree.len() == 2);
 }
 
-/// The files came back only after a restart, and forget left their texts in the store.
+/// `restore` must work without a restart, and `forget` must also erase the content from the store.
 #[test]
 fn mass_deletion_without_a_peer_is_undone_from_copies() {
     let folder = Folder::of(1);
@@ -98,7 +98,7 @@ fn mass_deletion_without_a_peer_is_undone_from_copies() {
         if status.contains(": 1 file, ") { Ok(()) } else { Err(status) }
     });
     assert_eq!(tree(&dir).len(), 1);
-    // Without copies, nothing is left of the directory but the current file.
+    // `--copies never` removes the existing copies.
     drop(run);
     let mut command = folder.command(0, &[], "run");
     command.args(["--copies", "never"]);

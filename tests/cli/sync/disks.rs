@@ -1,4 +1,4 @@
-//! Disks that are full, gone, or closed to this process.
+//! Tests with disks that are full, unmounted or unreadable.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -11,7 +11,7 @@ use crate::common::{Server, copy_program, eventually, sync_peer};
 use crate::disk::Mount;
 
 impl Folder {
-    /// Moves a directory to another file system.
+    /// Moves the directory of `peer` to `mount` and leaves a symlink in its place.
     pub(super) fn move_to(&self, peer: usize, mount: &Mount) {
         let new = mount.0.join("peer");
         let copied = Command::new("cp").arg("-r").arg(self.dir(peer)).arg(&new).status().unwrap();
@@ -21,7 +21,7 @@ impl Folder {
     }
 }
 
-/// Takes all that is left of a file system.
+/// Fills the file system with one file, and returns the path of that file.
 fn fill(mount: &Mount) -> PathBuf {
     let path = mount.0.join("filler");
     let mut filler = File::create(&path).unwrap();
@@ -32,7 +32,7 @@ fn fill(mount: &Mount) -> PathBuf {
 }
 
 #[test]
-fn who_has_no_room_says_so_takes_what_fits_and_the_rest_when_there_is_room() {
+fn full_disk_is_reported_and_sync_resumes_when_space_is_freed() {
     let folder = Folder::of(2);
     let Some(mount) = Mount::tmpfs(&folder.home.path().join("disk"), "12m") else { return };
     folder.move_to(1, &mount);
@@ -49,7 +49,7 @@ fn who_has_no_room_says_so_takes_what_fits_and_the_rest_when_there_is_room() {
     folder.agree("both have it", |tree| tree.len() == 3);
     assert_eq!(fs::read(b.join("large")).unwrap(), large);
 
-    // Not even the log has room: neither for others' changes nor for its own.
+    // Fill the disk completely, so that the log can record neither remote nor local changes.
     let filler = fill(&mount);
     (0..50).for_each(|file| save(&a, &[("small", "3"), (&format!("more/{file}"), "4")]));
     eventually("to say that the log is full", || {
@@ -70,7 +70,7 @@ fn who_has_no_room_says_so_takes_what_fits_and_the_rest_when_there_is_room() {
     folder.agree("both to go on", |tree| texts(tree).get("small").is_some_and(|text| text == "4"));
 }
 
-/// The file was deleted on the disk that ignores case, and after a restart everywhere.
+/// exFAT ignores case, so a rename that changes only the case must not delete the file.
 #[test]
 fn change_of_case_keeps_the_file_on_exfat() {
     let folder = Folder::of(2);
@@ -97,7 +97,7 @@ fn change_of_case_keeps_the_file_on_exfat() {
 }
 
 #[test]
-fn a_disk_that_is_unmounted_while_it_runs_deletes_nothing() {
+fn unmounting_subdirectory_deletes_nothing_on_peers() {
     let folder = Folder::of(2);
     let photos = folder.dir(0).join("photos");
     let mount = |files: &[(&str, &str)]| {
@@ -111,7 +111,7 @@ fn a_disk_that_is_unmounted_while_it_runs_deletes_nothing() {
     let (first, _second) = folder.pair();
     folder.agree_on(&[("a", "1"), ("photos/1", "one"), ("photos/2/3", "three")]);
     drop(mounted);
-    // What a program or a peer wrote there then was taken for all that was left.
+    // Files that a program or a peer writes to the empty mount point must not be mistaken for the full contents of the directory.
     save(&photos, &[("log", "of a program")]);
     first.process.out.line_with("on another file system than before");
     save(&folder.dir(1), &[("photos/4", "four")]);
@@ -122,7 +122,7 @@ fn a_disk_that_is_unmounted_while_it_runs_deletes_nothing() {
         other => Err(format!("{other:?}")),
     });
     assert_eq!(texts(&tree(&folder.dir(1))).len(), 4);
-    // It comes back, with a change.
+    // Mount the disk again, with one changed file.
     let _mounted = mount(&[("1", "changed"), ("2/3", "three")]);
     eventually("the peer to have the change", || match fs::read_to_string(folder.dir(1).join("photos/1")) {
         Ok(text) if text == "changed" => Ok(()),
@@ -131,9 +131,9 @@ fn a_disk_that_is_unmounted_while_it_runs_deletes_nothing() {
     assert_eq!(texts(&tree(&folder.dir(1))).len(), 4);
 }
 
-/// Its files were deleted elsewhere as soon as there was one on the other file system.
+/// The hidden files must not count as deleted, even when the new file system contains a file.
 #[test]
-fn what_something_is_mounted_over_is_not_deleted() {
+fn files_hidden_by_mount_are_not_deleted_on_peers() {
     let folder = Folder::of(2);
     let photos = folder.dir(0).join("photos");
     save(&folder.dir(0), &[("photos/1", "one"), ("photos/2", "two")]);
@@ -150,9 +150,9 @@ fn what_something_is_mounted_over_is_not_deleted() {
     folder.agree("all three", |tree| texts(tree).len() == 3);
 }
 
-/// It has the same device number, and so its files were deleted elsewhere.
+/// A bind mount has the same device number as its parent, so the device number does not reveal the unmount.
 #[test]
-fn a_bind_mount_that_is_unmounted_deletes_nothing() {
+fn unmounting_bind_mount_deletes_nothing_on_peers() {
     let folder = Folder::of(2);
     let (photos, elsewhere) = (folder.dir(0).join("photos"), folder.home.path().join("elsewhere"));
     save(&folder.dir(0), &[("a", "1")]);
@@ -168,16 +168,14 @@ fn a_bind_mount_that_is_unmounted_deletes_nothing() {
 }
 
 #[test]
-fn a_directory_that_is_gone_as_a_whole_is_no_delete_of_its_files() {
+fn removing_root_directory_deletes_nothing_on_peers() {
     let files = [("a", "1"), ("d/b", "2")];
     let ends: [fn(&Folder); 3] = [
         |folder| fs::remove_dir_all(folder.dir(0)).unwrap(),
-        // Another one is in its place.
         |folder| {
             fs::rename(folder.dir(0), folder.home.path().join("elsewhere")).unwrap();
             fs::create_dir(folder.dir(0)).unwrap();
         },
-        // Only what is sync-peer's own.
         |folder| fs::remove_dir_all(folder.dir(0).join(".sync")).unwrap(),
     ];
     for end in ends {
@@ -192,7 +190,7 @@ fn a_directory_that_is_gone_as_a_whole_is_no_delete_of_its_files() {
 }
 
 #[test]
-fn a_root_whose_disk_is_unmounted_is_no_delete_of_its_files() {
+fn unmounting_root_directory_deletes_nothing_on_peers() {
     let folder = Folder::of(2);
     let Some(mount) = Mount::tmpfs(&folder.home.path().join("disk"), "4m") else { return };
     folder.move_to(0, &mount);
@@ -204,7 +202,7 @@ fn a_root_whose_disk_is_unmounted_is_no_delete_of_its_files() {
     assert_eq!(texts(&tree(&folder.dir(1))).len(), 1);
 }
 
-/// A peer that is not root, whoever runs the tests. Its directory becomes its own.
+/// Starts `peer` without root privileges. If the tests run as root, the peer runs as user `nobody`, which then owns its directory.
 fn start_as_nobody(folder: &Folder, peer: usize, to: &Server) -> Option<Server> {
     let command = folder.command(peer, &[to], "run");
     if !rustix::process::geteuid().is_root() {
@@ -214,7 +212,7 @@ fn start_as_nobody(folder: &Folder, peer: usize, to: &Server) -> Option<Server> 
     fs::set_permissions(folder.home.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let program = folder.home.path().join("sync-peer");
     if !program.exists() {
-        copy_program(Path::new(sync_peer().get_program()), &program); // the way to the other one may be closed
+        copy_program(Path::new(sync_peer().get_program()), &program); // user `nobody` may have no access to the build directory
     }
     let mut open = vec![folder.dir(peer)];
     while let Some(path) = open.pop() {
@@ -233,7 +231,7 @@ fn start_as_nobody(folder: &Folder, peer: usize, to: &Server) -> Option<Server> 
 }
 
 #[test]
-fn what_cannot_be_read_is_named_and_is_not_gone() {
+fn unreadable_files_are_reported_and_not_deleted_on_peers() {
     let folder = Folder::in_memory(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[("closed", "1"), ("dir/x", "2"), ("dir/e/y", "3"), ("c", "4"), ("tight/z", "5")]);
@@ -266,7 +264,7 @@ fn what_cannot_be_read_is_named_and_is_not_gone() {
     mode("dir/e", 0o700);
     save(&b, &[("dir/e/y", "seen again")]);
     folder.agree("what was closed to be seen again", |tree| texts(tree)["dir/e/y"] == "seen again");
-    // A directory that its owner must not write into takes changes, and stays so.
+    // A read-only directory still receives changes from peers, and stays read-only.
     mode("tight", 0o555);
     folder
         .agree("both to have the permissions", |tree| tree["tight"] == "40555" && tree["closed"].starts_with("100600"));
@@ -276,7 +274,7 @@ fn what_cannot_be_read_is_named_and_is_not_gone() {
 }
 
 #[test]
-fn ten_thousand_files_and_a_queue_that_was_too_short_for_them_are_no_trouble() {
+fn all_files_sync_after_inotify_queue_overflow() {
     let folder = Folder::in_memory(2);
     let a = folder.dir(0);
     let (first, _second) = folder.pair();
@@ -293,7 +291,7 @@ fn ten_thousand_files_and_a_queue_that_was_too_short_for_them_are_no_trouble() {
         fs::rename(&one, &two).unwrap();
         fs::rename(&two, &one).unwrap();
     }
-    save(&a, &[("late/file", "1")]); // nobody is told of it any more
+    save(&a, &[("late/file", "1")]); // the inotify queue is full, so this change produces no event
     first.process.signal("CONT");
     let b = folder.dir(1);
     eventually("all of them", || {
@@ -310,7 +308,7 @@ fn ten_thousand_files_and_a_queue_that_was_too_short_for_them_are_no_trouble() {
 }
 
 #[test]
-fn init_on_a_full_disk_can_be_done_again_when_there_is_room() {
+fn init_can_be_retried_after_disk_was_full() {
     let home = tempfile::tempdir().unwrap();
     let Some(mount) = Mount::tmpfs(&home.path().join("disk"), "1m") else { return };
     let filler = fill(&mount);

@@ -1,4 +1,4 @@
-//! How programs save: what reaches others is whole, and no delete that belongs to a save does.
+//! Tests the ways in which editors save files. Peers must receive only complete versions, and no temporary deletions.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -12,26 +12,26 @@ use serde_json::Value;
 use super::{Folder, sync};
 use crate::common::eventually;
 
-/// Each version is a number, repeated to this length in bytes.
+/// Length of each file version in bytes. The content is the version number, repeated.
 const LENGTH: usize = 120_000;
 
 fn version(number: usize) -> Vec<u8> {
     format!("{number:04}").repeat(LENGTH / 4).into_bytes()
 }
 
-/// Which version it is, if it is a whole one.
+/// Returns the version number of `text`, or `None` if `text` is not a complete version.
 fn number_of(text: &[u8]) -> Option<usize> {
     let number = str::from_utf8(text.get(..4)?).ok()?.parse().ok()?;
     (text == version(number)).then_some(number)
 }
 
-/// Between two steps a program takes its time, and that is what is tested here: its directory may be listed meanwhile.
+/// Sleeps to simulate a slow editor, so that the directory may be scanned between two steps of a save.
 fn takes(milliseconds: u64) {
     let (_open, nothing) = mpsc::channel::<()>();
     let _ = nothing.recv_timeout(Duration::from_millis(milliseconds));
 }
 
-/// Writes into the file as it is, in two pieces.
+/// Overwrites the file in place, in two writes with a pause between them.
 fn in_place(path: &Path, text: &[u8]) {
     let mut file = File::create(path).unwrap();
     let (first, second) = text.split_at(LENGTH / 2);
@@ -82,11 +82,11 @@ fn sqlite(path: &Path, text: &[u8]) {
     fs::remove_file(journal).unwrap();
 }
 
-/// How a program saves a new version.
+/// A function that saves a new version of a file the way a particular editor does.
 type Save = fn(&Path, &[u8]);
 
 #[test]
-fn whoever_saves_in_whatever_way_others_see_whole_versions_and_no_delete() {
+fn editor_saves_sync_as_complete_versions_without_deletes() {
     const LAST: usize = 5;
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
@@ -108,13 +108,13 @@ fn whoever_saves_in_whatever_way_others_see_whole_versions_and_no_delete() {
             scope.spawn(move || {
                 for number in 1..=LAST {
                     save(&path, &version(number));
-                    takes(150); // who begins again before the system has told that he had closed it may be read in the middle
+                    takes(150); // a save that starts before the previous close is reported could be read half-written
                 }
             });
         }
         for (name, _) in programs {
             eventually(&format!("the last version of {name}"), || {
-                // What was renamed here is so there, and for a moment nothing has its name.
+                // A rename is repeated on peer 1, so the file may be missing for a moment.
                 let text = fs::read(b.join(file(name))).map_err(|error| error.to_string())?;
                 match number_of(&text) {
                     Some(LAST) => Ok(()),
@@ -135,7 +135,7 @@ fn whoever_saves_in_whatever_way_others_see_whole_versions_and_no_delete() {
 }
 
 #[test]
-fn a_new_file_is_told_when_its_writer_has_closed_it() {
+fn new_file_is_sent_only_after_writer_closes_it() {
     let folder = Folder::of(2);
     let (_first, second) = folder.pair();
     second.process.out.event("idle");
@@ -144,10 +144,10 @@ fn a_new_file_is_told_when_its_writer_has_closed_it() {
     assert_eq!(number_of(&text), Some(1), "{} bytes", text.len());
 }
 
-/// The file was replaced while he had it open. What he wrote then was in no directory and in no history.
+/// A program has the file open while a peer's version replaces it. Later writes go to the replaced inode and must be kept too.
 #[test]
-fn who_writes_a_file_that_a_peer_has_replaced_meanwhile_loses_nothing() {
-    // Of a large file, only what the next version has no more of used to be kept.
+fn write_to_open_file_replaced_by_peer_is_not_lost() {
+    // Test a large file too, because keeping only the chunks that the next version lacks would lose the write.
     for begun in ["begun\n".to_owned(), "begun\n".repeat(50_000)] {
         let folder = Folder::of(2);
         let (a, b) = (folder.dir(0).join("log"), folder.dir(1).join("log"));

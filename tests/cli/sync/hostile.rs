@@ -1,4 +1,4 @@
-//! Peers that mean ill: strangers, and one that is trusted and speaks the protocol.
+//! Tests with malicious peers: untrusted clients, and a trusted peer that abuses the protocol.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -22,7 +22,7 @@ use tokio::runtime::{Builder, Runtime};
 use super::{Folder, save, sync, texts, tree};
 use crate::common::{Server, eventually};
 
-/// A connection to a peer that trusts it.
+/// A malicious client, connected to a peer that trusts it.
 struct Villain {
     runtime: Runtime,
     stream: TcpStream,
@@ -31,7 +31,7 @@ struct Villain {
     arrived: BytesMut,
 }
 
-/// Bytes that need not be a message.
+/// Arbitrary bytes that are sent in place of a message.
 struct Raw(Vec<u8>);
 
 impl Wire for Raw {
@@ -52,7 +52,7 @@ fn id() -> DeviceId {
     DeviceId(key().verifying_key().to_bytes())
 }
 
-/// The first directory of a folder trusts the villain.
+/// Creates a folder in which peer 0 trusts the attacker.
 fn folder(peers: usize) -> Folder {
     let folder = Folder::of(peers);
     sync(&["trust", folder.dir(0).to_str().unwrap(), &id().to_string()]).expect(0);
@@ -72,14 +72,14 @@ impl Villain {
         Self { runtime, stream, seals, opens, arrived: BytesMut::new() }
     }
 
-    /// Who has hung up already hears nothing more.
+    /// Sends `message`. Ignores write errors, because the peer may already have disconnected.
     fn says(&mut self, message: &impl Wire) {
         let mut frames = BytesMut::new();
         self.seals.seal(&mut frames, message);
         let _ = self.runtime.block_on(self.stream.write_all(&frames));
     }
 
-    /// The next message. None: the peer has hung up.
+    /// Returns the next message, or `None` if the peer has disconnected.
     fn hears(&mut self) -> Option<Message> {
         loop {
             if let Some(bytes) = self.opens.open(&mut self.arrived).unwrap() {
@@ -98,7 +98,7 @@ impl Villain {
     }
 }
 
-/// An event's line: the villain's first one, with these fields beside.
+/// Returns the log line of the attacker's first event, with `fields` added.
 fn line(fields: &str) -> String {
     format!(
         r#"{{"author":"{}.0000000000000001","seq":1,"kind":"create",{fields},"time":"2026-01-02T03:04:05Z"}}"#,
@@ -114,7 +114,7 @@ fn next(line: &str, seq: u64, before: &str) -> String {
     line.replace(r#""seq":1"#, &format!(r#""seq":{seq},"prev":"{}""#, blake3::hash(before.as_bytes())))
 }
 
-/// A batch with a seal that is genuine, whatever its lines say.
+/// Returns a batch of `lines` with a valid signature, even if the lines are invalid.
 fn batch(lines: &[&str]) -> Message {
     let last = blake3::hash(lines.last().unwrap().as_bytes());
     let seal = key().sign(&[b"netbelt: events up to ", &last.as_bytes()[..]].concat());
@@ -127,7 +127,7 @@ fn content(text: &[u8]) -> ContentId {
 }
 
 #[test]
-fn whatever_a_trusted_peer_says_that_it_must_not_is_refused_and_told() {
+fn protocol_violations_of_trusted_peer_are_rejected_and_logged() {
     let folder = folder(2);
     save(&folder.dir(0), &[("a", "1")]);
     let (first, _second) = folder.pair();
@@ -156,7 +156,7 @@ fn whatever_a_trusted_peer_says_that_it_must_not_is_refused_and_told() {
             if offences() > number { Ok(()) } else { Err(first.process.out.text()) }
         });
     }
-    // What is not even a message.
+    // Send bytes that do not decode as a message.
     let raw = [vec![99], vec![0; 20], [&[8; 73][..], &[255; 4]].concat(), vec![9; MAX_MESSAGE + 2]];
     for (number, bytes) in (1..).zip(raw) {
         let mut villain = Villain::meets(&first);
@@ -174,7 +174,7 @@ fn whatever_a_trusted_peer_says_that_it_must_not_is_refused_and_told() {
 }
 
 #[test]
-fn nothing_is_written_through_a_link() {
+fn files_are_never_written_through_symlinks() {
     let folder = folder(1);
     let (a, outside) = (folder.dir(0), folder.home.path().join("outside"));
     save(&a, &[("mine/x", "1")]);
@@ -183,7 +183,7 @@ fn nothing_is_written_through_a_link() {
     let first = folder.start(0, &[]);
     first.process.out.event("idle");
     let mut villain = Villain::meets(&first);
-    // A link, and then a file behind it; and one where the user has a link to elsewhere by then.
+    // The attacker sends a symlink and a file below it. A second file targets a directory that the user has just replaced with a symlink.
     let link = line(&format!(r#""type":"symlink","path":"d","target":"{}""#, outside.display()));
     let behind = next(&file("d/x", content(b"evil"), 4), 2, &link);
     let mine = next(&file("mine/y", content(b"evil"), 4), 3, &behind);
@@ -202,7 +202,7 @@ fn nothing_is_written_through_a_link() {
 }
 
 #[test]
-fn logs_that_are_sent_again_or_fork_lose_nothing() {
+fn replayed_or_forked_logs_lose_no_files() {
     let folder = folder(2);
     let (first, _second) = folder.pair();
     let mut villain = Villain::meets(&first);
@@ -218,17 +218,17 @@ fn logs_that_are_sent_again_or_fork_lose_nothing() {
 }
 
 #[test]
-fn a_file_that_is_not_what_was_announced_never_gets_its_name() {
+fn file_is_not_created_from_wrong_chunk_list() {
     let folder = folder(2);
     let (first, _second) = folder.pair();
     let pieces = [vec![1; 70_000], vec![2; 80_000]];
     let ids = [0, 1].map(|piece: usize| ChunkId(blake3::hash(&pieces[piece]).into()));
     let manifest = |lengths: [u32; 2]| Manifest { chunks: ids.into_iter().zip(lengths).collect() };
     let genuine = manifest([70_000, 80_000]);
-    // It would take all of the disk; nobody has it.
+    // A file that would fill the disk, and whose content no peer has.
     let huge = file("huge", ContentId([7; 32]), u64::MAX);
     let large = next(&file("large", genuine.content(), genuine.size()), 2, &huge);
-    // Once the others have hung up on each other for ever because of such a size.
+    // A file with a wrong size. It must not make the honest peers disconnect from each other.
     let longer = next(&file("longer", genuine.content(), genuine.size() + 1), 3, &large);
     let answer = |villain: &mut Villain, manifest: &Manifest| {
         while !matches!(villain.hears().expect("it asks"), Message::GetManifest { content, .. } if content == genuine.content())
@@ -241,13 +241,13 @@ fn a_file_that_is_not_what_was_announced_never_gets_its_name() {
         while !matches!(villain.hears().expect("it asks"), Message::GetChunk { .. }) {}
         pieces.iter().for_each(|piece| villain.says(&Message::Chunk(piece.clone().into())));
     };
-    // Chunks that are not those of the content.
+    // Send a manifest whose chunks do not match the content.
     let mut villain = Villain::meets(&first);
     villain.says(&batch(&[&huge, &large, &longer]));
     villain.says(&Message::Followed);
     answer(&mut villain, &Manifest { chunks: vec![(ids[0], 150_000)] });
     villain.expect_hang_up();
-    // The right ones with wrong lengths, whether they add up or not.
+    // Send the right chunks with wrong lengths: first with the correct total, then with a wrong total.
     let mut villain = Villain::meets(&first);
     for wrong in [[80_000, 70_000], [70_000, 70_000]] {
         answer(&mut villain, &manifest(wrong));
@@ -255,7 +255,7 @@ fn a_file_that_is_not_what_was_announced_never_gets_its_name() {
         first.process.out.line_with("a peer sent a wrong list of its chunks");
         assert_eq!(tree(&folder.dir(0)).len(), 0);
     }
-    // Then it behaves.
+    // Finally, send the correct manifest and chunks.
     answer(&mut villain, &genuine);
     send(&mut villain);
     for name in ["large", "longer"] {
@@ -268,7 +268,7 @@ fn a_file_that_is_not_what_was_announced_never_gets_its_name() {
 }
 
 #[test]
-fn strangers_who_say_nothing_or_nonsense_are_hung_up_on_and_hold_up_nobody() {
+fn idle_or_invalid_connections_are_closed_and_block_no_peer() {
     let folder = Folder::of(2);
     let mut command = folder.command(0, &[], "run");
     command.arg("-v");

@@ -1,4 +1,4 @@
-//! Peers that are killed again and again while people work.
+//! Tests peers that are killed repeatedly while files are being changed.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -14,9 +14,9 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use super::{Folder, texts};
 use crate::common::{Server, eventually, sync_peer, until_something_is_printed, within};
 
-/// A peer that has the same address in each life, and knows that of the other one.
+/// Starts `peer` at its address in `addrs`, with the other addresses as its peers. Uses a free port if `addrs` is empty.
 fn start(folder: &Folder, peer: usize, addrs: &[SocketAddr]) -> Server {
-    // Of this process alone: nobody connects from there, and takes the port of a peer that is away.
+    // Use a loopback address derived from the process id, so that no other connection takes the port of a killed peer.
     let [_, a, b, c] = std::process::id().to_be_bytes();
     eventually("a peer that starts", || {
         let mut command = sync_peer();
@@ -29,7 +29,7 @@ fn start(folder: &Folder, peer: usize, addrs: &[SocketAddr]) -> Server {
     })
 }
 
-/// Saves a file at one blow, and gives the text that was there: nobody can have put another one there in between.
+/// Replaces a file atomically and returns its previous content, so that no concurrent write can go unnoticed.
 fn replace(root: &Path, temp: &Path, name: &str, text: &str) -> Option<String> {
     fs::write(temp, text).unwrap();
     let path = root.join(name);
@@ -45,7 +45,7 @@ fn replace(root: &Path, temp: &Path, name: &str, text: &str) -> Option<String> {
                     return None;
                 }
             }
-            Ok(_) | Err(_) => {} // it has come or gone in this moment
+            Ok(_) | Err(_) => {} // the file was just created or deleted, so retry
         }
     }
 }
@@ -54,9 +54,9 @@ fn short(text: &str) -> String {
     text.chars().take(12).collect()
 }
 
-/// `NETBELT_ROUNDS=500` is the long form, `NETBELT_SEED` another order of things.
+/// Set `NETBELT_ROUNDS=500` for a long run, and `NETBELT_SEED` for a different random sequence.
 #[test]
-fn who_is_killed_again_and_again_loses_nothing_that_was_saved() {
+fn repeated_kills_lose_no_saved_content() {
     let number = |name: &str, default: u64| {
         std::env::var(name).map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name} is a number")))
     };
@@ -64,7 +64,7 @@ fn who_is_killed_again_and_again_loses_nothing_that_was_saved() {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut draw = |below: u64| rng.next_u64() % below;
     let (mut folder, mut count) = (Folder::in_memory(2), 0);
-    // Texts that were saved, and that nobody who had them on his disk has replaced.
+    // `alive` holds the saved texts that the test has not overwritten or deleted on either peer. All of them must survive.
     let (mut alive, mut did) = (BTreeSet::new(), Vec::new());
     let addrs = [0, 1].map(|peer| start(&folder, peer, &[]).addr);
     let mut peers = [0, 1].map(|peer| Some(start(&folder, peer, &addrs)));
@@ -98,7 +98,7 @@ fn who_is_killed_again_and_again_loses_nothing_that_was_saved() {
                 server.process.kill();
                 did.push(format!("peer {peer} is killed"));
                 assert!(!server.process.err.text().contains("panicked"), "{}", server.process.err.text());
-                // Now and then it stays away for a round.
+                // In one of four cases, the killed peer is not restarted in this round.
                 peers[peer] = (draw(4) > 0).then(|| start(&folder, peer, &addrs));
             }
             none => *none = Some(start(&folder, peer, &addrs)),
@@ -107,7 +107,7 @@ fn who_is_killed_again_and_again_loses_nothing_that_was_saved() {
     for (peer, server) in peers.iter_mut().enumerate() {
         server.get_or_insert_with(|| start(&folder, peer, &addrs));
     }
-    folder.home.disable_cleanup(true); // whoever finds something lost looks for it there
+    folder.home.disable_cleanup(true); // keep the directories for inspection if the check fails
     within(Duration::from_secs(60), "both to have everything", || {
         let trees = [0, 1].map(|peer| super::tree(&folder.dir(peer)));
         let there: BTreeSet<_> = fs::read_dir(folder.dir(0))

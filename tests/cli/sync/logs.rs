@@ -1,4 +1,4 @@
-//! Logs that are torn, damaged, restored or copied, and peers that hear each other only through a third one.
+//! Tests with torn, damaged, restored or copied event logs, and with peers that are connected only through a third peer.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -17,7 +17,7 @@ fn log_of(root: &Path) -> File {
 }
 
 #[test]
-fn a_log_that_was_torn_goes_on_and_one_that_is_damaged_is_named() {
+fn torn_log_is_repaired_and_damaged_log_is_reported() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[("a", "1"), ("b", "1")]);
@@ -26,7 +26,7 @@ fn a_log_that_was_torn_goes_on_and_one_that_is_damaged_is_named() {
     save(&b, &[("b", "2")]);
     folder.agree_on(&[("a", "1"), ("b", "2")]);
 
-    // The end of a write that nobody has heard of.
+    // Append a torn record that no peer has received.
     second.process.kill();
     log_of(&b).write_all(br#"{"author":"12"#).unwrap();
     save(&b, &[("a", "3")]);
@@ -34,7 +34,7 @@ fn a_log_that_was_torn_goes_on_and_one_that_is_damaged_is_named() {
     assert_eq!(second.process.out.event("cut")["event"], "cut");
     folder.agree_on(&[("a", "3"), ("b", "2")]);
 
-    // The end of one that others have: they know more of this directory than it does.
+    // Truncate a record that peer 0 has already received, so that peer 0 has more of this log than its author.
     second.process.kill();
     let log = log_of(&b);
     log.set_len(log.metadata().unwrap().len() - 10).unwrap();
@@ -53,8 +53,8 @@ fn a_log_that_was_torn_goes_on_and_one_that_is_damaged_is_named() {
 }
 
 #[test]
-fn a_backup_that_is_restored_brings_nothing_back_and_deletes_nothing() {
-    // All of the directory, all that is sync-peer's own, or the log alone.
+fn restoring_old_backup_neither_revives_nor_deletes_files() {
+    // Restore the whole directory, only `.sync`, or only the log.
     for restored in ["", ".sync", ".sync/events.jsonl"] {
         let folder = Folder::of(2);
         let (a, b, backup) = (folder.dir(0), folder.dir(1), folder.home.path().join("backup"));
@@ -88,7 +88,7 @@ fn a_backup_that_is_restored_brings_nothing_back_and_deletes_nothing() {
 }
 
 #[test]
-fn a_copy_of_a_directory_is_another_one() {
+fn changes_in_copied_directory_and_original_both_sync() {
     let mut folder = Folder::of(2);
     let (a, b, clone) = (folder.dir(0), folder.dir(1), folder.dir(2));
     save(&a, &[("a", "1"), ("b", "1"), ("c", "1")]);
@@ -96,7 +96,7 @@ fn a_copy_of_a_directory_is_another_one() {
     folder.agree_on(&[("a", "1"), ("b", "1"), ("c", "1")]);
     second.stop();
     copy(&b, &clone);
-    // First the copy goes on, then the original: both under the same key.
+    // Run the copy first and then the original. Both use the same key.
     save(&clone, &[("a", "of the copy")]);
     let mut third = folder.start(2, &[&first]);
     eventually("the copy's change", || match fs::read_to_string(a.join("a")) {
@@ -107,7 +107,7 @@ fn a_copy_of_a_directory_is_another_one() {
     save(&b, &[("b", "of the original")]);
     let _second = folder.start(1, &[&first]);
     folder.agree_on(&[("a", "of the copy"), ("b", "of the original"), ("c", "1")]);
-    // With a key of its own it is one more peer.
+    // With a new id, the copy becomes a third peer.
     let id = sync(&["init", "--new-id", clone.to_str().unwrap()]).expect(0).stdout.trim().to_owned();
     sync(&["trust", a.to_str().unwrap(), &id]).expect(0);
     folder.ids.push(id);
@@ -117,7 +117,7 @@ fn a_copy_of_a_directory_is_another_one() {
 }
 
 #[test]
-fn who_hears_of_others_only_through_a_third_one_has_the_same() {
+fn changes_are_relayed_through_intermediate_peer() {
     let folder = Folder::of(3);
     let large = "large ".repeat(100_000);
     save(&folder.dir(0), &[("a", "0"), ("large", &large)]);
@@ -131,7 +131,7 @@ fn who_hears_of_others_only_through_a_third_one_has_the_same() {
             end.stop();
         }
     }
-    // The ends change the same file while the one between them is away.
+    // Peers 0 and 2 change the same file while peer 1, which connects them, is stopped.
     {
         let _ends = [folder.start(0, &[]), folder.start(2, &[])];
         save(&folder.dir(0), &[("a", "of one end")]);

@@ -1,4 +1,4 @@
-//! `sync-peer`: real processes and real directories.
+//! Tests of `sync-peer` with real processes and real directories.
 
 mod commands;
 mod copies;
@@ -25,7 +25,7 @@ use tempfile::TempDir;
 use crate::common::net::Net;
 use crate::common::{Ended, Server, eventually, run, sync_peer};
 
-/// Directories that trust each other.
+/// A synchronised folder: one directory per peer. All peers trust each other.
 struct Folder {
     home: TempDir,
     ids: Vec<String>,
@@ -43,7 +43,7 @@ impl Folder {
         Self::in_place(count, &std::env::temp_dir())
     }
 
-    /// In memory, if there is such a place: for many files, which some disks take long to remove.
+    /// Creates the directories in `/dev/shm` if it exists, because some disks are slow to remove many files.
     #[track_caller]
     fn in_memory(count: usize) -> Self {
         let memory = Path::new("/dev/shm");
@@ -82,21 +82,21 @@ impl Folder {
         Server::start(self.command(peer, to, "run"))
     }
 
-    /// The first two, connected.
+    /// Starts peers 0 and 1 and connects them.
     fn pair(&self) -> (Server, Server) {
         let first = self.start(0, &[]);
         let second = self.start(1, &[&first]);
         (first, second)
     }
 
-    /// Waits until all directories have exactly these files with these texts.
+    /// Waits until every directory contains exactly `files`, given as pairs of path and content.
     #[track_caller]
     fn agree_on(&self, files: &[(&str, &str)]) {
         let files: BTreeMap<_, _> = files.iter().map(|(path, text)| ((*path).to_owned(), (*text).to_owned())).collect();
         self.agree(&format!("all to have {files:?}"), |tree| texts(tree) == files);
     }
 
-    /// Waits until all directories have the same, and this is true of it.
+    /// Waits until all directories have the same tree and that tree satisfies the predicate. Returns the tree.
     #[track_caller]
     fn agree(&self, what: &str, is_so: impl Fn(&BTreeMap<String, String>) -> bool) -> BTreeMap<String, String> {
         eventually(what, || {
@@ -107,13 +107,13 @@ impl Folder {
     }
 }
 
-/// Files alone, each with its text.
+/// Returns the content of each regular file in `tree`, by path.
 fn texts(tree: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let text = |(path, is): (&String, &String)| Some((path.clone(), is.splitn(3, ' ').nth(2)?.to_owned()));
     tree.iter().filter_map(text).collect()
 }
 
-/// Writes files, and makes the directories that they need.
+/// Writes `files` under `root`, creating parent directories as needed.
 fn save(root: &Path, files: &[(&str, &str)]) {
     for (path, text) in files {
         let path = root.join(path);
@@ -122,7 +122,7 @@ fn save(root: &Path, files: &[(&str, &str)]) {
     }
 }
 
-/// What a user sees: each path, with permissions, time and content.
+/// Returns every path under `root` except `.sync`, with its permissions, modification time and content.
 fn tree(root: &Path) -> BTreeMap<String, String> {
     let (mut tree, mut open) = (BTreeMap::new(), vec![root.to_owned()]);
     while let Some(directory) = open.pop() {
@@ -130,7 +130,7 @@ fn tree(root: &Path) -> BTreeMap<String, String> {
             fs::read_dir(&directory).into_iter().flatten().flatten().filter(|entry| entry.file_name() != ".sync")
         {
             let path = entry.path();
-            let Ok(stat) = path.symlink_metadata() else { continue }; // it is gone again
+            let Ok(stat) = path.symlink_metadata() else { continue }; // deleted since it was listed
             let text = if stat.is_symlink() {
                 format!("-> {}", fs::read_link(&path).unwrap_or_default().display())
             } else if stat.is_dir() {
@@ -155,7 +155,7 @@ fn tree(root: &Path) -> BTreeMap<String, String> {
 }
 
 #[test]
-fn what_is_in_one_directory_is_in_the_other_with_all_that_belongs_to_it() {
+fn files_links_and_directories_sync_with_metadata() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     fs::create_dir_all(a.join("d/empty")).unwrap();
@@ -170,7 +170,7 @@ fn what_is_in_one_directory_is_in_the_other_with_all_that_belongs_to_it() {
     let first = folder.start(0, &[]);
     let _second = folder.start(1, &[&first]);
     folder.agree("both have all of it", |tree| tree.len() == 8);
-    // One change in a large file, and a rename.
+    // Change one byte of a large file, and rename a directory.
     let mut large = large;
     large[5_000_000] ^= 1;
     fs::write(folder.dir(1).join("large"), &large).unwrap();
@@ -182,7 +182,7 @@ fn what_is_in_one_directory_is_in_the_other_with_all_that_belongs_to_it() {
 }
 
 #[test]
-fn two_that_change_a_file_apart_from_each_other_keep_both_texts() {
+fn conflicting_offline_edits_keep_both_versions() {
     let folder = Folder::of(2);
     fs::write(folder.dir(0).join("a.txt"), "old").unwrap();
     {
@@ -208,7 +208,7 @@ fn peers_find_each_other_without_an_address() {
 }
 
 #[test]
-fn peers_find_each_other_where_there_is_ipv6_alone() {
+fn peers_find_each_other_on_ipv6_only_network() {
     let Some(net) = Net::of(2, &[]) else { return };
     for machine in 1..=2 {
         let mut flush = Command::new("ip");
@@ -218,9 +218,9 @@ fn peers_find_each_other_where_there_is_ipv6_alone() {
     meet(&net);
 }
 
-/// The copy was never synchronised, and nobody said why.
+/// A copy with the same id is never synchronised, so both processes must log the reason.
 #[test]
-fn a_copy_of_a_directory_that_works_beside_it_is_told_to_need_an_id() {
+fn discovery_warns_about_running_copy_with_same_id() {
     let Some(net) = Net::of(1, &[]) else { return };
     let folder = Folder::of(1);
     let copy = folder.dir(1);
@@ -233,11 +233,10 @@ fn a_copy_of_a_directory_that_works_beside_it_is_told_to_need_an_id() {
     started.iter_mut().for_each(|one| drop(one.process.err.line_with("has the same id as")));
 }
 
-/// Two peers on one machine and one on another have the same in the end, without any address.
+/// Checks that three peers on two hosts discover each other and synchronise without any configured address.
 #[track_caller]
 fn meet(net: &Net) {
     let folder = Folder::of(3);
-    // Two on one machine, the third one on another.
     let start = |peer: usize, machine: u8| {
         let mut command = sync_peer();
         command.arg("run").arg(folder.dir(peer)).arg("--json");
@@ -251,7 +250,7 @@ fn meet(net: &Net) {
 }
 
 #[test]
-fn who_is_killed_at_any_moment_has_everything_in_the_end() {
+fn peer_killed_at_any_stage_eventually_has_all_files() {
     let folder = Folder::of(2);
     let first = folder.start(0, &[]);
     for round in 0..20 {
@@ -259,7 +258,7 @@ fn who_is_killed_at_any_moment_has_everything_in_the_end() {
         for file in 0..20 {
             fs::write(folder.dir(file % 2).join(format!("{file}")), format!("{file} in round {round}")).unwrap();
         }
-        // A little later each time: while it reads, while it asks, while it writes.
+        // Kill the peer after a varying number of events, so that it is interrupted while reading, requesting or writing.
         eventually("it has begun", || {
             if second.process.out.events().len() > round % 8 { Ok(()) } else { Err("it says nothing") }
         });
@@ -275,7 +274,7 @@ fn who_is_killed_at_any_moment_has_everything_in_the_end() {
 }
 
 #[test]
-fn once_ends_when_both_have_the_same_and_names_what_cannot_be() {
+fn once_command_exits_when_in_sync_and_reports_failures() {
     let folder = Folder::of(2);
     fs::write(folder.dir(0).join("a"), "text").unwrap();
     let first = folder.start(0, &[]);
@@ -289,7 +288,7 @@ fn once_ends_when_both_have_the_same_and_names_what_cannot_be() {
 }
 
 #[test]
-fn who_is_not_trusted_hears_so_and_gets_nothing() {
+fn untrusted_peer_is_notified_and_receives_no_files() {
     let folder = Folder::of(2);
     fs::write(folder.dir(0).join("secret"), "text").unwrap();
     sync(&["untrust", folder.dir(0).to_str().unwrap(), &folder.ids[1]]).expect(0);
@@ -300,7 +299,7 @@ fn who_is_not_trusted_hears_so_and_gets_nothing() {
 }
 
 #[test]
-fn what_a_reader_writes_stays_with_him() {
+fn changes_of_read_only_peer_are_ignored() {
     let folder = Folder::of(2);
     sync(&["trust", folder.dir(0).to_str().unwrap(), &folder.ids[1], "--read-only"]).expect(0);
     fs::write(folder.dir(0).join("a"), "text").unwrap();
@@ -310,7 +309,7 @@ fn what_a_reader_writes_stays_with_him() {
     first.process.out.event("refused");
     eventually("the reader has it", || fs::read(folder.dir(1).join("a")));
     assert!(!folder.dir(0).join("b").exists());
-    // The reader knows that it is one.
+    // The read-only peer reports that its changes are ignored.
     assert_eq!(second.process.out.event("read_only")["id"], folder.ids[0]);
     let (writer, reader) = (folder.dir(0), folder.dir(1));
     sync(&["wait", reader.to_str().unwrap()]).expect(1).says(&["as read-only: to allow changes, run sync-peer trust"]);
@@ -324,7 +323,7 @@ fn what_a_reader_writes_stays_with_him() {
 }
 
 #[test]
-fn many_deletes_at_once_wait_until_somebody_says_that_they_are_meant() {
+fn mass_deletion_waits_for_confirmation() {
     let folder = Folder::of(2);
     (0..12).for_each(|file| fs::write(folder.dir(0).join(format!("{file}")), "text").unwrap());
     let first = folder.start(0, &[]);
@@ -341,18 +340,18 @@ fn many_deletes_at_once_wait_until_somebody_says_that_they_are_meant() {
 }
 
 #[test]
-fn deletes_that_are_held_back_are_allowed_while_it_runs() {
+fn mass_deletion_can_be_confirmed_while_peer_runs() {
     let folder = Folder::of(2);
     (0..12).for_each(|file| save(&folder.dir(0), &[(&format!("d/{file}"), "text")]));
     let (_first, second) = folder.pair();
     folder.agree("both have all", |tree| tree.len() == 13);
-    fs::rename(folder.dir(1).join("d"), folder.home.path().join("gone")).unwrap(); // all at once
+    fs::rename(folder.dir(1).join("d"), folder.home.path().join("gone")).unwrap(); // removes all files in one step
     assert_eq!(second.process.out.event("doubt")["files"], 12);
     let b = folder.dir(1);
     sync(&["wait", b.to_str().unwrap(), "--yes-delete", "11"]).expect(1).says(&["12 files", "--yes-delete"]);
     sync(&["wait", b.to_str().unwrap(), "--yes-delete"]).expect(0);
     folder.agree("both have none", BTreeMap::is_empty);
-    // The same if it was deleted a moment ago.
+    // The confirmation also works immediately after the deletion.
     (0..12).for_each(|file| save(&b, &[(&format!("e/{file}"), "text")]));
     folder.agree("both have all", |tree| tree.len() == 13);
     fs::remove_dir_all(b.join("e")).unwrap();
@@ -381,7 +380,7 @@ fn json_output_reports_peers_scans_and_a_summary() {
 }
 
 #[test]
-fn mistakes_are_named_with_what_to_do() {
+fn usage_errors_are_reported_with_advice() {
     let folder = Folder::of(2);
     let dir = folder.dir(0);
     let dir = dir.to_str().unwrap();
@@ -396,7 +395,7 @@ fn mistakes_are_named_with_what_to_do() {
     run(folder.command(0, &[], "run")).expect(6).says(&["another sync-peer process uses"]);
     save(folder.home.path(), &[("other/.sync/state", "of another tool")]);
     sync(&["init", folder.home.path().join("other").to_str().unwrap()]).expect(6).says(&["belongs to another program"]);
-    // A directory in a synchronised one must not become one of its own.
+    // A subdirectory of a synchronised directory must not be treated as a separate synchronised directory.
     let folder = Folder::of(1);
     fs::create_dir(folder.dir(0).join("sub")).unwrap();
     sync(&["ls", folder.dir(0).join("sub").to_str().unwrap()])

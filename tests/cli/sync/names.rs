@@ -1,4 +1,4 @@
-//! What files are called, and where they are.
+//! Tests of unusual file names and paths.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -17,7 +17,7 @@ fn swap(root: &Path, one: &str, other: &str) {
 }
 
 #[test]
-fn what_changes_names_with_something_else_does_so_everywhere() {
+fn swapped_names_and_case_changes_are_synced() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[("a", "1"), ("b", "2"), ("file", "3"), ("dir/x", "4"), ("Case.txt", "5")]);
@@ -27,7 +27,7 @@ fn what_changes_names_with_something_else_does_so_everywhere() {
     swap(&a, "file", "dir");
     fs::rename(a.join("Case.txt"), a.join("case.txt")).unwrap();
     folder.agree_on(&[("a", "2"), ("b", "1"), ("case.txt", "5"), ("dir", "3"), ("file/x", "4")]);
-    // And while nobody looks.
+    // Swap the names back while peer 1 is stopped.
     second.stop();
     swap(&b, "a", "b");
     swap(&b, "file", "dir");
@@ -37,7 +37,7 @@ fn what_changes_names_with_something_else_does_so_everywhere() {
 }
 
 #[test]
-fn commands_work_without_the_directory_and_with_paths_that_a_shell_completes() {
+fn commands_resolve_paths_relative_to_working_directory() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("list", "1"), ("d/one", "2"), ("peer0/own", "3")]);
@@ -60,11 +60,11 @@ fn commands_work_without_the_directory_and_with_paths_that_a_shell_completes() {
     assert_eq!(paths(&a, &["log", a.join("list").to_str().unwrap()]), ["list"]);
     assert!(paths(&a.join("d"), &["status"]).is_empty());
     sync(&["restore", a.to_str().unwrap(), a.to_str().unwrap()]).expect(2).says(&["is the directory itself"]);
-    // A script that leaves out the path by mistake restores nothing.
+    // `restore` without a path is an error, so that a faulty script restores nothing.
     let mut command = sync_peer();
     command.current_dir(&a).args(["restore", a.to_str().unwrap()]);
     run(command).expect(2);
-    // What cannot be undone needs a path that can mean only one file.
+    // `forget` cannot be undone, so it rejects an ambiguous path.
     save(&a, &[("own", "4")]);
     sync(&["wait", a.to_str().unwrap()]).expect(0);
     for dir in ["peer0", "./peer0", a.to_str().unwrap()] {
@@ -72,7 +72,7 @@ fn commands_work_without_the_directory_and_with_paths_that_a_shell_completes() {
         command.current_dir(folder.home.path()).args(["forget", dir, "peer0/own"]);
         run(command).expect(2).says(&["can mean", "peer0/peer0/own or", "pass the absolute path"]);
     }
-    // A directory that is missing is not replaced by the one around it.
+    // `run` on a missing directory must not fall back to the synchronised directory that contains it.
     let mut command = sync_peer();
     command.current_dir(&a).args(["run", a.join("missing").to_str().unwrap(), "--no-discovery"]);
     run(command).expect(6).says(&["missing does not exist"]);
@@ -80,13 +80,13 @@ fn commands_work_without_the_directory_and_with_paths_that_a_shell_completes() {
 }
 
 #[test]
-fn every_name_that_a_file_system_takes_is_the_same_everywhere() {
+fn unusual_file_names_are_synced_unchanged() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     let long = "x".repeat(255);
     let names: [&[u8]; 14] = [
-        "\u{e9}".as_bytes(),   // composed
-        "e\u{301}".as_bytes(), // and decomposed: some file systems take them for the same
+        "\u{e9}".as_bytes(),   // composed form of é
+        "e\u{301}".as_bytes(), // decomposed form of é, which some file systems treat as the same name
         b"new\nline",
         long.as_bytes(),
         b"\xff\xfe",
@@ -108,7 +108,7 @@ fn every_name_that_a_file_system_takes_is_the_same_everywhere() {
     }
     let (_first, _second) = folder.pair();
     folder.agree("both have all of them", |tree| texts(tree).len() == 2 * names.len());
-    // The other one changes them all.
+    // Peer 1 changes or moves every file.
     fs::rename(b.join("all"), b.join("moved")).unwrap();
     for (number, name) in names.iter().enumerate() {
         fs::write(b.join(OsStr::from_bytes(name)), format!("{number} changed")).unwrap();
@@ -121,7 +121,7 @@ fn every_name_that_a_file_system_takes_is_the_same_everywhere() {
 }
 
 #[test]
-fn a_name_that_is_not_the_users_is_told_and_disturbs_nothing_else() {
+fn reserved_name_is_reported_and_other_files_still_sync() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("a", "1"), (".SYNC/x", "2"), ("d/.Sync", "3"), ("d/b", "4")]);
@@ -129,7 +129,7 @@ fn a_name_that_is_not_the_users_is_told_and_disturbs_nothing_else() {
     first.process.out.line_with("a path in it cannot be synchronised");
     let there = || texts(&tree(&folder.dir(1)));
     eventually("the others", || if there().len() == 2 { Ok(()) } else { Err(format!("{:?}", there())) });
-    // The directory itself is looked at for that, and is nothing that would be told.
+    // The root is checked because it contains a reserved name, but a change of the root itself must not be sent to peers.
     fs::set_permissions(&a, std::os::unix::fs::PermissionsExt::from_mode(0o700)).unwrap();
     save(&a, &[("c", "5")]);
     eventually("what comes later", || if there().len() == 3 { Ok(()) } else { Err(format!("{:?}", there())) });
@@ -139,7 +139,7 @@ fn a_name_that_is_not_the_users_is_told_and_disturbs_nothing_else() {
     assert_eq!(second.stop().code(), Some(0));
 }
 
-/// A directory in a directory, and so on, opened step by step: no system call takes such a path as a whole.
+/// Opens `depth` nested directories called `name`, one level at a time, because the full path is too long for a system call.
 fn descend(root: &Path, name: &str, depth: usize, makes: bool) -> rustix::io::Result<OwnedFd> {
     let open = |at: &OwnedFd, name: &str| openat(at, name, OFlags::RDONLY | OFlags::DIRECTORY, Mode::empty());
     let mut at = openat(CWD, root, OFlags::RDONLY | OFlags::DIRECTORY, Mode::empty())?;
@@ -164,7 +164,7 @@ fn read_in(directory: &OwnedFd) -> rustix::io::Result<String> {
 }
 
 #[test]
-fn a_path_may_be_longer_than_the_system_takes_at_a_time_and_one_beyond_that_is_told() {
+fn path_over_path_max_syncs_and_path_over_32_kib_is_reported() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     let name = "deep".repeat(50);
@@ -177,7 +177,7 @@ fn a_path_may_be_longer_than_the_system_takes_at_a_time_and_one_beyond_that_is_t
         Ok(text) if text == "changed" => Ok(()),
         other => Err(format!("{other:?}")),
     });
-    // Further down than any path may lead.
+    // This path exceeds the limit of 32,768 bytes.
     let other = "more".repeat(60);
     write_in(&descend(&a, &other, 140, true).unwrap(), "33,000 bytes down");
     first.process.out.line_with("it has more than 32768 bytes");

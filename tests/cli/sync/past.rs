@@ -1,4 +1,4 @@
-//! `pair`, and what a directory was: `blame`, `why`, `ls`, `diff`, `checkout`, `forget`.
+//! Tests of `pair` and of the history commands `blame`, `why`, `ls`, `diff`, `checkout` and `forget`.
 
 use std::fs;
 use std::io::Write;
@@ -13,7 +13,7 @@ use super::{Folder, sync};
 use crate::common::{Server, eventually, sync_peer};
 use crate::pool::terminal::Terminal;
 
-/// Two directories that know nothing of each other, and what `pair` says at both, where the users answer this.
+/// Runs `pair` in two new directories with `answers` as user input. Returns the exit code, events and stderr of each side.
 fn pair(
     answers: [&str; 2],
     folders: [&str; 2],
@@ -31,13 +31,13 @@ fn pair(
         writeln!(child.stdin.take().unwrap(), "{answer}").unwrap();
         child
     };
-    // The first one says where it waits, so that this depends on no network.
+    // The first process prints its address, so that the test does not need discovery.
     let mut first = start(&dirs[0], &["--listen", "127.0.0.1:0", "--no-discovery"], answers[0]);
     let mut out = std::io::BufReader::new(first.stdout.take().unwrap());
     let mut line = String::new();
     std::io::BufRead::read_line(&mut out, &mut line).unwrap();
     let waits: Value = serde_json::from_str(&line).unwrap();
-    // Who is silent holds up nobody.
+    // Idle connections must not block the pairing.
     let _silent = [(); 3].map(|()| TcpStream::connect(waits["addr"].as_str().unwrap()).unwrap());
     let second = start(&dirs[1], &[waits["addr"].as_str().unwrap()], answers[1]).wait_with_output().unwrap();
     let mut rest = String::new();
@@ -55,7 +55,7 @@ fn trusted(home: &tempfile::TempDir) -> [String; 2] {
 }
 
 #[test]
-fn two_that_see_the_same_code_trust_each_other() {
+fn peers_trust_each_other_after_confirming_pairing_code() {
     let (home, said) = pair(["yes", "Y"], ["notes", "notes"], &["--name", "the other one"]);
     for (code, events, errors) in &said {
         assert_eq!((*code, events.len()), (0, 2), "{events:?} {errors}");
@@ -67,7 +67,7 @@ fn two_that_see_the_same_code_trust_each_other() {
     let trusted = trusted(&home);
     assert!(trusted[0].contains(ids[1].trim()) && trusted[1].contains(ids[0].trim()), "{trusted:?}");
 
-    // The second one remembers where the first one was.
+    // The second peer has stored the address of the first.
     let peer: Value = serde_json::from_str(&trusted[1]).unwrap();
     let run = |name: &str, what: &str, addr: &str| {
         let mut command = sync_peer();
@@ -79,7 +79,7 @@ fn two_that_see_the_same_code_trust_each_other() {
 }
 
 #[test]
-fn if_one_sees_another_code_or_has_another_folder_or_nobody_is_there_nothing_is_trusted() {
+fn pairing_fails_without_confirmation_or_with_other_folder() {
     let nobody = [String::new(), String::new()];
     for answers in [["yes", "no"], ["no", "yes"], ["", "yes"]] {
         let (home, said) = pair(answers, ["notes", "notes"], &[]);
@@ -97,7 +97,7 @@ fn if_one_sees_another_code_or_has_another_folder_or_nobody_is_there_nothing_is_
 }
 
 #[test]
-fn pair_with_a_running_synchronisation_names_the_command_that_is_needed() {
+fn pairing_with_run_process_fails_with_advice() {
     let folder = Folder::of(2);
     let running = folder.start(0, &[]);
     let dir = folder.dir(1);
@@ -105,7 +105,7 @@ fn pair_with_a_running_synchronisation_names_the_command_that_is_needed() {
 }
 
 #[test]
-fn who_types_yes_before_there_is_a_code_has_compared_nothing() {
+fn yes_typed_before_pairing_code_appears_is_ignored() {
     let folder = Folder::of(2);
     fs::remove_file(folder.dir(0).join(".sync/peers.jsonl")).unwrap();
     let terminal = Terminal::open(folder.home.path());
@@ -127,7 +127,7 @@ fn who_types_yes_before_there_is_a_code_has_compared_nothing() {
 }
 
 #[test]
-fn somebody_who_pairs_another_folder_is_named_when_nobody_else_has_come() {
+fn pairing_timeout_reports_peer_with_other_folder_name() {
     let home = tempfile::tempdir().unwrap();
     let dirs = ["notes", "photos"].map(|name| home.path().join(name));
     let pair = |dir: &PathBuf| {
@@ -148,7 +148,7 @@ struct Past {
 }
 
 impl Past {
-    /// A text that one has written and the other changed, and a directory that is gone.
+    /// Creates a history in which both peers edit the file `list` and peer 0 deletes the directory `d`.
     fn new() -> Self {
         let folder = Folder::of(2);
         let (a, b) = (folder.dir(0), folder.dir(1));
@@ -158,7 +158,7 @@ impl Past {
         let peers = folder.pair();
         folder.agree("both have it", |tree| tree.len() == 3);
         let past = Self { folder, _peers: peers };
-        // What he overwrites himself, only the other one keeps.
+        // When a file is overwritten locally, only the other peer keeps the old version.
         past.change(0, || fs::write(a.join("list"), "one\ntwo\nthree\nfour\n").unwrap());
         past.change(1, || fs::write(b.join("list"), "zero\none\n2\nthree\nfour\n").unwrap());
         past.change(0, || fs::remove_dir_all(a.join("d")).unwrap());
@@ -176,7 +176,7 @@ impl Past {
         if code == 0 { ended.stdout } else { ended.stderr }
     }
 
-    /// How the id of a path's first event begins.
+    /// Returns the first 8 characters of the id of the first event for `path`.
     fn first(&self, path: &str) -> String {
         let log = self.ask("log", &[path, "--json"], 0);
         let event: Value = serde_json::from_str(log.lines().next().unwrap()).unwrap();
@@ -185,7 +185,7 @@ impl Past {
 }
 
 #[test]
-fn each_line_is_of_whoever_has_written_it_and_each_path_has_a_reason() {
+fn blame_shows_line_authors_and_why_shows_last_change() {
     let past = Past::new();
     let id = past.folder.ids[1].clone();
     sync(&["trust", past.folder.dir(0).to_str().unwrap(), &id, "--name", "ben"]).expect(0);
@@ -207,7 +207,7 @@ fn each_line_is_of_whoever_has_written_it_and_each_path_has_a_reason() {
 }
 
 #[test]
-fn what_another_device_has_is_what_is_here_or_what_it_had_when_it_changed_something_last() {
+fn ls_remote_shows_offline_peer_as_of_its_last_change() {
     let Past { folder, _peers: peers } = Past::new();
     let (dir, ben) = (folder.dir(0), folder.ids[1].clone());
     let ls = |id: &str, code| sync(&["ls", dir.to_str().unwrap(), "--remote", id]).expect(code);
@@ -217,9 +217,9 @@ fn what_another_device_has_is_what_is_here_or_what_it_had_when_it_changed_someth
     assert!(ls(&"7".repeat(64), 1).stderr.contains("are unknown"));
 }
 
-/// A question has a limit, and was refused as a whole.
+/// One request can name only a limited number of contents, so `checkout` must split its requests.
 #[test]
-fn thousands_of_old_contents_are_fetched_from_who_has_them() {
+fn checkout_fetches_thousands_of_old_versions_from_peer() {
     let folder = Folder::in_memory(2);
     let all = |text: &str| {
         for number in 0..2500 {
@@ -241,13 +241,13 @@ fn thousands_of_old_contents_are_fetched_from_who_has_them() {
 }
 
 #[test]
-fn any_state_that_there_was_can_be_listed_compared_and_written_elsewhere() {
+fn ls_diff_and_checkout_work_on_past_states() {
     let past = Past::new();
     let (first, out) = (past.first("d/large"), past.folder.home.path().join("old"));
     let at = ["--at", &*first];
     assert_eq!(past.ask("ls", &at, 0).lines().count(), 3);
     assert_eq!(past.ask("ls", &[], 0).lines().count(), 1);
-    // A time is shown to the second, and means what was there at its end.
+    // Times are shown in whole seconds. `--at` selects the state at the end of that second.
     let blame = past.ask("blame", &["list"], 0);
     let newest = blame.lines().next().unwrap().split_whitespace().nth(2).unwrap();
     assert!(past.ask("ls", &["--at", newest, "list"], 0).contains(" 22 "), "{blame}");
@@ -265,14 +265,14 @@ fn any_state_that_there_was_can_be_listed_compared_and_written_elsewhere() {
     assert!(!inside.exists());
 }
 
-/// Files that have a text in them, below a directory and in its `.sync`.
+/// Returns the files under `dir` that contain `text`, including files in `.sync`.
 fn with(text: &str, dir: &Path) -> String {
     let found = Command::new("grep").args(["-r", "-l", "-a", text]).arg(dir).output().unwrap();
     String::from_utf8(found.stdout).unwrap()
 }
 
 #[test]
-fn what_is_forgotten_is_on_no_disk_any_more() {
+fn forget_erases_content_on_all_peers() {
     let past = Past::new();
     let dirs = [past.folder.dir(0), past.folder.dir(1)];
     assert!(dirs.iter().any(|dir| !with("0123456789", dir).is_empty()), "it is in the history");

@@ -1,4 +1,4 @@
-//! One process that synchronises several directories.
+//! Tests of one `sync-peer` process that synchronises several directories.
 
 use std::fs;
 use std::os::unix::net::UnixDatagram;
@@ -55,7 +55,7 @@ fn once_with_two_directories_synchronises_both() {
         save(&folder.dir(0), &[("a", "1")]);
         folder.start(0, &[])
     });
-    // The address is known since `pair`.
+    // Store the address of the peer in `peers.jsonl`, as `sync-peer pair` does.
     for (folder, server) in folders.iter().zip(&servers) {
         let peers = folder.dir(1).join(".sync/peers.jsonl");
         let peer = fs::read_to_string(&peers).unwrap();
@@ -68,7 +68,7 @@ fn once_with_two_directories_synchronises_both() {
 }
 
 #[test]
-fn several_directories_reject_options_for_one() {
+fn invalid_arguments_for_several_directories_are_rejected() {
     let folder = Folder::of(2);
     let [first, second] = [0, 1].map(|peer| folder.dir(peer).to_str().unwrap().to_owned());
     sync(&["run", &first, &second, "--peer", "127.0.0.1:9"]).expect(2).says(&["--peer", "cannot be used with"]);

@@ -1,4 +1,4 @@
-//! What the commands tell: to programs, to people, and by how they end.
+//! Tests of the JSON output, messages and exit codes of the `sync-peer` commands.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::{Folder, save, sync};
 use crate::common::{Process, Server, eventually, run, sync_peer};
 
-/// Which path an object names, as a program reads it.
+/// Returns the path in a JSON object: `path_b64` decoded if it is present, otherwise `path`.
 fn named(object: &Value) -> Vec<u8> {
     match &object["path_b64"] {
         Value::String(base64) => BASE64.decode(base64).unwrap(),
@@ -21,9 +21,9 @@ fn named(object: &Value) -> Vec<u8> {
     }
 }
 
-/// The third peer lost a connection five times a second, and no message named the copy.
+/// Two copies with the same id make a third peer lose its connection repeatedly, so the log must name the cause.
 #[test]
-fn two_running_copies_of_a_directory_are_named() {
+fn two_running_copies_of_a_directory_are_reported() {
     let folder = Folder::of(2);
     let second = folder.start(1, &[]);
     let first = folder.start(0, &[&second]);
@@ -42,7 +42,7 @@ fn two_running_copies_of_a_directory_are_named() {
 }
 
 #[test]
-fn json_has_paths_as_they_are() {
+fn json_output_preserves_exact_path_bytes() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     let dir = a.to_str().unwrap();
@@ -78,7 +78,7 @@ fn json_has_paths_as_they_are() {
         assert_eq!(named(&why[0]), name);
     }
 
-    // A new name, what cannot be, and what is different.
+    // Check the paths of a renamed file, a skipped FIFO and a file that `verify` reports.
     fs::rename(path(b"bad\xff"), path(b"worse\xfe")).unwrap();
     assert!(Command::new("mkfifo").arg(path(b"pipe\xfd")).status().unwrap().success());
     eventually("the FIFO to be named", || {
@@ -100,7 +100,7 @@ fn json_has_paths_as_they_are() {
 }
 
 #[test]
-fn once_tells_whether_nobody_is_there_or_somebody_refuses() {
+fn once_command_distinguishes_rejection_from_unreachable_peer() {
     let folder = Folder::of(2);
     sync(&["untrust", folder.dir(0).to_str().unwrap(), &folder.ids[1]]).expect(0);
     let mut first = folder.start(0, &[]);
@@ -116,7 +116,7 @@ fn once_tells_whether_nobody_is_there_or_somebody_refuses() {
 }
 
 #[test]
-fn who_is_untrusted_is_hung_up_on_at_once() {
+fn untrust_disconnects_peer_immediately() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     let (first, second) = folder.pair();
@@ -132,7 +132,7 @@ fn who_is_untrusted_is_hung_up_on_at_once() {
 }
 
 #[test]
-fn a_file_that_may_be_damaged_is_not_sent_by_whoever_does_what_verify_says() {
+fn documented_repair_restores_damaged_file_without_sending_it() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("file", "whole"), ("other", "1")]);
@@ -157,7 +157,7 @@ fn a_file_that_may_be_damaged_is_not_sent_by_whoever_does_what_verify_says() {
 }
 
 #[test]
-fn status_counts_what_is_not_here_when_nobody_works() {
+fn offline_status_counts_files_that_differ_from_log() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("a", "1"), ("b", "22"), ("c", "333")]);
@@ -178,7 +178,7 @@ fn status_counts_what_is_not_here_when_nobody_works() {
 }
 
 #[test]
-fn status_says_whether_all_is_done_here() {
+fn status_reports_whether_directory_is_settled() {
     let folder = Folder::of(1);
     save(&folder.dir(0), &[("a", "1")]);
     let dir = folder.dir(0);
@@ -192,7 +192,7 @@ fn status_says_whether_all_is_done_here() {
 }
 
 #[test]
-fn people_are_not_told_of_a_thousand_files_one_by_one() {
+fn text_output_summarises_large_number_of_changes() {
     let folder = Folder::of(1);
     (0..1000).for_each(|file| fs::write(folder.dir(0).join(file.to_string()), "").unwrap());
     let mut command = sync_peer();
@@ -203,7 +203,7 @@ fn people_are_not_told_of_a_thousand_files_one_by_one() {
 }
 
 #[test]
-fn a_directory_gets_no_new_id_while_somebody_works_on_it() {
+fn new_id_is_rejected_while_directory_is_in_use() {
     let folder = Folder::of(1);
     let dir = folder.dir(0);
     let dir = dir.to_str().unwrap();
@@ -215,7 +215,7 @@ fn a_directory_gets_no_new_id_while_somebody_works_on_it() {
 }
 
 #[test]
-fn whoever_has_a_damaged_log_goes_on_by_what_it_says() {
+fn documented_repair_recovers_from_damaged_log() {
     let mut folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[("a", "1")]);
@@ -239,16 +239,16 @@ fn whoever_has_a_damaged_log_goes_on_by_what_it_says() {
 }
 
 #[test]
-fn who_waits_for_peers_hears_that_none_is_connected() {
+fn wait_command_reports_that_no_peer_is_connected() {
     let folder = Folder::of(2);
     let _first = folder.start(0, &[]);
     let ended = sync(&["wait", folder.dir(0).to_str().unwrap(), "--reachable", "--timeout", "300ms"]);
     ended.expect(3).says(&["no peer is connected to"]);
 }
 
-/// It was said at one end only, and what was advised did not work.
+/// Both peers must log the advice, and following the advice must fix the mismatch.
 #[test]
-fn who_synchronises_another_folder_hears_how_to_give_it_the_same_name() {
+fn folder_name_mismatch_is_reported_with_advice() {
     let folder = Folder::of(2);
     let b = folder.dir(1);
     let name = |name: &str| sync(&["init", b.to_str().unwrap(), "--folder", name]).expect(0).stdout;

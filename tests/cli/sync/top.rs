@@ -1,4 +1,4 @@
-//! `sync-peer top`.
+//! Tests of `sync-peer top`.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ use crate::common::{Process, run, signal, sync_peer};
 use crate::pool::terminal::Terminal;
 
 #[test]
-fn who_looks_on_sees_peers_files_and_conflicts_and_ends_nothing_with_q() {
+fn top_shows_peers_and_conflicts_and_q_leaves_sync_running() {
     let folder = Folder::of(2);
     let (_first, mut second) = folder.pair();
     save(&folder.dir(0), &[("a", "1")]);
@@ -17,7 +17,7 @@ fn who_looks_on_sees_peers_files_and_conflicts_and_ends_nothing_with_q() {
     let terminal = Terminal::open(folder.home.path());
     let shows = |words: &[&str]| words.iter().for_each(|word| drop(terminal.shows(word)));
     terminal.types("sync-peer top peer0\n");
-    // Lines that do not change are not drawn again, so the lines are awaited in their order.
+    // `top` does not redraw unchanged lines, so wait for the words in screen order.
     shows(&["notes", "Peers", "in sync", "Events", "changed", "q closes this view"]);
     second.stop();
     shows(&["not connected"]);
@@ -34,7 +34,7 @@ fn who_looks_on_sees_peers_files_and_conflicts_and_ends_nothing_with_q() {
 }
 
 #[test]
-fn top_restores_the_terminal_however_it_ends() {
+fn top_restores_terminal_on_every_kind_of_exit() {
     let folder = Folder::of(1);
     let mut first = folder.start(0, &[]);
     let terminal = Terminal::open(folder.home.path());
@@ -72,7 +72,7 @@ fn top_uses_the_whole_terminal_after_a_resize() {
 }
 
 #[test]
-fn without_a_terminal_there_is_a_line_for_each_thing_that_happens() {
+fn top_without_terminal_prints_one_line_per_event() {
     let folder = Folder::of(2);
     let command = |json: bool| {
         let mut command = sync_peer();

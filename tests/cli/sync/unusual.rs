@@ -1,4 +1,4 @@
-//! What files are: sparse, empty, old, of tomorrow, linked twice, or none.
+//! Tests with unusual files: sparse, empty, hard-linked, with extreme timestamps, or not regular files.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -18,7 +18,7 @@ fn set_time(path: &Path, seconds: i64) {
 }
 
 #[test]
-fn holes_stay_holes_and_nothing_is_nothing() {
+fn sparse_and_empty_files_are_preserved() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[("empty", "")]);
@@ -41,7 +41,7 @@ fn holes_stay_holes_and_nothing_is_nothing() {
     let (mut text, copy) = ([0; 10], File::open(b.join("sparse")).unwrap());
     copy.read_exact_at(&mut text, 200 << 20).unwrap();
     assert_eq!(&text, b"something\0");
-    // A part of it becomes a hole, and another one is filled.
+    // Overwrite some data with zeros, and write data into a hole.
     sparse.write_all_at(&[0; 9], 100 << 20).unwrap();
     sparse.write_all_at(b"more", 7).unwrap();
     drop(sparse);
@@ -55,7 +55,7 @@ fn holes_stay_holes_and_nothing_is_nothing() {
 }
 
 #[test]
-fn what_is_in_a_file_counts_and_not_what_time_it_says() {
+fn content_change_is_detected_despite_same_size_and_mtime() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     const YEAR: i64 = 365 * 86400;
@@ -68,7 +68,7 @@ fn what_is_in_a_file_counts_and_not_what_time_it_says() {
     folder.agree("both have them", |tree| texts(tree).len() == 3);
     for (name, time) in times {
         assert_eq!(fs::metadata(b.join(name)).unwrap().mtime(), time, "{name}");
-        // Another text of the same length, and the same time again.
+        // Change the content, but keep the length and the modification time.
         save(&b, &[(name, "new")]);
         set_time(&b.join(name), time);
     }
@@ -76,7 +76,7 @@ fn what_is_in_a_file_counts_and_not_what_time_it_says() {
 }
 
 #[test]
-fn a_file_with_two_names_changes_under_both() {
+fn change_of_hard_linked_file_syncs_under_both_names() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("one", "1")]);
@@ -85,7 +85,7 @@ fn a_file_with_two_names_changes_under_both() {
     folder.agree_on(&[("one", "1"), ("two", "1")]);
     save(&a, &[("one", "2")]);
     folder.agree_on(&[("one", "2"), ("two", "2")]);
-    // The other one has two files, and changes only one of them.
+    // Peer 1 has two separate files instead of hard links, and changes only one of them.
     save(&folder.dir(1), &[("two", "3")]);
     folder.agree_on(&[("one", "2"), ("two", "3")]);
     fs::hard_link(a.join("one"), a.join("three")).unwrap();
@@ -93,9 +93,9 @@ fn a_file_with_two_names_changes_under_both() {
     folder.agree_on(&[("three", "2"), ("two", "3")]);
 }
 
-/// Two names had come, one had gone, and that was to be told twice: the process ended.
+/// After the rename, two new names match the same old file. Reporting that file as moved twice must not crash the process.
 #[test]
-fn a_directory_with_hard_links_is_renamed() {
+fn rename_of_directory_with_hard_links_is_synced() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("d/1", "one"), ("d/2", "two")]);
@@ -113,9 +113,9 @@ fn a_directory_with_hard_links_is_renamed() {
     }
 }
 
-/// The system gives a new file the number of one that was removed. It was taken for that one under another name, and never read.
+/// The file system reuses the inodes of deleted files. A new file with a reused inode must not be mistaken for a renamed file.
 #[test]
-fn a_new_version_with_the_same_sizes_and_times_is_read() {
+fn new_file_with_reused_inode_size_and_mtime_is_read() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     let unpack = |version: &str| {
@@ -139,9 +139,9 @@ fn a_new_version_with_the_same_sizes_and_times_is_read() {
     folder.agree("the second version", |tree| has(tree, "1.1"));
 }
 
-/// The key got into the repository, and from there to others; and `git clean` removed it.
+/// If git did not ignore `.sync`, the private key could be committed and shared, or removed by `git clean`.
 #[test]
-fn git_sees_nothing_of_sync_peer() {
+fn git_ignores_sync_state_directory() {
     let folder = Folder::of(1);
     let git = |arguments: &[&str]| Command::new("git").arg("-C").arg(folder.dir(0)).args(arguments).output();
     if git(&["init", "-q"]).is_err() {
@@ -153,7 +153,7 @@ fn git_sees_nothing_of_sync_peer() {
 }
 
 #[test]
-fn what_is_no_file_is_named_and_holds_up_nothing() {
+fn special_files_are_reported_and_do_not_block_other_files() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("a", "1")]);
@@ -163,16 +163,16 @@ fn what_is_no_file_is_named_and_holds_up_nothing() {
     first.process.out.line_with("it is a FIFO, which is not synchronised");
     first.process.out.line_with("it is a socket, which is not synchronised");
     eventually("the file", || fs::read(folder.dir(1).join("a")));
-    // Where one has a FIFO, the other one makes a file.
+    // Peer 1 creates a regular file at the path where peer 0 has a FIFO.
     save(&folder.dir(1), &[("pipe", "2"), ("b", "3")]);
     eventually("what is not in the way", || fs::read(a.join("b")));
     assert!(!a.join("pipe").is_file());
-    // Who waits need not wait for his time-out to hear that.
+    // `wait` reports the failure without waiting for its timeout.
     let dir = folder.dir(1);
     let waited = sync(&["wait", dir.to_str().unwrap(), "--timeout", "1h"]).expect(1);
     waited.says(&["some files could not be synchronised on the other side"]);
     second.stop();
-    // Which is not the same, and waiting would not help.
+    // `once` fails too, because the directories differ and waiting would not help.
     let ended = run(folder.command(1, &[&first], "once")).expect(1);
     assert!(ended.stderr.contains("some files could not be synchronised on the other side"), "{}", ended.stderr);
     let _second = folder.start(1, &[&first]);
@@ -181,7 +181,7 @@ fn what_is_no_file_is_named_and_holds_up_nothing() {
 }
 
 #[test]
-fn rules_that_are_none_stop_nobody() {
+fn invalid_syncignore_does_not_stop_synchronisation() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[(".syncignore", "*.o\n"), ("a.o", "1"), ("a", "1")]);
@@ -200,9 +200,8 @@ fn rules_that_are_none_stop_nobody() {
     folder.agree("both to have all", |tree| texts(tree).len() == 4);
 }
 
-/// They were read at the start only.
 #[test]
-fn rules_for_one_alone_may_change_at_any_time() {
+fn local_ignore_rules_are_reloaded_on_change() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     let (_first, second) = folder.pair();
@@ -215,9 +214,8 @@ fn rules_for_one_alone_may_change_at_any_time() {
     folder.agree_on(&[("a", "1"), ("a.o", "1")]);
 }
 
-/// It was passed over without a word.
 #[test]
-fn what_is_called_dot_sync_deeper_in_the_directory_is_named() {
+fn nested_dot_sync_directory_is_reported() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("music/.sync/list", "1"), ("music/song", "1")]);
@@ -228,9 +226,9 @@ fn what_is_called_dot_sync_deeper_in_the_directory_is_named() {
         .says(&["music: a path in it cannot be synchronised", ".sync, which is never synchronised"]);
 }
 
-/// The file was told before its directory: where a link had been there seemed to be a conflict, and a copy that nobody ever saw.
+/// The directory must be announced before its file. Otherwise the file appears to conflict with the old symlink.
 #[test]
-fn a_link_becomes_a_directory_with_a_file_without_a_conflict() {
+fn replacing_symlink_with_directory_causes_no_conflict() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     let (first, second) = folder.pair();
