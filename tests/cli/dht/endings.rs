@@ -1,4 +1,4 @@
-//! How it ends when it does not end well: each reason has an exit code of its own.
+//! Tests the exit code of `dht-put` and `dht-get` for each kind of failure.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::mpsc;
@@ -24,18 +24,17 @@ fn get(way: SocketAddr, arguments: &[&str]) -> Ended {
     run(at(dht_get(), way, home.path(), arguments))
 }
 
-/// `KEY` as others write it.
+/// Returns the public key for `KEY` in hexadecimal.
 fn key() -> String {
     SigningKey::from_bytes(&KEY).verifying_key().as_bytes().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// A node that has this item.
 fn has(item: Item) -> SocketAddr {
     fake::node(move |_| Some(Body::Reply(Reply { item: Some(item.clone()), ..reply(Id([7; 20]), &[]) })))
 }
 
 #[test]
-fn nobody_answers_is_3() {
+fn unreachable_network_exits_with_3() {
     let closed = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let words = [&format!("no node answers at {closed}")[..], "start one with dht-node"];
     get(closed, &["x", "--public", "--timeout", "500ms"]).expect(3).says(&words);
@@ -47,7 +46,7 @@ fn nobody_answers_is_3() {
 }
 
 #[test]
-fn not_found_is_1_and_forged_is_5() {
+fn missing_value_exits_with_1_and_forged_value_with_5() {
     let network = Network::start(2);
     network.get(&["--public", "nothing"]).expect(1).says(&["not found: 2 nodes answered, but no node has this value"]);
 
@@ -60,8 +59,8 @@ fn not_found_is_1_and_forged_is_5() {
 }
 
 #[test]
-fn out_of_time_is_124() {
-    // Each node is slow, and knows another one that is closer: nobody comes to the end of it in time.
+fn timeout_exits_with_124() {
+    // Build a chain of slow nodes in which each node returns one closer node, so that the lookup cannot finish in time.
     let mut next = None;
     for distance in 0..40_u8 {
         let id = Id(std::array::from_fn(|at| if at == 0 { distance } else { 0 }));
@@ -78,8 +77,8 @@ fn out_of_time_is_124() {
 }
 
 #[test]
-fn a_newer_value_elsewhere_is_1_and_tells_who_has_which() {
-    // It shows its value only after it has refused another one, as when two write at the same time.
+fn put_exits_with_1_if_a_node_has_newer_value() {
+    // The node reveals its newer value only after it rejects the `put`, as happens with two concurrent writers.
     let newer = i64::MAX - 1;
     let item = Item::mutable(&SigningKey::from_bytes(&KEY), Bytes::new(), newer, Bytes::from_static(b"5:newer"));
     let mut shown = None;
@@ -101,7 +100,7 @@ fn a_newer_value_elsewhere_is_1_and_tells_who_has_which() {
 }
 
 #[test]
-fn a_value_that_every_node_refuses_is_5_and_too_few_copies_are_1() {
+fn put_exits_with_5_if_rejected_and_1_if_too_few_copies() {
     for (code, words) in [(203, "invalid token"), (206, "invalid signature"), (999, "unknown reason")] {
         let said = [&format!("rejected by 1 ({code}")[..], words, "no node accepted it"];
         put(fake::refuses(code), &["x", "1"]).expect(5).says(&said);
@@ -115,7 +114,7 @@ fn a_value_that_every_node_refuses_is_5_and_too_few_copies_are_1() {
 }
 
 #[test]
-fn an_interrupt_is_130() {
+fn interrupt_exits_with_130() {
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
     let home = tempfile::tempdir().unwrap();
     let mut get = Process::start(at(dht_get(), silent.local_addr().unwrap(), home.path(), &["--public", "x"]));

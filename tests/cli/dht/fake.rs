@@ -1,4 +1,4 @@
-//! A node of a test's own making, which answers as it is told.
+//! Fake DHT nodes whose responses are defined by the test.
 
 use std::net::{SocketAddr, UdpSocket};
 
@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use netbelt::kademlia::{Body, Contact, Id, Message, Method, Query, Refusal, Reply};
 use netbelt::wire::Wire;
 
-/// Starts one whose answers come from `answer`; it goes on until the process ends.
+/// Starts a fake node that responds to each query with the result of `answer`. The node runs until the process exits.
 pub(super) fn node(mut answer: impl FnMut(&Query) -> Option<Body> + Send + 'static) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let addr = socket.local_addr().unwrap();
@@ -24,13 +24,13 @@ pub(super) fn node(mut answer: impl FnMut(&Query) -> Option<Body> + Send + 'stat
     addr
 }
 
-/// What a node says that knows these others, and lets everybody store something.
+/// Returns a reply from node `id` that lists `nodes` and contains a write token.
 pub(super) fn reply(id: Id, nodes: &[(Id, SocketAddr)]) -> Reply {
     let nodes = nodes.iter().map(|(id, at)| Contact { id: *id, at: (*at).into() }).collect();
     Reply { id, nodes, token: Some(Bytes::from_static(b"token")), ..Reply::default() }
 }
 
-/// A node that knows nobody, and refuses everything that is to be stored.
+/// Starts a fake node that has no contacts and rejects every `put` with error `code`.
 pub(super) fn refuses(code: i64) -> SocketAddr {
     node(move |query| {
         Some(match query.method {

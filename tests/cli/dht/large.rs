@@ -1,11 +1,11 @@
-//! Values that one item does not hold, and items that are kept for their owners.
+//! Tests of values that are too large for one item, and of items that a node renews for their owner.
 
 use std::fs;
 
 use super::{Network, at, node_command};
 use crate::common::{Process, Reader, Server, dht_get, run, run_with};
 
-/// Bytes that do not repeat soon.
+/// Returns `length` deterministic pseudo-random bytes.
 pub(super) fn noise(length: usize) -> Vec<u8> {
     let mut state = 1_u64;
     let next = || {
@@ -16,7 +16,7 @@ pub(super) fn noise(length: usize) -> Vec<u8> {
 }
 
 #[test]
-fn a_mebibyte_comes_back_byte_for_byte() {
+fn one_mebibyte_value_is_returned_unchanged() {
     let network = Network::start(3);
     let (value, out) = (noise(1 << 20), network.home.path().join("out"));
     run_with(network.put_command(&["noise"]), value.clone()).expect(0).says(&["stored on 3 nodes"]);
@@ -27,7 +27,7 @@ fn a_mebibyte_comes_back_byte_for_byte() {
 }
 
 #[test]
-fn who_has_read_enough_ends_it_quietly() {
+fn get_exits_quietly_when_stdout_is_closed() {
     let network = Network::start(1);
     let lines: String = (0..20_000).map(|number| format!("{number}\n")).collect();
     run_with(network.put_command(&["lines"]), lines).expect(0);
@@ -36,7 +36,7 @@ fn who_has_read_enough_ends_it_quietly() {
 }
 
 #[test]
-fn records_are_put_again_without_the_owners_key_and_a_missing_chunk_is_counted() {
+fn keep_republishes_records_and_get_reports_missing_chunks() {
     let network = Network::start(1);
     let path = |name: &str| network.home.path().join(name).to_str().unwrap().to_owned();
     let (kept, value) = (path("kept.jsonl"), path("value"));
@@ -47,7 +47,7 @@ fn records_are_put_again_without_the_owners_key_and_a_missing_chunk_is_counted()
     let records = fs::read_to_string(&kept).unwrap();
     assert_eq!(records.lines().count(), 4 + 1 + 2, "three chunks and a rest, their index, and both greetings");
 
-    // Another network, which has never heard of them, and another reader.
+    // Starts a new one-node network that has only `records`, and renews them without the owner's key.
     let renewed_by = |records: &str| {
         let file = path("some.jsonl");
         fs::write(&file, records).unwrap();
@@ -70,7 +70,7 @@ fn records_are_put_again_without_the_owners_key_and_a_missing_chunk_is_counted()
 }
 
 #[test]
-fn what_is_got_can_be_kept_for_its_owner() {
+fn records_saved_by_get_can_be_republished() {
     let network = Network::start(2);
     let saved = network.home.path().join("saved.jsonl");
     network.put(&["greeting", "hello"]).expect(0);
@@ -81,7 +81,7 @@ fn what_is_got_can_be_kept_for_its_owner() {
 }
 
 #[test]
-fn what_is_too_large_is_refused_and_strangers_are_spared() {
+fn put_enforces_size_limit_and_lower_limit_on_mainline() {
     let network = Network::start(1);
     run_with(network.put_command(&["x"]), vec![0; (2 << 20) + 1]).expect(2).says(&["at most 2 MiB"]);
     let ended = run_with(network.put_command(&["x", "--mainline"]), vec![0; (16 << 10) + 1]).expect(2);

@@ -1,4 +1,4 @@
-//! A value that was stored is found again: after restarts, after growth, and beside slow or dishonest nodes.
+//! Tests that stored values remain available after restarts, after the network grows, and despite slow or dishonest nodes.
 
 use std::fs;
 use std::net::{SocketAddr, UdpSocket};
@@ -56,9 +56,9 @@ fn values_survive_a_kill_of_the_node() {
     }
 }
 
-/// `tests/data/dht-node` has the state file of 7e886a0, and a sample of the file with the values.
+/// `tests/data/dht-node` contains a state file from commit 7e886a0 and a sample values file.
 #[test]
-fn stored_files_open_without_expired_or_damaged_values() {
+fn node_skips_expired_and_damaged_values_when_loading() {
     let home = tempfile::tempdir().unwrap();
     let (home, state) = (home.path(), file(home.path(), "state.json"));
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/dht-node");
@@ -86,7 +86,7 @@ fn stored_files_open_without_expired_or_damaged_values() {
 }
 
 #[test]
-fn file_of_values_stays_bounded_while_they_are_renewed() {
+fn values_file_stays_bounded_when_values_are_renewed() {
     let home = tempfile::tempdir().unwrap();
     let (home, state) = (home.path(), file(home.path(), "state"));
     let (mut node, value) = (Server::start(node_command(&["--state", &state])), noise(200_000));
@@ -126,7 +126,7 @@ fn values_move_to_nodes_that_join_later() {
 }
 
 #[test]
-fn keep_renews_only_the_newest_version_and_its_chunks() {
+fn keep_option_renews_only_newest_version_and_its_chunks() {
     let network = Network::start(1);
     let (home, kept) = (network.home.path(), file(network.home.path(), "kept"));
     let text = |letter: char| (0..1000).map(|number| format!("{letter}{number}")).collect::<String>();
@@ -140,12 +140,13 @@ fn keep_renews_only_the_newest_version_and_its_chunks() {
         node
     };
     drop(keep(&["--bootstrap", &network.addr().to_string()]));
-    // A network without any version, as after their expiry.
+    // Start a new network that has no version of the value, as if all versions had expired.
     let alone = keep(&[]);
     assert_eq!(get(alone.addr, home, &["page"]).expect(0).stdout, text('b'));
 }
 
-/// Starts eight nodes. Seven have version 1 of an item. The last one answers with version 2 after `delay`, or never.
+/// Starts eight fake nodes. Seven hold version 1 of an item. The eighth responds with version 2 after `delay`, or never if `delay` is
+/// `None`.
 fn holders(delay: Option<Duration>) -> (SocketAddr, String, Id) {
     let key = SigningKey::from_bytes(&[7; 32]);
     let version = |seq, value| Item::mutable(&key, Bytes::new(), seq, Bytes::from_static(value));
@@ -226,7 +227,7 @@ fn update_of_a_long_value_over_ipv6_reaches_all_holders() {
 }
 
 #[test]
-fn put_passes_close_nodes_that_keep_nothing() {
+fn put_skips_close_nodes_that_store_nothing() {
     let network = Network::start(3);
     let target = Item::immutable(Bytes::from_static(b"5:hello")).target();
     let real = network.nodes.iter().map(|node| (node.ready["id"].as_str().unwrap().parse().unwrap(), node.addr));
@@ -257,7 +258,7 @@ fn remembered_nodes_replace_a_dead_bootstrap_node() {
     let mut network = Network::start(3);
     network.put(&["greeting", "hello"]).expect(0);
     let (dead, home) = (network.addr(), network.home.path());
-    network.nodes[0].process.signal("STOP"); // it keeps its port, which another test could take otherwise
+    network.nodes[0].process.signal("STOP"); // pause the node instead of killing it, so that no other test can take its port
     let found = get(dead, home, &["greeting"]).expect(0).says(&["no node answers at", "earlier commands"]);
     assert_eq!(found.stdout, "hello");
     put(dead, home, &["greeting", "again"]).expect(0);
@@ -267,7 +268,7 @@ fn remembered_nodes_replace_a_dead_bootstrap_node() {
 }
 
 #[test]
-fn node_killed_soon_after_its_start_finds_its_network() {
+fn node_killed_soon_after_start_rejoins_from_state_file() {
     let network = Network::start(1);
     let (state, other) = (file(network.home.path(), "state"), network.addr().to_string());
     let mut node = Server::start(node_command(&["--state", &state, "--bootstrap", &other]));

@@ -1,4 +1,4 @@
-//! `dht-node`, `dht-put` and `dht-get`.
+//! Tests of `dht-node`, `dht-put` and `dht-get`.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -17,21 +17,21 @@ mod node;
 mod usage;
 mod wire;
 
-/// `dht-node --json` on a free port of 127.0.0.1, with these arguments.
+/// Returns a `dht-node --json` command that listens on a free port of 127.0.0.1.
 fn node_command(arguments: &[&str]) -> Command {
     let mut command = dht_node();
     command.args(["--listen", "127.0.0.1:0", "--json"]).args(arguments);
     command
 }
 
-/// A network of real nodes, and somebody who has a key.
+/// A network of real nodes, and a home directory for the user's key.
 struct Network {
     nodes: Vec<Server>,
     home: TempDir,
 }
 
 impl Network {
-    /// So many nodes, which know each other.
+    /// Starts `count` nodes and waits until they have bootstrapped.
     #[track_caller]
     fn start(count: usize) -> Self {
         let first = Server::start(node_command(&[]));
@@ -48,28 +48,26 @@ impl Network {
         self.nodes[0].addr
     }
 
-    /// `dht-put` with these arguments, through the first node.
+    /// Returns a `dht-put` command that bootstraps from the first node.
     fn put_command(&self, arguments: &[&str]) -> Command {
         at(dht_put(), self.addr(), self.home.path(), arguments)
     }
 
-    /// The same, to its end.
     fn put(&self, arguments: &[&str]) -> Ended {
         run(self.put_command(arguments))
     }
 
-    /// `dht-get` with these arguments, through the last node.
+    /// Returns a `dht-get` command that bootstraps from the last node.
     fn get_command(&self, arguments: &[&str]) -> Command {
         at(dht_get(), self.nodes.last().unwrap().addr, self.home.path(), arguments)
     }
 
-    /// The same, to its end.
     fn get(&self, arguments: &[&str]) -> Ended {
         run(self.get_command(arguments))
     }
 }
 
-/// A tool that finds its network there, and its owner's key in `home`.
+/// Configures `command` to bootstrap from `bootstrap` and to keep the user's key in `home`.
 fn at(mut command: Command, bootstrap: SocketAddr, home: &Path, arguments: &[&str]) -> Command {
     command.env("DHT_BOOTSTRAP", bootstrap.to_string()).env("XDG_DATA_HOME", home).args(arguments);
     command

@@ -1,4 +1,4 @@
-//! Values under names: whose they are, who finds them, and which one counts.
+//! Tests of named values: ownership, lookup and versions.
 
 use serde_json::Value;
 
@@ -6,7 +6,7 @@ use super::{Network, at};
 use crate::common::{dht_get, dht_put, run, run_with};
 
 #[test]
-fn networks_of_one_two_and_three_nodes_keep_a_value() {
+fn networks_of_one_to_three_nodes_store_a_value() {
     for count in 1..=3 {
         let network = Network::start(count);
         let put = network.put(&["greeting", "hello"]).expect(0);
@@ -21,7 +21,7 @@ fn networks_of_one_two_and_three_nodes_keep_a_value() {
 }
 
 #[test]
-fn programs_read_what_happened() {
+fn put_and_get_print_results_as_json() {
     let network = Network::start(3);
     let put = network.put(&["greeting", "hello", "--json"]).expect(0).json();
     let keys = |value: &Value| value.as_object().unwrap().keys().cloned().collect::<Vec<_>>();
@@ -31,13 +31,13 @@ fn programs_read_what_happened() {
     assert_eq!(keys(&got), ["target", "seq", "bytes", "copies", "hops", "ms", "value", "silent"]);
     assert_eq!((&got["value"], &got["target"], &got["seq"]), (&"hello".into(), &put["target"], &put["seq"]));
     assert_eq!(got["copies"], 3);
-    network.put(&["bytes", "--json"]).expect(2); // there is no value
+    network.put(&["bytes", "--json"]).expect(2); // fails because no value is given
     run_with(network.put_command(&["bytes", "-"]), [0xff, 0]).expect(0);
     assert_eq!(network.get(&["bytes", "--json"]).expect(0).json()["hex"], "ff00");
 }
 
 #[test]
-fn a_name_is_its_owners_and_a_public_one_everybodys() {
+fn only_owner_can_write_a_name_unless_it_is_public() {
     let network = Network::start(3);
     let address = network.put(&["greeting", "hello"]).expect(0).stdout;
     let address = address.trim();
@@ -65,7 +65,7 @@ fn a_name_is_its_owners_and_a_public_one_everybodys() {
 }
 
 #[test]
-fn the_owners_key_is_for_nobody_elses_eyes() {
+fn key_file_is_private_and_checked_on_use() {
     use std::os::unix::fs::PermissionsExt;
     let network = Network::start(1);
     let first = network.put(&["a", "1"]).expect(0).stdout;
@@ -84,7 +84,7 @@ fn the_owners_key_is_for_nobody_elses_eyes() {
 }
 
 #[test]
-fn a_later_value_takes_the_place_of_an_earlier_one() {
+fn later_value_replaces_earlier_value() {
     let network = Network::start(3);
     let put = |value| network.put(&["counter", value, "--json"]).expect(0).json()["seq"].as_i64().unwrap();
     let seqs: Vec<_> = ["1", "2", "-3"].map(put).into();
@@ -93,7 +93,7 @@ fn a_later_value_takes_the_place_of_an_earlier_one() {
 }
 
 #[test]
-fn cas_puts_a_value_only_in_place_of_the_one_that_was_meant() {
+fn cas_put_succeeds_only_with_expected_seq() {
     let network = Network::start(3);
     network.put(&["x", "0", "--cas", "7"]).expect(1).says(&["there is no value with seq 7"]);
     let seq = network.put(&["x", "1", "--json"]).expect(0).json()["seq"].to_string();
@@ -104,7 +104,7 @@ fn cas_puts_a_value_only_in_place_of_the_one_that_was_meant() {
 }
 
 #[test]
-fn items_of_other_programs_have_ids_keys_and_salts() {
+fn bep_44_items_are_addressed_by_id_key_and_salt() {
     let network = Network::start(2);
     let target = network.put(&["--immutable", "Hello World!"]).expect(0).stdout;
     assert_eq!(target, "e5f96f6f38320f0f33959cb4d3d656452117aadb\n", "the immutable example of BEP 44");
@@ -121,7 +121,7 @@ fn items_of_other_programs_have_ids_keys_and_salts() {
 }
 
 #[test]
-fn a_torrents_peers_are_announced_and_found() {
+fn torrent_peers_are_announced_and_found() {
     let network = Network::start(3);
     let info_hash = "5fbfbff10c5d6a4ec8a88e4c6ab4c28b95eee401";
     network.get(&["--peers", info_hash]).expect(1).says(&["no host has announced"]);
@@ -135,7 +135,7 @@ fn a_torrents_peers_are_announced_and_found() {
 }
 
 #[test]
-fn a_trace_tells_of_each_node_that_was_asked() {
+fn trace_lists_each_queried_node() {
     let network = Network::start(3);
     network.put(&["greeting", "hello"]).expect(0);
     let traced = network.get(&["greeting", "--trace"]).expect(0);

@@ -1,4 +1,4 @@
-//! `dht-node`: what it says, what it remembers, and whom it finds.
+//! Tests of the output, state file and bootstrapping of `dht-node`.
 
 use std::fs;
 use std::net::UdpSocket;
@@ -6,13 +6,13 @@ use std::net::UdpSocket;
 use super::{Network, at, node_command};
 use crate::common::{Server, dht_get, dht_node, dht_put, run};
 
-/// An address that nobody uses.
+/// Returns a loopback address with an unused UDP port.
 fn free_port() -> String {
     UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
 #[test]
-fn a_node_says_who_it_is_and_what_happens() {
+fn node_prints_its_id_and_events() {
     let mut network = Network::start(2);
     network.put(&["greeting", "hello"]).expect(0);
     let node = &mut network.nodes[1];
@@ -26,7 +26,7 @@ fn a_node_says_who_it_is_and_what_happens() {
 }
 
 #[test]
-fn a_list_for_all_nodes_may_name_the_node_itself() {
+fn bootstrap_list_may_contain_own_address() {
     let first = Server::start(node_command(&[]));
     let start = |own: &str, all: &str| {
         let mut command = dht_node();
@@ -43,7 +43,7 @@ fn a_list_for_all_nodes_may_name_the_node_itself() {
 }
 
 #[test]
-fn a_node_that_comes_back_has_its_id_and_needs_no_bootstrap() {
+fn restarted_node_keeps_id_and_needs_no_bootstrap_address() {
     let network = Network::start(2);
     let file = network.home.path().join("state.json");
     let (state, way) = (file.to_str().unwrap(), network.addr().to_string());
@@ -66,7 +66,7 @@ fn a_node_that_comes_back_has_its_id_and_needs_no_bootstrap() {
 }
 
 #[test]
-fn a_node_that_waits_for_others_finds_them_when_they_come() {
+fn node_retries_until_bootstrap_node_starts() {
     let later = free_port();
     let waiting = Server::start(node_command(&["--bootstrap", &later]));
     waiting.process.err.line_with(&format!("no node answers at {later}"));
@@ -79,7 +79,7 @@ fn a_node_that_waits_for_others_finds_them_when_they_come() {
 }
 
 #[test]
-fn a_read_only_node_keeps_nothing_for_others() {
+fn read_only_node_stores_no_values() {
     let network = Network::start(2);
     let way = network.addr().to_string();
     let node = Server::start(node_command(&["--read-only", "--bootstrap", &way]));
@@ -90,7 +90,7 @@ fn a_read_only_node_keeps_nothing_for_others() {
 }
 
 #[test]
-fn people_read_lines() {
+fn node_prints_plain_text_without_json_option() {
     let mut command = dht_node();
     command.args(["--listen", "127.0.0.1:0"]);
     let first = crate::common::Process::start(command);

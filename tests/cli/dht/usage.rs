@@ -1,4 +1,4 @@
-//! Command lines that are wrong.
+//! Tests of help output and invalid command lines of the DHT tools.
 
 use std::net::UdpSocket;
 use std::process::Command;
@@ -10,7 +10,7 @@ fn with(mut command: Command, arguments: &[&str]) -> Ended {
     run(command)
 }
 
-/// What is wrong with the rest shows only to who says which network.
+/// Sets a bootstrap address, because the tools report a missing address before other usage errors.
 fn somewhere(mut command: Command) -> Command {
     command.env("DHT_BOOTSTRAP", "127.0.0.1:9");
     command
@@ -28,14 +28,14 @@ fn help_has_examples_and_exit_codes() {
 }
 
 #[test]
-fn without_a_network_it_says_how_to_name_or_begin_one() {
+fn missing_bootstrap_address_is_reported_with_advice() {
     let words = ["--bootstrap HOST:PORT", "DHT_BOOTSTRAP", "dht-node"];
     with(dht_put(), &["greeting", "hello"]).expect(2).says(&words);
     with(dht_get(), &["--public", "greeting"]).expect(2).says(&words);
 }
 
 #[test]
-fn a_port_in_use_is_named() {
+fn port_in_use_is_reported() {
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
     let event = with(dht_node(), &["--json", "--listen", &addr]).expect(6).says(&[&addr, "in use", "--listen"]).json();
@@ -43,7 +43,7 @@ fn a_port_in_use_is_named() {
 }
 
 #[test]
-fn values_that_cannot_work_are_refused_with_the_reason() {
+fn invalid_arguments_are_rejected_with_reason() {
     let dht_put = || somewhere(dht_put());
     let dht_get = || somewhere(dht_get());
     let (key, target) = (&"ab".repeat(32)[..], &"ab".repeat(20)[..]);

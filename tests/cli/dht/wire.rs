@@ -1,4 +1,4 @@
-//! What the tools send: source addresses, the pace of their queries, and the details that the BEPs require.
+//! Tests the datagrams that the tools send: source addresses, query rate, and details that the BEPs require.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::process::Command;
@@ -23,7 +23,7 @@ fn socket() -> UdpSocket {
 }
 
 #[test]
-fn node_answers_from_the_address_that_was_asked() {
+fn node_responds_from_address_that_received_query() {
     for listen in ["0.0.0.0:0", "[::]:0"].into_iter().filter(|listen| UdpSocket::bind(listen).is_ok()) {
         let mut command = dht_node();
         command.args(["--json", "--listen", listen]);
@@ -40,7 +40,7 @@ fn node_answers_from_the_address_that_was_asked() {
 
 /// libtorrent bans an address after 50 datagrams within ten seconds.
 #[test]
-fn other_programs_get_few_queries_on_private_addresses() {
+fn queries_to_other_programs_are_rate_limited_on_private_ips() {
     let ((sender, times), mut items) = (mpsc::channel(), Vec::new());
     let node = fake::node(move |query| {
         sender.send(Instant::now()).unwrap();
@@ -58,7 +58,7 @@ fn other_programs_get_few_queries_on_private_addresses() {
 }
 
 #[test]
-fn large_value_passes_a_small_network_on_public_addresses() {
+fn large_value_works_in_small_network_with_public_addresses() {
     let in_namespace = |script: &str| {
         let mut command = Command::new("unshare");
         let network = "ip link set lo up && ip address add 203.0.113.1/24 dev lo";
@@ -81,7 +81,7 @@ fn large_value_passes_a_small_network_on_public_addresses() {
 }
 
 #[test]
-fn implied_port_also_names_the_source_port() {
+fn announce_with_implied_port_also_sends_source_port() {
     let (node, home) = (socket(), tempfile::tempdir().unwrap());
     let arguments = ["--announce", &"ab".repeat(20), "--implied-port"];
     let _put = crate::common::Process::start(at(dht_put(), node.local_addr().unwrap(), home.path(), &arguments));
@@ -118,7 +118,7 @@ fn malformed_datagrams_are_counted_in_interval_and_summary() {
 }
 
 #[test]
-fn magnet_links_and_z_base_32_keys_are_understood() {
+fn magnet_links_and_z_base_32_keys_are_accepted() {
     let network = Network::start(1);
     let torrent = "magnet:?xt=urn:btih:L67374IMLVVE5SFIRZGGVNGCROK65ZAB&dn=name";
     network.put(&["--announce", torrent, "--port", "6999"]).expect(0);
