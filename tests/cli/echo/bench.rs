@@ -1,4 +1,4 @@
-//! `tcp-echo bench`: does it tell the truth?
+//! Tests that `tcp-echo bench` reports correct figures and errors.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener};
@@ -17,7 +17,7 @@ fn bench_of(addr: SocketAddr, arguments: &[&str]) -> Command {
     command
 }
 
-/// Measures for a moment.
+/// Runs a short benchmark and returns its JSON summary.
 #[track_caller]
 fn bench(server: &Server, arguments: &[&str]) -> Value {
     let command = || {
@@ -33,7 +33,7 @@ fn bench(server: &Server, arguments: &[&str]) -> Value {
     ended.json()
 }
 
-/// Runs a bench. On a busy machine no reply may come while it measures: then it measures again.
+/// Runs a benchmark. Repeats the run if no reply arrived during the measurement, which can happen on a busy machine.
 #[track_caller]
 fn measured(bench: impl Fn() -> Command) -> Ended {
     eventually("a bench with a reply", || {
@@ -42,7 +42,7 @@ fn measured(bench: impl Fn() -> Command) -> Ended {
     })
 }
 
-/// Asks a bench how far it is, once it can be asked: until then the signal would end it.
+/// Requests a progress report with SIGUSR1. Fails if `bench` has no handler yet, because the signal would kill the process.
 fn ask_how_far(bench: &Process) -> Result<(), String> {
     const USR1: u64 = 1 << 9;
     let status = std::fs::read_to_string(format!("/proc/{}/status", bench.pid())).map_err(|error| error.to_string())?;
@@ -54,7 +54,7 @@ fn ask_how_far(bench: &Process) -> Result<(), String> {
     Ok(())
 }
 
-/// Waits until a bench has measured for so many seconds; gives what it told.
+/// Waits until `bench` has measured for at least `seconds`, and returns its latest `interval` event.
 #[track_caller]
 fn wait_for_seconds(bench: &Process, seconds: f64) -> Value {
     eventually("an interval", || {
@@ -65,7 +65,7 @@ fn wait_for_seconds(bench: &Process, seconds: f64) -> Value {
     })
 }
 
-/// A server that does this with the bytes it gets, for ever.
+/// Starts a server that changes the received bytes with `answer` and sends the result back. The server never stops.
 fn answering(answer: impl Fn(&mut Vec<u8>) + Clone + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
@@ -88,7 +88,7 @@ fn answering(answer: impl Fn(&mut Vec<u8>) + Clone + Send + 'static) -> SocketAd
 }
 
 #[test]
-fn every_framing_window_and_way_to_connect_is_measured_without_an_error() {
+fn bench_succeeds_in_every_framing_and_load_mode() {
     for framing in ["raw", "lines", "length"] {
         let server = serving(&["--frame", framing]);
         for way in [
@@ -121,13 +121,13 @@ fn every_framing_window_and_way_to_connect_is_measured_without_an_error() {
 }
 
 #[test]
-fn with_a_rate_it_sends_so_many_and_no_more() {
+fn rate_option_limits_message_count() {
     let server = serving(&[]);
     eventually("a run for which the machine was fast enough", || {
         let summary = bench(&server, &["--rate", "1000", "--conns", "4", "--duration", "500ms"]);
         assert_eq!(summary["rate"], 1000.0);
         let (messages, seconds) = (summary["messages"].as_f64().unwrap(), summary["seconds"].as_f64().unwrap());
-        // Each message was due during the measurement, or earlier by at most the longest response time.
+        // Each counted message was scheduled during the measurement, or at most `max_us` before its start.
         let due_before = summary["max_us"].as_f64().unwrap() / 1e6;
         assert!(messages <= (seconds + due_before) * 1000.0 + 5.0, "{summary}");
         if messages > 300.0 { Ok(()) } else { Err(summary) }
@@ -135,7 +135,7 @@ fn with_a_rate_it_sends_so_many_and_no_more() {
 }
 
 #[test]
-fn a_server_that_stalls_for_a_second_is_seen_to_stall() {
+fn one_second_server_stall_shows_in_latency() {
     let server = serving(&[]);
     let mut bench = bench_of(server.addr, &["--conns", "2", "--rate", "1000", "--duration", "2s"]);
     bench.arg("--json");
@@ -148,14 +148,14 @@ fn a_server_that_stalls_for_a_second_is_seen_to_stall() {
     assert_eq!(bench.ended().code(), Some(0));
     let summary = bench.out.event("summary");
     let number = |key: &str| summary[key].as_f64().unwrap();
-    // A thousand messages of two thousand were due meanwhile: the first of them waited for a second, each next one less.
+    // Half of the 2000 messages were scheduled during the stall. The first waited one second, and each later message waited less.
     assert!(number("max_us") > 950_000.0 && number("p99_us") > 700_000.0, "{summary}");
     assert!(number("p90_us") > 300_000.0, "all that were due count, not one a connection: {summary}");
     assert_eq!(summary["errors"], 0, "{summary}");
 }
 
 #[test]
-fn a_server_that_stalls_until_the_end_is_seen_to_stall() {
+fn server_stall_until_end_shows_as_unanswered_time() {
     for way in [&["--rate", "1000"] as &[_], &[], &["--reconnect"]] {
         let server = serving(&[]);
         let mut bench = bench_of(server.addr, &[&["--conns", "2", "--duration", "900ms", "--json"], way].concat());
@@ -174,7 +174,7 @@ fn a_server_that_stalls_until_the_end_is_seen_to_stall() {
 }
 
 #[test]
-fn a_server_that_sends_something_else_is_an_error_and_nothing_is_measured() {
+fn wrong_reply_counts_as_error_and_is_not_measured() {
     let addr = answering(|bytes| bytes.fill(b'z'));
     let mut command = bench_of(addr, &["--json", "--conns", "3", "--duration", "200ms"]);
     command.args(["--workers", "1"]);
@@ -184,7 +184,7 @@ fn a_server_that_sends_something_else_is_an_error_and_nothing_is_measured() {
     assert!(events[0]["errors"].as_u64().is_some_and(|errors| errors >= 3), "{}", events[0]);
     assert!(events[0]["first_error"].as_str().is_some_and(|error| error.contains("zzz")), "{}", events[0]);
     assert_eq!((events.len(), &events[1]["kind"]), (2, &"peer".into()));
-    // One byte too many is not what was sent, either.
+    // A reply with one extra byte is also an error.
     let addr = answering(|bytes| bytes.push(b'a'));
     let ended = run(bench_of(addr, &["--conns", "1", "--duration", "200ms", "--json"])).expect(1);
     let summary: Value =
@@ -194,7 +194,7 @@ fn a_server_that_sends_something_else_is_an_error_and_nothing_is_measured() {
 }
 
 #[test]
-fn a_server_that_goes_away_is_counted() {
+fn server_crash_is_counted_in_errors() {
     let mut server = serving(&[]);
     let mut bench = bench_of(server.addr, &["--conns", "3", "--duration", "700ms", "--json"]);
     bench.args(["--rate", "300"]);
@@ -209,14 +209,14 @@ fn a_server_that_goes_away_is_counted() {
 }
 
 #[test]
-fn what_was_measured_before_a_server_went_is_told_apart_from_what_came_after() {
+fn summary_has_time_of_last_reply_after_server_crash() {
     for way in [&["--rate", "300"] as &[_], &[], &["--reconnect"]] {
         let mut server = serving(&[]);
         let bench = bench_of(server.addr, &[&["--conns", "3", "--duration", "1500ms", "--json"], way].concat());
         let mut bench = Process::start(bench);
         wait_for_seconds(&bench, 0.2);
         server.process.kill();
-        // The first interval from now on may have been asked for before; the second one has not.
+        // The next `interval` event may have been requested before the kill, so use the second event.
         let intervals = || bench.out.events().into_iter().filter(|event| event["event"] == "interval");
         let before = intervals().count();
         let killed = eventually("an interval after the end", || {
@@ -231,7 +231,7 @@ fn what_was_measured_before_a_server_went_is_told_apart_from_what_came_after() {
             number("last_reply_s") > 0.1 && number("last_reply_s") <= killed + 0.001,
             "killed before {killed} s: {summary}"
         );
-        // Whoever was promised an answer waits for it to the end.
+        // Messages without a reply count as waiting until the end of the run.
         assert!(
             number("unanswered_us") > (number("seconds") - killed) * 1e6 * 0.9,
             "at {killed} s, {way:?}: {summary}"
@@ -243,9 +243,9 @@ fn what_was_measured_before_a_server_went_is_told_apart_from_what_came_after() {
 }
 
 #[test]
-fn a_rate_that_was_not_kept_is_said() {
+fn missed_rate_is_reported() {
     let server = serving(&[]);
-    // A busy machine may keep it from being kept, and is then told so, too.
+    // A busy machine may miss even this low rate, so retry until the rate is reached.
     let kept = eventually("a rate that is kept", || {
         let summary = bench(&server, &["--conns", "2", "--rate", "100", "--duration", "500ms"]);
         if summary["rate_kept"] == true { Ok(summary) } else { Err(summary) }
@@ -259,7 +259,7 @@ fn a_rate_that_was_not_kept_is_said() {
 }
 
 #[test]
-fn nothing_measured_is_no_zero() {
+fn missing_measurements_are_not_reported_as_zero() {
     let server = serving(&[]);
     let mut command = tcp_echo();
     command.args(["bench", &server.addr.to_string(), "--warm-up", "1h", "--json"]);
@@ -277,7 +277,7 @@ fn nothing_measured_is_no_zero() {
 }
 
 #[test]
-fn who_cannot_be_reached_is_reported_and_not_measured() {
+fn unreachable_server_is_reported_and_not_measured() {
     let refused = echo(&["bench", "127.0.0.1:1", "--json"]).expect(3).says(&["connection refused"]);
     assert_eq!(refused.json()["kind"], "refused");
     let unknown = echo(&["bench", "nosuchhost.invalid:1", "--json"]).expect(3);
@@ -285,7 +285,7 @@ fn who_cannot_be_reached_is_reported_and_not_measured() {
 }
 
 #[test]
-fn an_interrupted_measurement_tells_what_it_has() {
+fn interrupted_bench_prints_partial_summary() {
     let server = serving(&[]);
     for (name, code) in [("INT", 130), ("TERM", 143)] {
         let mut command = bench_of(server.addr, &["--conns", "2", "--duration", "1h"]);
@@ -303,7 +303,7 @@ fn an_interrupted_measurement_tells_what_it_has() {
 }
 
 #[test]
-fn people_get_a_histogram_and_on_a_terminal_a_live_line() {
+fn text_output_has_histogram_and_live_line_on_terminal() {
     let server = serving(&[]);
     let ended = run(bench_of(server.addr, &["--conns", "2", "--duration", "150ms"])).expect(0);
     for part in ["2 connections, messages of 64 bytes", "messages/s", "0 errors", "p50 ", "p999 ", "max ", " %  █"] {
@@ -311,7 +311,7 @@ fn people_get_a_histogram_and_on_a_terminal_a_live_line() {
     }
     assert_eq!(ended.stderr, "", "no live line without a terminal");
 
-    // `script` gives it a terminal.
+    // The `script` command runs the benchmark in a pseudo-terminal.
     let mut terminal = Command::new("script");
     let tool = tcp_echo();
     let tool = tool.get_program().display().to_string();
@@ -324,7 +324,7 @@ fn people_get_a_histogram_and_on_a_terminal_a_live_line() {
 }
 
 #[test]
-fn a_bench_whose_result_nobody_reads_ends_quietly() {
+fn bench_exits_quietly_when_stdout_is_closed() {
     let server = serving(&[]);
     let mut command = bench_of(server.addr, &["--conns", "2", "--duration", "400ms"]);
     command.arg("--json");
@@ -338,7 +338,7 @@ fn a_bench_whose_result_nobody_reads_ends_quietly() {
 }
 
 #[test]
-fn command_lines_that_make_no_sense_are_refused_with_the_option_named() {
+fn usage_error_names_invalid_option() {
     for (arguments, words) in [
         (&["--conns", "0"] as &[_], &["--conns", "at least 1"] as &[_]),
         (&["--size", "0"], &["--size", "from 1 to 64MiB"]),
@@ -359,7 +359,7 @@ fn command_lines_that_make_no_sense_are_refused_with_the_option_named() {
 }
 
 #[test]
-fn a_duration_of_ages_is_no_panic() {
+fn huge_durations_do_not_panic() {
     let server = serving(&[]);
     let ages = "500000000000y";
     let mut command = bench_of(server.addr, &["--conns", "1", "--json", "--duration", ages, "--timeout", ages]);
@@ -374,8 +374,9 @@ fn a_duration_of_ages_is_no_panic() {
     echo(&["send", &address, "x", "--timeout", ages, "--connect-timeout", ages]).expect(0);
 }
 
+/// With `--rate`, the timers also count against the limit on open files, so only half as many connections fit.
 #[test]
-fn more_connections_than_files_are_refused_with_the_timers_counted() {
+fn connections_beyond_file_limit_are_rejected() {
     let server = serving(&[]);
     let addr = server.addr.to_string();
     let bench = |conns: &str, more: &[&str]| {
@@ -401,7 +402,7 @@ fn more_connections_than_files_are_refused_with_the_timers_counted() {
 }
 
 #[test]
-fn large_messages_are_not_kept_once_a_connection() {
+fn large_messages_are_not_copied_per_connection() {
     let server = serving(&[]);
     let mut command = bench_of(server.addr, &["--conns", "40", "--size", "8MiB", "--window", "2", "--duration", "1h"]);
     command.arg("--json");

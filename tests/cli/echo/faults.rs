@@ -1,4 +1,4 @@
-//! `tcp-echo serve` that fails on request.
+//! Tests the fault injection of `tcp-echo serve`: `--delay`, `--drop` and `--reset`.
 
 use std::io::{ErrorKind, Write};
 use std::net::Shutdown;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use super::{dial, echo, serving, take, until_closed};
 use crate::common::{Server, eventually};
 
-/// Sends numbered lines and gives the numbers that come back until the server closes.
+/// Sends numbered lines and returns the numbers that the server echoes before it closes the connection.
 fn answered(server: &Server, lines: usize) -> Vec<usize> {
     let mut client = dial(server.addr);
     let all: String = (0..lines).map(|number| format!("{number}\n")).collect();
@@ -18,12 +18,12 @@ fn answered(server: &Server, lines: usize) -> Vec<usize> {
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "it is about time")]
-fn a_delayed_answer_holds_up_no_other() {
+fn delays_of_replies_do_not_add_up() {
     let server = serving(&["--frame", "lines", "--delay", "300ms"]);
     let mut client = dial(server.addr);
     let begun = Instant::now();
     for _ in 0..50 {
-        client.write_all(b"x\n").unwrap(); // each is a packet of its own
+        client.write_all(b"x\n").unwrap(); // each write is a separate packet
     }
     take(&client, 2);
     assert!(begun.elapsed() >= Duration::from_millis(300), "{:?}", begun.elapsed());
@@ -46,7 +46,7 @@ fn dropped_messages_are_the_same_for_the_same_seed() {
 }
 
 #[test]
-fn a_seed_that_was_not_given_is_told() {
+fn random_seed_is_logged_and_reproduces_drops() {
     let first = serving(&["--frame", "lines", "--drop", "50%"]);
     let line = first.process.err.line_with("--seed ");
     let seed = line.split("--seed ").nth(1).unwrap().split(' ').next().unwrap();
@@ -55,7 +55,7 @@ fn a_seed_that_was_not_given_is_told() {
 }
 
 #[test]
-fn a_reset_is_a_reset_and_harms_no_other_connection() {
+fn reset_option_sends_tcp_reset_and_spares_idle_connection() {
     let server = serving(&["--frame", "lines", "--reset", "100%"]);
     let silent = dial(server.addr);
     for _ in 0..20 {
@@ -74,7 +74,7 @@ fn a_reset_is_a_reset_and_harms_no_other_connection() {
 }
 
 #[test]
-fn clients_tell_what_they_met() {
+fn send_and_bench_report_injected_faults() {
     let server = serving(&["--drop", "100%"]);
     let addr = server.addr.to_string();
     let twice = ["send", &addr, "hello", "--count", "2", "--timeout", "200ms"];
@@ -89,7 +89,7 @@ fn clients_tell_what_they_met() {
 }
 
 #[test]
-fn sigterm_waits_for_answers_that_are_late() {
+fn sigterm_waits_for_delayed_replies() {
     let mut server = serving(&["--frame", "lines", "--delay", "500ms"]);
     let mut client = dial(server.addr);
     client.write_all(b"late\n").unwrap();
@@ -101,7 +101,7 @@ fn sigterm_waits_for_answers_that_are_late() {
 }
 
 #[test]
-fn a_client_that_does_not_read_late_answers_is_closed_in_the_end() {
+fn client_that_never_reads_delayed_replies_times_out() {
     let server = serving(&["--delay", "1ms", "--idle-timeout", "1s"]);
     let mut client = dial(server.addr);
     while client.write_all(&[b'x'; 1 << 16]).is_ok() {} // until the server has closed the connection
@@ -109,7 +109,7 @@ fn a_client_that_does_not_read_late_answers_is_closed_in_the_end() {
 }
 
 #[test]
-fn a_delay_of_ages_is_no_panic() {
+fn huge_delay_does_not_panic() {
     let server = serving(&["--delay", "500000000000y"]);
     echo(&["send", &server.addr.to_string(), "hello", "--timeout", "200ms"])
         .expect(124)
@@ -117,7 +117,7 @@ fn a_delay_of_ages_is_no_panic() {
 }
 
 #[test]
-fn parts_that_are_none_are_refused() {
+fn invalid_percentages_are_rejected() {
     for (option, value) in
         [("--drop", "200%"), ("--drop", "-1%"), ("--reset", "1"), ("--reset", "nan%"), ("--drop", "%")]
     {
@@ -126,7 +126,7 @@ fn parts_that_are_none_are_refused() {
 }
 
 #[test]
-fn an_option_that_would_do_nothing_is_refused() {
+fn option_without_effect_is_rejected() {
     for (options, words) in [
         (&["--discard", "--delay", "1s"] as &[_], &["--discard", "--delay"] as &[_]),
         (&["--hangup", "--drop", "1%"], &["--hangup", "--drop"]),

@@ -1,4 +1,4 @@
-//! Clients that no program should be, and a server that must not mind.
+//! Tests that misbehaving clients do not disturb the server.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::common::{PATIENCE, Server, eventually, within};
 
-/// What a connection ended by, as the server tells it.
+/// Waits for the server's `disconnect` event for `connection`, and returns the event.
 #[track_caller]
 fn end_of(server: &Server, connection: &TcpStream) -> serde_json::Value {
     let peer = connection.local_addr().unwrap().to_string();
@@ -24,7 +24,7 @@ fn end_of(server: &Server, connection: &TcpStream) -> serde_json::Value {
 }
 
 #[test]
-fn a_length_of_four_gigabytes_is_refused_with_the_reason_and_costs_no_memory() {
+fn huge_length_prefix_is_rejected_without_allocating() {
     let server = serving(&["--frame", "length"]);
     let good = dial(server.addr);
     assert_echoes(&good, &with_length(b"good"));
@@ -43,7 +43,7 @@ fn a_length_of_four_gigabytes_is_refused_with_the_reason_and_costs_no_memory() {
 }
 
 #[test]
-fn a_frame_too_large_is_refused_and_those_before_it_in_the_same_packet_come_back() {
+fn oversized_frame_is_rejected_and_earlier_frames_are_echoed() {
     let line = |len| [vec![b'x'; len], b"\n".to_vec()].concat();
     let framed = |len| with_length(&vec![b'x'; len]);
     let why = |len| format!("tcp-echo: a frame of {len} bytes exceeds the limit of 64");
@@ -68,7 +68,7 @@ fn a_frame_too_large_is_refused_and_those_before_it_in_the_same_packet_come_back
 }
 
 #[test]
-fn a_line_that_never_ends_is_refused_as_soon_as_it_is_too_long() {
+fn unterminated_line_is_rejected_once_it_exceeds_limit() {
     let server = serving(&["--frame", "lines", "--max-frame", "64"]);
     let mut endless = dial(server.addr);
     assert_echoes(&endless, b"short\n");
@@ -77,7 +77,7 @@ fn a_line_that_never_ends_is_refused_as_soon_as_it_is_too_long() {
 }
 
 #[test]
-fn a_reset_in_the_middle_of_anything_harms_nobody_else() {
+fn client_reset_does_not_affect_other_clients() {
     let server = serving(&["--frame", "length"]);
     let good = dial(server.addr);
     let mut last = None;
@@ -104,7 +104,7 @@ fn a_reset_in_the_middle_of_anything_harms_nobody_else() {
 }
 
 #[test]
-fn a_thousand_connects_at_once_are_all_served() {
+fn thousand_simultaneous_connections_are_all_served() {
     let server = serving(&[]);
     let clients: Vec<_> = std::thread::scope(|scope| {
         let threads: Vec<_> =
@@ -126,14 +126,14 @@ fn a_thousand_connects_at_once_are_all_served() {
 }
 
 #[test]
-fn more_clients_than_files_neither_end_the_server_nor_keep_it_busy() {
+fn server_at_file_limit_neither_exits_nor_spins() {
     let server = serving_with_files(40, &[]);
     let served = dial(server.addr);
     assert_echoes(&served, b"before");
     let crowd: Vec<_> = (0..80).map(|_| dial(server.addr)).collect();
     server.process.err.line_with("cannot accept connections");
     let before = processor_time(&server.process);
-    // The last one stays where it is until others have gone: some tenths of a second, or longer.
+    // The server cannot accept the last client until others disconnect, so this read waits for the 600 ms timeout.
     crowd[79].set_read_timeout(Some(Duration::from_millis(600))).unwrap();
     let _ = (&crowd[79]).read(&mut [0]);
     let busy = processor_time(&server.process) - before;
@@ -151,7 +151,7 @@ fn more_clients_than_files_neither_end_the_server_nor_keep_it_busy() {
 }
 
 #[test]
-fn half_frames_of_many_clients_cannot_take_all_memory() {
+fn partial_frames_of_many_clients_cannot_exhaust_memory() {
     let server = serving(&["--frame", "length", "--max-frame", "64MiB"]);
     let block = [&(60u32 << 20).to_be_bytes(), vec![0; 59 << 20].as_slice()].concat();
     let mut crowd = Vec::new();
@@ -182,7 +182,7 @@ fn half_frames_of_many_clients_cannot_take_all_memory() {
         let frame = with_length(&vec![1; 20 << 20]);
         std::thread::scope(|scope| {
             scope.spawn(|| {
-                let _ = (&another).write_all(&frame); // it may be refused again
+                let _ = (&another).write_all(&frame); // the server may reject this frame too
             });
             let mut back = vec![0; frame.len()];
             let read = (&another).read_exact(&mut back);
@@ -191,7 +191,6 @@ fn half_frames_of_many_clients_cannot_take_all_memory() {
     });
 }
 
-/// What a hostile client does next.
 #[derive(Clone, Copy, Debug)]
 enum Act {
     Connect,
@@ -217,7 +216,7 @@ fn act() -> impl Strategy<Value = Act> {
     ]
 }
 
-/// Does it, on one of the connections there are. What becomes of it is its own affair.
+/// Opens a new connection, or performs `act` on the open connection that `on` selects. Write errors are ignored.
 fn perform(act: Act, on: usize, server: &Server, open: &mut Vec<TcpStream>) {
     if let Act::Connect = act {
         open.push(dial(server.addr));
@@ -229,7 +228,7 @@ fn perform(act: Act, on: usize, server: &Server, open: &mut Vec<TcpStream>) {
         Act::Connect => Ok(()),
         Act::Prefix(len) => open[on].write_all(&len.to_be_bytes()),
         Act::Half => open[on].write_all(b"\0\0\x01\0half"),
-        Act::Flood => open[on].write_all(&b"\0\0\0\x02x\n".repeat(20_000)), // and never reads
+        Act::Flood => open[on].write_all(&b"\0\0\0\x02x\n".repeat(20_000)), // the client never reads the replies
         Act::Garbage(seed) => open[on].write_all(&super::noise(seed, 300)),
         Act::HalfClose => open[on].shutdown(Shutdown::Write),
         Act::Reset => {
@@ -244,7 +243,7 @@ fn perform(act: Act, on: usize, server: &Server, open: &mut Vec<TcpStream>) {
 }
 
 #[test]
-fn no_interleaving_of_hostile_clients_disturbs_a_good_one() {
+fn random_hostile_clients_do_not_disturb_normal_client() {
     for (framing, hello) in
         [("raw", b"hello".to_vec()), ("lines", b"hello\n".to_vec()), ("length", with_length(b"hello"))]
     {
@@ -269,7 +268,7 @@ fn no_interleaving_of_hostile_clients_disturbs_a_good_one() {
 }
 
 #[test]
-fn a_crowd_that_is_turned_away_costs_nothing_and_leaves_room_for_those_inside() {
+fn rejected_connections_do_not_disturb_accepted_client() {
     let server = serving(&["--max-conns", "1", "--frame", "lines"]);
     let inside = dial(server.addr);
     assert_echoes(&inside, b"inside\n");
@@ -285,7 +284,7 @@ fn a_crowd_that_is_turned_away_costs_nothing_and_leaves_room_for_those_inside() 
     assert_echoes(&inside, b"inside\n");
 }
 
-/// Those that are hung up on without a word have a connection that ends.
+/// Reads text until the connection ends, and ignores errors. The text is empty if the server disconnects without a message.
 fn last_words_or_nothing(client: &TcpStream) -> String {
     let mut text = String::new();
     let _ = (&*client).read_to_string(&mut text);
@@ -293,7 +292,7 @@ fn last_words_or_nothing(client: &TcpStream) -> String {
 }
 
 #[test]
-fn port_scanners_and_web_browsers_are_echoed_or_refused() {
+fn server_survives_http_request_and_port_scan() {
     let server = serving(&["--frame", "lines", "--max-frame", "100"]);
     let mut browser = dial(server.addr);
     browser.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").unwrap();

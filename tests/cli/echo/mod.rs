@@ -1,4 +1,4 @@
-//! `tcp-echo`: real servers, real clients, and clients that no program should be.
+//! Tests `tcp-echo` with real servers, normal clients and misbehaving clients.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -19,7 +19,7 @@ mod send;
 mod serve;
 mod unix;
 
-/// `tcp-echo serve` on a free port.
+/// Starts `tcp-echo serve` on a free port.
 #[track_caller]
 fn serving(arguments: &[&str]) -> Server {
     serving_at("127.0.0.1:0", arguments)
@@ -32,7 +32,7 @@ fn serving_at(listen: &str, arguments: &[&str]) -> Server {
     Server::start(command)
 }
 
-/// A server that may open so many files and no more.
+/// Starts a server that may open at most `files` files.
 #[track_caller]
 fn serving_with_files(files: usize, arguments: &[&str]) -> Server {
     let mut command = with_files(files);
@@ -40,7 +40,7 @@ fn serving_with_files(files: usize, arguments: &[&str]) -> Server {
     Server::start(command)
 }
 
-/// `tcp-echo`, which may open so many files and no more.
+/// Returns a `tcp-echo` command that may open at most `files` files.
 fn with_files(files: usize) -> Command {
     let inner = tcp_echo();
     let mut command = Command::new("sh");
@@ -49,14 +49,13 @@ fn with_files(files: usize) -> Command {
     command
 }
 
-/// Runs `tcp-echo` to its end.
 fn echo(arguments: &[&str]) -> Ended {
     let mut command = tcp_echo();
     command.args(arguments);
     run(command)
 }
 
-/// A connection on which nothing takes longer than a test waits.
+/// Connects to `addr`, with the standard test timeout for connecting, reading and writing.
 #[track_caller]
 fn dial(addr: SocketAddr) -> TcpStream {
     let stream = TcpStream::connect_timeout(&addr, PATIENCE).unwrap_or_else(|error| panic!("{addr}: {error}"));
@@ -66,7 +65,6 @@ fn dial(addr: SocketAddr) -> TcpStream {
     stream
 }
 
-/// The next bytes, so many of them.
 #[track_caller]
 fn take(mut stream: &TcpStream, len: usize) -> Vec<u8> {
     let mut bytes = vec![0; len];
@@ -74,45 +72,44 @@ fn take(mut stream: &TcpStream, len: usize) -> Vec<u8> {
     bytes
 }
 
-/// All that comes until the server closes.
+/// Reads until the server closes the connection.
 fn until_closed(mut stream: &TcpStream) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     stream.read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
-/// The same as text, for messages.
+/// Reads UTF-8 text until the server closes the connection.
 #[track_caller]
 fn last_words(stream: &TcpStream) -> String {
     String::from_utf8(until_closed(stream).expect("what it says, then the end")).expect("text")
 }
 
-/// Sends bytes, which must come back.
+/// Sends `bytes` and asserts that the server echoes them.
 #[track_caller]
 fn assert_echoes(mut stream: &TcpStream, bytes: &[u8]) {
     stream.write_all(bytes).unwrap();
     assert_eq!(take(stream, bytes.len()), bytes);
 }
 
-/// A frame with its length before it.
+/// Returns `payload` with a 4-byte length prefix.
 fn with_length(payload: &[u8]) -> Vec<u8> {
     [&u32::try_from(payload.len()).unwrap().to_be_bytes(), payload].concat()
 }
 
-/// Closes a connection with a reset, as a process that crashes may.
+/// Closes a connection with a TCP reset, as can happen when a process crashes.
 fn reset(stream: TcpStream) {
     socket2::SockRef::from(&stream).set_linger(Some(Duration::ZERO)).unwrap();
     drop(stream);
 }
 
-/// Bytes that do not repeat.
 fn noise(seed: u64, len: usize) -> Vec<u8> {
     let mut bytes = vec![0; len];
     ChaCha8Rng::seed_from_u64(seed).fill_bytes(&mut bytes);
     bytes
 }
 
-/// Writes, and never reads, until the other side takes no more for a while. Gives the number of bytes it took.
+/// Writes without reading until a write blocks for 300 ms. Returns the number of bytes written.
 fn write_until_stuck(mut stream: &TcpStream, bytes: &mut impl Iterator<Item = Vec<u8>>) -> usize {
     stream.set_write_timeout(Some(Duration::from_millis(300))).unwrap();
     let mut taken = 0;
@@ -130,17 +127,16 @@ fn write_until_stuck(mut stream: &TcpStream, bytes: &mut impl Iterator<Item = Ve
     panic!("it took all {taken} bytes")
 }
 
-/// The most memory a process ever had resident, in bytes.
+/// Returns the peak resident memory of a process, in bytes.
 fn peak_memory(process: &Process) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", process.pid())).expect("it runs");
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("Linux says so");
     line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") << 10
 }
 
-/// Processor time a process has used so far.
 fn processor_time(process: &Process) -> Duration {
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", process.pid())).expect("it runs");
     let fields: Vec<_> = stat.rsplit(") ").next().expect("a name in parentheses").split(' ').collect();
     let ticks = |field: &str| field.parse::<u64>().expect("a number of ticks");
-    Duration::from_millis((ticks(fields[11]) + ticks(fields[12])) * 10) // there are 100 a second
+    Duration::from_millis((ticks(fields[11]) + ticks(fields[12])) * 10) // 100 ticks per second
 }

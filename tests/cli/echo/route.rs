@@ -1,4 +1,4 @@
-//! How TCP connections are made: from which address, and how long a silence they take.
+//! Tests the TCP options `--bind` and `--keepalive-time`.
 
 use std::io::Write;
 use std::net::TcpListener;
@@ -7,7 +7,7 @@ use super::{dial, echo, serving};
 use crate::common::{Process, eventually, tcp_echo};
 
 #[test]
-fn a_client_comes_from_the_address_and_port_it_is_told() {
+fn bind_sets_source_address_and_port() {
     let server = serving(&[]);
     let addr = server.addr.to_string();
     let free = TcpListener::bind("127.0.0.3:0").unwrap().local_addr().unwrap();
@@ -27,7 +27,7 @@ fn a_client_comes_from_the_address_and_port_it_is_told() {
 }
 
 #[test]
-fn an_address_that_one_cannot_come_from_is_told() {
+fn unusable_bind_address_is_reported() {
     let server = serving(&[]);
     let send = |own: &str| echo(&["send", &server.addr.to_string(), "x", "--bind", own]);
     send("192.0.2.1").expect(6).says(&["from 192.0.2.1:0"]);
@@ -41,8 +41,8 @@ fn an_address_that_one_cannot_come_from_is_told() {
     echo(&load).expect(2).says(&["--bind 127.0.0.1:9", "--conns 1"]);
 }
 
-/// Whether the connection whose client has this port has a keepalive timer, at the client's end and at the server's: the column
-/// `tr` of /proc/net/tcp is 2.
+/// Returns whether the client and the server each have a keepalive timer on the connection with the client port `port`.
+/// A keepalive timer appears as 2 in the column `tr` of /proc/net/tcp.
 fn has_timers(port: u16) -> (bool, bool) {
     let table = std::fs::read_to_string("/proc/net/tcp").unwrap();
     let end = format!(":{port:04X}");
@@ -54,7 +54,7 @@ fn has_timers(port: u16) -> (bool, bool) {
 }
 
 #[test]
-fn who_is_told_so_asks_whether_the_other_side_is_still_there() {
+fn keepalive_time_enables_tcp_keepalive() {
     for (of_server, of_client) in
         [(&[] as &[&str], &["--keepalive-time", "30s"] as &[&str]), (&["--keepalive-time", "30s"], &[])]
     {

@@ -1,4 +1,4 @@
-//! `tcp-echo bench`, part by part: rows, a log of histograms, and how TCP fares one way.
+//! Tests the interval rows, the histogram export and the one-way modes of `tcp-echo bench`.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{echo, serving};
 use crate::common::{Ended, Process, Reader, Server, eventually, tcp_echo};
 
-/// Loads for a moment, with two connections.
+/// Runs a short benchmark with two connections.
 fn bench(server: &Server, arguments: &[&str]) -> Ended {
     let addr = server.addr.to_string();
     echo(&[&["bench", &addr, "--conns", "2", "--warmup", "50ms", "--duration", "500ms"], arguments].concat())
@@ -61,7 +61,7 @@ fn decoded(text: &str) -> Histogram<u64> {
 }
 
 #[test]
-fn rows_tell_what_came_since_the_one_before_and_add_up() {
+fn interval_rows_add_up_to_summary() {
     let server = serving(&[]);
     let mut events = events(&bench(&server, &["--interval", "100ms", "--json"]).expect(0));
     let summary = events.pop().unwrap();
@@ -85,7 +85,7 @@ fn rows_tell_what_came_since_the_one_before_and_add_up() {
 }
 
 #[test]
-fn rows_that_nobody_reads_any_more_end_it_quietly() {
+fn bench_with_intervals_exits_quietly_when_stdout_is_closed() {
     let server = serving(&[]);
     let mut command = tcp_echo();
     command.args(["bench", &server.addr.to_string(), "--duration", "1h", "--interval", "50ms"]);
@@ -95,7 +95,7 @@ fn rows_that_nobody_reads_any_more_end_it_quietly() {
 }
 
 #[test]
-fn the_exported_log_has_every_latency_in_the_interval_where_it_was_measured() {
+fn exported_histograms_match_interval_rows() {
     let server = serving(&[]);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("latency.hlog");
@@ -129,7 +129,7 @@ fn the_exported_log_has_every_latency_in_the_interval_where_it_was_measured() {
 }
 
 #[test]
-fn one_way_counts_what_is_sent_and_how_tcp_fares() {
+fn one_way_reports_throughput_and_tcp_statistics() {
     let server = serving(&["--discard"]);
     let events = events(&bench(&server, &["--one-way", "--interval", "200ms", "--json"]).expect(0));
     for event in &events {
@@ -144,7 +144,7 @@ fn one_way_counts_what_is_sent_and_how_tcp_fares() {
         let ends = server.process.out.events().into_iter().filter(|event| event["event"] == "disconnect");
         let ends: Vec<_> = ends.map(|end| (end["received_bytes"].as_u64().unwrap(), end["bytes"].clone())).collect();
         assert!(ends.iter().all(|(_, bytes)| *bytes == 0), "it answers: {ends:?}");
-        // One was there to see whether it can be reached.
+        // There are three connections because the benchmark first probes whether the server is reachable.
         if ends.len() == 3 { Ok(ends.iter().map(|(received, _)| received).sum::<u64>()) } else { Err(ends.len()) }
     });
     assert!(received >= sent, "{received} of {sent}");
@@ -155,7 +155,7 @@ fn one_way_counts_what_is_sent_and_how_tcp_fares() {
 }
 
 #[test]
-fn one_way_to_a_server_that_answers_says_what_it_wants() {
+fn mismatch_of_one_way_and_discard_is_reported() {
     let server = serving(&[]);
     bench(&server, &["--one-way"]).says(&["the server sent a reply", "tcp-echo serve --discard"]);
     let mute = serving(&["--discard"]);
@@ -163,7 +163,7 @@ fn one_way_to_a_server_that_answers_says_what_it_wants() {
 }
 
 #[test]
-fn export_never_empties_a_file() {
+fn export_never_overwrites_existing_file() {
     let server = serving(&[]);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("latency.hlog");
@@ -175,7 +175,7 @@ fn export_never_empties_a_file() {
     assert!(log.starts_with(&format!("{earlier}#[Latencies")), "{log}");
 }
 
-/// Returns the sum of a field over the connections of a bench, once the server has closed them all.
+/// Waits until the server has closed all connections of a benchmark, and returns the sum of `field` over their `disconnect` events.
 fn at_the_server(server: &Server, field: &str) -> u64 {
     eventually("the end of the probe and of both connections", || {
         let ends: Vec<_> =
@@ -196,7 +196,7 @@ fn reverse_counts_the_data_that_the_server_sends() {
 }
 
 #[test]
-fn server_result_is_the_count_of_the_server() {
+fn server_result_reports_bytes_received_by_server() {
     let server = serving(&["--discard"]);
     let summary = bench(&server, &["--one-way", "--server-result", "--json"]).expect(0).json();
     let reported = summary["server_bytes"].as_u64().unwrap();

@@ -1,4 +1,4 @@
-//! `tcp-echo send`, against servers that echo and servers that do not.
+//! Tests `tcp-echo send` against correct and faulty servers.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -13,19 +13,17 @@ use serde_json::Value;
 use super::{dial, echo, noise, reset, serving, take};
 use crate::common::{Ended, PATIENCE, Process, Reader, Server, eventually, run, run_with, tcp_echo};
 
-/// Sends to a server of netbelt.
 fn send(server: &Server, arguments: &[&str]) -> Ended {
     echo(&[&["send", &server.addr.to_string()], arguments].concat())
 }
 
-/// Sends stdin.
 fn feed(server: &Server, arguments: &[&str], stdin: impl Into<Vec<u8>>) -> Ended {
     let mut command = tcp_echo();
     command.args(["send", &server.addr.to_string()]).args(arguments);
     run_with(command, stdin)
 }
 
-/// A server that does this with its first client.
+/// Starts a server thread that calls `behave` with its first connection.
 fn behaving(behave: impl FnOnce(TcpStream) + Send + 'static) -> (SocketAddr, JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
@@ -42,7 +40,7 @@ fn lines(ended: &Ended) -> Vec<Value> {
 }
 
 #[test]
-fn words_come_back_joined_by_spaces_in_every_framing() {
+fn arguments_are_joined_by_spaces_in_every_framing() {
     for framing in ["raw", "lines", "length"] {
         let server = serving(&["--frame", framing]);
         let reply = send(&server, &["--frame", framing, "--check", "hello", "world"]).expect(0);
@@ -57,7 +55,7 @@ fn words_come_back_joined_by_spaces_in_every_framing() {
 }
 
 #[test]
-fn every_reply_has_a_round_trip_time_in_json_and_one_summary_ends_them() {
+fn json_has_round_trip_time_per_reply_and_one_summary() {
     let server = serving(&["--frame", "lines"]);
     let ended = send(&server, &["--frame", "lines", "--count", "3", "--json", "ping"]).expect(0);
     let events = lines(&ended);
@@ -75,7 +73,7 @@ fn every_reply_has_a_round_trip_time_in_json_and_one_summary_ends_them() {
 }
 
 #[test]
-fn stdin_comes_back_as_it_is_empty_small_or_megabytes_of_anything() {
+fn stdin_of_any_size_is_echoed_unchanged() {
     let server = serving(&[]);
     for bytes in [Vec::new(), b"no end".to_vec(), b"line\n".to_vec(), noise(1, 9_000_001)] {
         let mut command = tcp_echo();
@@ -93,7 +91,7 @@ fn stdin_comes_back_as_it_is_empty_small_or_megabytes_of_anything() {
 }
 
 #[test]
-fn what_is_too_long_for_a_frame_is_refused_before_anything_is_asked() {
+fn oversized_message_is_rejected_before_sending() {
     for (arguments, words) in [
         (&["--frame", "lines", "--max-frame", "3", "four"] as &[_], &["4 bytes", "--max-frame allows 3"] as &[_]),
         (&["--frame", "length", "--max-frame", "3", "four"], &["4 bytes", "--max-frame allows 3"]),
@@ -102,7 +100,7 @@ fn what_is_too_long_for_a_frame_is_refused_before_anything_is_asked() {
         (&["--count", "2"], &["TEXT"]),
         (&["--frame", "foo", "x"], &["--frame", "length"]),
     ] {
-        // Nobody listens there: a command line that makes no sense is found before that is.
+        // No server listens on port 1, so exit code 2 shows that the arguments are checked before connecting.
         echo(&[&["send", "127.0.0.1:1"], arguments].concat()).expect(2).says(words);
     }
     echo(&["send"]).expect(2).says(&["<HOST:PORT>"]);
@@ -115,7 +113,7 @@ fn what_is_too_long_for_a_frame_is_refused_before_anything_is_asked() {
 }
 
 #[test]
-fn a_server_that_refuses_a_frame_is_quoted_and_it_is_an_error() {
+fn rejected_frame_fails_with_message_from_server() {
     let server = serving(&["--frame", "lines", "--max-frame", "10"]);
     let ended = send(&server, &["--frame", "lines", "--check", "longer than ten"]).expect(5);
     ended.says(&["rejected the request: a frame of 15 bytes exceeds the limit of 10"]);
@@ -124,7 +122,7 @@ fn a_server_that_refuses_a_frame_is_quoted_and_it_is_an_error() {
 }
 
 #[test]
-fn a_server_without_room_refuses_and_that_is_no_echo() {
+fn connection_limit_message_is_not_mistaken_for_echo() {
     let server = serving(&["--max-conns", "1"]);
     let _held = dial(server.addr);
     server.process.out.event("connect");
@@ -134,13 +132,13 @@ fn a_server_without_room_refuses_and_that_is_no_echo() {
     feed(&server, &["--frame", "lines"], "one\n")
         .expect(5)
         .says(&["rejected the request: too many connections (limit 1)"]);
-    // Whoever is echoed that text has not been refused.
+    // An echoed message that only looks like a rejection is not an error.
     let other = serving(&[]);
     send(&other, &["tcp-echo: hello"]).expect(0);
 }
 
 #[test]
-fn a_last_line_without_an_end_comes_back_and_nothing_panics() {
+fn unterminated_last_line_does_not_cause_panic() {
     let server = serving(&["--frame", "lines"]);
     assert_eq!(feed(&server, &["--frame", "lines"], "one\ntwo").expect(0).stdout, "one\ntwo\n");
     let (addr, other) = behaving(|mut stream| stream.write_all(b"abc").unwrap());
@@ -149,7 +147,7 @@ fn a_last_line_without_an_end_comes_back_and_nothing_panics() {
 }
 
 #[test]
-fn a_stderr_that_takes_nothing_changes_no_exit_code() {
+fn unwritable_stderr_does_not_change_exit_code() {
     let mut command = Command::new("sh");
     command.args(["-c", "exec \"$@\" 2>/dev/full", "sh"]).arg(tcp_echo().get_program());
     command.args(["send", "127.0.0.1:1", "x", "--retries", "1"]).env_remove("RUST_LOG");
@@ -157,7 +155,7 @@ fn a_stderr_that_takes_nothing_changes_no_exit_code() {
 }
 
 #[test]
-fn who_cannot_be_reached_is_told_apart() {
+fn connect_failures_have_distinct_error_kinds() {
     let refused = echo(&["send", "127.0.0.1:1", "x", "--json"]).expect(3);
     let refused = refused.says(&["cannot connect to 127.0.0.1:1: connection refused", "tcp-echo serve"]);
     assert_eq!(refused.json()["kind"], "refused");
@@ -165,7 +163,7 @@ fn who_cannot_be_reached_is_told_apart() {
         let unknown = echo(&["send", name, "x", "--json"]).expect(3).says(&["cannot find", name]);
         assert_eq!(unknown.json()["kind"], "name_not_found");
     }
-    // A listener whose queue is full answers nobody.
+    // A listener with a full accept queue does not respond to new connections.
     let full = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
     full.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
     full.listen(0).unwrap();
@@ -180,8 +178,8 @@ fn who_cannot_be_reached_is_told_apart() {
 }
 
 #[test]
-fn a_server_that_never_answers_is_given_up_on() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap(); // which nobody accepts from
+fn send_times_out_if_server_never_replies() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap(); // never accepts a connection
     let addr = listener.local_addr().unwrap();
     let ended = echo(&["send", &addr.to_string(), "hello", "--timeout", "100ms", "--json"]).expect(124);
     let ended = ended.says(&[&addr.to_string(), "sent nothing for 100ms", "0 of 5 bytes", "--timeout"]);
@@ -189,7 +187,7 @@ fn a_server_that_never_answers_is_given_up_on() {
 }
 
 #[test]
-fn a_server_that_closes_early_or_resets_is_told_with_how_much_had_come() {
+fn early_close_or_reset_is_reported_with_byte_count() {
     let (addr, _) = behaving(|mut stream| {
         take(&stream, 5);
         stream.write_all(b"hel").unwrap();
@@ -214,12 +212,12 @@ fn a_server_that_closes_early_or_resets_is_told_with_how_much_had_come() {
 }
 
 #[test]
-fn a_server_that_closes_before_stdin_has_been_sent_is_an_error_however_late_stdin_comes() {
+fn send_fails_if_server_closes_before_stdin_is_sent() {
     let (addr, server) = behaving(drop);
     let mut command = tcp_echo();
     command.args(["send", &addr.to_string(), "--json"]);
     let (mut process, mut stdin) = Process::start_fed(command);
-    server.join().unwrap(); // it has closed, and nothing was owed
+    server.join().unwrap(); // the server has closed the connection while no reply was pending
     let _ = stdin.write_all(b"hello");
     drop(stdin);
     assert_eq!(process.ended().code(), Some(5), "{}", process.out.text());
@@ -227,7 +225,7 @@ fn a_server_that_closes_before_stdin_has_been_sent_is_an_error_however_late_stdi
 }
 
 #[test]
-fn a_greeting_is_printed_and_a_close_with_nothing_owed_is_no_error() {
+fn greeting_followed_by_close_is_printed_without_error() {
     let server = serving(&["--greet", "Hello from server", "--hangup"]);
     let ended = feed(&server, &[], "").expect(0);
     assert_eq!(ended.stdout, "Hello from server");
@@ -235,7 +233,7 @@ fn a_greeting_is_printed_and_a_close_with_nothing_owed_is_no_error() {
 }
 
 #[test]
-fn check_tells_when_something_else_comes_back() {
+fn check_option_fails_if_reply_differs() {
     let other = |stream: TcpStream| {
         take(&stream, 5);
         let mut stream = stream;
@@ -252,7 +250,7 @@ fn check_tells_when_something_else_comes_back() {
 }
 
 #[test]
-fn retries_reach_a_server_that_comes_up_later() {
+fn retries_reach_server_that_starts_later() {
     let reserved = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = reserved.local_addr().unwrap();
     drop(reserved);
@@ -270,7 +268,7 @@ fn retries_reach_a_server_that_comes_up_later() {
 }
 
 #[test]
-fn a_signal_ends_it_with_a_summary_and_its_own_code() {
+fn signal_stops_send_with_summary_and_signal_exit_code() {
     let server = serving(&[]);
     for (name, code) in [("INT", 130), ("TERM", 143)] {
         let mut command = tcp_echo();
@@ -289,14 +287,14 @@ fn a_signal_ends_it_with_a_summary_and_its_own_code() {
 }
 
 #[test]
-fn closed_ends_of_its_own_are_quiet() {
+fn closed_stdio_is_ignored_but_io_errors_are_reported() {
     let server = serving(&["--frame", "lines"]);
     let mut command = tcp_echo();
     command.args(["send", &server.addr.to_string(), "--frame", "lines", "-n", "1000000", "hello"]);
     let mut process = Process::start_read_by(command, Reader::OneLine);
     assert_eq!(process.ended().code(), Some(0));
     assert_eq!(process.err.text(), "");
-    // Nothing on stdin, and not even a stdin.
+    // An empty or closed stdin is not an error.
     for redirection in ["</dev/null", "<&-", "<&- >&-"] {
         let mut shell = Command::new("sh");
         let tool = tcp_echo();
@@ -319,13 +317,13 @@ fn closed_ends_of_its_own_are_quiet() {
 }
 
 #[test]
-fn who_types_slowly_is_waited_for_and_answered_at_once() {
-    // A busy machine may answer later than the first time-outs.
+fn slow_stdin_does_not_trigger_timeout() {
+    // On a busy machine a reply may miss a short timeout, so retry with longer timeouts.
     let attempts = [100, 1_000, 10_000].map(Duration::from_millis);
     assert!(attempts.into_iter().any(is_answered_when_typing_slowly), "nothing came back in time");
 }
 
-/// Sends two lines with a pause that is longer than the time-out; returns false if an answer was late.
+/// Sends two lines with a pause that is longer than `timeout`. Returns false if a reply was late.
 fn is_answered_when_typing_slowly(timeout: Duration) -> bool {
     let server = serving(&["--frame", "lines"]);
     let mut command = tcp_echo();
@@ -344,7 +342,7 @@ fn is_answered_when_typing_slowly(timeout: Duration) -> bool {
             assert_eq!(process.ended().code(), Some(124), "{}", process.err.text());
             return false;
         }
-        // Longer than --timeout passes, in which nothing is owed.
+        // Wait longer than `--timeout` while no reply is pending.
         let (_pause, mut end) = UnixStream::pair().unwrap();
         end.set_read_timeout(Some(timeout * 5 / 2)).unwrap();
         let _ = end.read(&mut [0]);

@@ -1,4 +1,4 @@
-//! `tcp-echo serve`, and clients that mean well.
+//! Tests `tcp-echo serve` with well-behaved clients.
 
 use std::io::{ErrorKind, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener};
@@ -14,7 +14,7 @@ use super::{
 };
 use crate::common::{PATIENCE, Process, Reader, Server, eventually, run, tcp_echo};
 
-/// Writes a stream in parts of odd sizes while it reads; gives what came back until the server closed.
+/// Writes `stream` in chunks of irregular sizes while it reads the echo. Returns all bytes received before the server closes.
 fn through(server: &Server, stream: &[u8]) -> Vec<u8> {
     let connection = dial(server.addr);
     std::thread::scope(|scope| {
@@ -35,7 +35,7 @@ fn through(server: &Server, stream: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn megabytes_come_back_byte_for_byte_in_every_framing_however_they_are_split() {
+fn large_stream_is_echoed_exactly_in_every_framing() {
     let mut rng = ChaCha8Rng::seed_from_u64(7);
     let sizes = [5_000; 200].into_iter().chain([60_000; 200]).map(|most| (rng.next_u32() % most) as usize);
     let frames: Vec<_> = sizes.chain([0, 1 << 20]).zip(1..).map(|(len, seed)| noise(seed, len)).collect();
@@ -61,7 +61,7 @@ fn megabytes_come_back_byte_for_byte_in_every_framing_however_they_are_split() {
 }
 
 #[test]
-fn half_a_frame_comes_back_when_it_is_whole_and_not_before() {
+fn frame_is_echoed_only_when_complete() {
     for (framing, whole, next) in
         [("lines", b"one\n".to_vec(), b"second\n".to_vec()), ("length", with_length(b"one"), with_length(b"second"))]
     {
@@ -82,7 +82,7 @@ fn half_a_frame_comes_back_when_it_is_whole_and_not_before() {
 }
 
 #[test]
-fn a_last_line_without_an_end_comes_back_when_the_client_is_done() {
+fn unterminated_last_line_is_echoed_at_end_of_stream() {
     let server = serving(&["--frame", "lines"]);
     assert_eq!(through(&server, b"one\ntwo"), b"one\ntwo");
     assert_eq!(through(&server, b""), b"");
@@ -90,7 +90,7 @@ fn a_last_line_without_an_end_comes_back_when_the_client_is_done() {
 }
 
 #[test]
-fn half_a_frame_at_the_end_is_an_error_and_the_client_is_told() {
+fn partial_frame_at_end_of_stream_is_reported_to_client() {
     let server = serving(&["--frame", "length"]);
     let answer = through(&server, &[with_length(b"whole"), with_length(b"cut off")[..7].to_vec()].concat());
     let notice = "tcp-echo: the client closed the connection in the middle of a frame, after 7 bytes of it";
@@ -100,7 +100,7 @@ fn half_a_frame_at_the_end_is_an_error_and_the_client_is_told() {
 }
 
 #[test]
-fn one_connection_too_many_is_told_so_in_its_framing_and_one_that_leaves_makes_room() {
+fn connection_over_limit_is_rejected_until_another_closes() {
     const WHY: &str = "tcp-echo: too many connections (limit 2): try again later";
     for (framing, hello, refusal) in [
         ("raw", b"hello".to_vec(), format!("{WHY}\n").into_bytes()),
@@ -112,7 +112,7 @@ fn one_connection_too_many_is_told_so_in_its_framing_and_one_that_leaves_makes_r
         assert_echoes(&first, &hello);
         assert_echoes(&second, &hello);
         let mut third = dial(server.addr);
-        third.write_all(&hello).unwrap(); // what it has sent must not take back what it is told
+        third.write_all(&hello).unwrap(); // unread data at the server must not cause a reset that discards the rejection message
         assert_eq!(until_closed(&third).unwrap(), refusal);
         let reject = server.process.out.event("reject");
         assert_eq!(
@@ -132,7 +132,7 @@ fn one_connection_too_many_is_told_so_in_its_framing_and_one_that_leaves_makes_r
 }
 
 #[test]
-fn who_is_silent_sends_half_a_frame_or_does_not_read_is_closed_and_who_is_active_is_not() {
+fn only_idle_or_stalled_connections_are_closed() {
     let server = serving(&["--frame", "lines", "--idle-timeout", "1s"]);
     let (silent, mut half, active, deaf) = (dial(server.addr), dial(server.addr), dial(server.addr), dial(server.addr));
     half.write_all(b"half").unwrap();
@@ -164,7 +164,7 @@ fn who_is_silent_sends_half_a_frame_or_does_not_read_is_closed_and_who_is_active
 }
 
 #[test]
-fn a_client_that_does_not_read_is_not_read_from_and_gets_every_byte_when_it_does() {
+fn slow_reader_gets_backpressure_and_loses_no_data() {
     for framing in ["raw", "lines"] {
         let server = serving(&["--frame", framing]);
         let connection = dial(server.addr);
@@ -181,7 +181,7 @@ fn a_client_that_does_not_read_is_not_read_from_and_gets_every_byte_when_it_does
 }
 
 #[test]
-fn sigterm_lets_what_was_sent_come_back_and_ends_well() {
+fn sigterm_echoes_pending_data_and_exits_0() {
     let mut server = serving(&[]);
     let sent: Vec<_> = (0..40).map(|seed| noise(seed, 30_000)).collect();
     let clients: Vec<_> = sent.iter().map(|_| dial(server.addr)).collect();
@@ -204,7 +204,7 @@ fn sigterm_lets_what_was_sent_come_back_and_ends_well() {
 }
 
 #[test]
-fn who_connected_before_sigterm_is_served_even_if_nobody_has_accepted_it_yet() {
+fn sigterm_serves_connections_in_accept_queue() {
     let mut server = serving(&["--workers", "1"]);
     server.process.signal("STOP");
     let clients: Vec<_> = (0..300).map(|_| dial(server.addr)).collect();
@@ -220,7 +220,7 @@ fn who_connected_before_sigterm_is_served_even_if_nobody_has_accepted_it_yet() {
 }
 
 #[test]
-fn a_client_that_never_reads_holds_the_end_for_five_seconds_at_most() {
+fn stalled_client_delays_shutdown_by_at_most_five_seconds() {
     let mut server = serving(&[]);
     let deaf = dial(server.addr);
     write_until_stuck(&deaf, &mut std::iter::repeat_n(vec![0; 64 << 10], 2_000));
@@ -240,8 +240,8 @@ fn a_client_that_never_reads_holds_the_end_for_five_seconds_at_most() {
 }
 
 #[test]
-fn a_second_sigterm_ends_at_once() {
-    // On a machine so busy that the drain is over before the second signal is sent, that shows nothing: then once more.
+fn second_sigterm_stops_server_immediately() {
+    // On a busy machine, the server may finish draining before the second signal is sent. In that case, try again.
     for _ in 0..3 {
         let mut server = serving(&[]);
         let deaf = dial(server.addr);
@@ -264,7 +264,7 @@ fn a_second_sigterm_ends_at_once() {
 }
 
 #[test]
-fn it_serves_ipv6_and_on_every_address_ipv4_too() {
+fn server_listens_on_ipv6_dual_stack_and_localhost() {
     let server = serving_at("[::1]:0", &[]);
     assert!(server.addr.is_ipv6());
     assert_echoes(&dial(server.addr), b"six");
@@ -282,7 +282,7 @@ fn it_serves_ipv6_and_on_every_address_ipv4_too() {
 }
 
 #[test]
-fn a_greeting_comes_first_and_hangup_leaves_time_to_read_it() {
+fn greeting_is_sent_first_and_not_lost_with_hangup() {
     let server = serving(&["--greet", "Hello from server"]);
     let connection = dial(server.addr);
     assert_eq!(take(&connection, 17), b"Hello from server");
@@ -293,7 +293,7 @@ fn a_greeting_comes_first_and_hangup_leaves_time_to_read_it() {
     let greeting = "Hello from server. ".repeat(5_000);
     let server = serving(&["--greet", &greeting, "--hangup"]);
     let mut eager = dial(server.addr);
-    let _ = eager.write_all(&[0; 50_000]); // closing with this unread would take the greeting back
+    let _ = eager.write_all(&[0; 50_000]); // if the server closed with this data unread, the reset would discard the greeting
     assert_eq!(last_words(&eager), greeting);
     let end = server.process.out.event("disconnect");
     assert_eq!((&end["reason"], &end["bytes"]), (&"hangup".into(), &greeting.len().into()), "{end}");
@@ -301,7 +301,7 @@ fn a_greeting_comes_first_and_hangup_leaves_time_to_read_it() {
 }
 
 #[test]
-fn a_port_in_use_is_named_with_what_to_do() {
+fn port_in_use_is_reported_with_hint() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
     let ended = echo(&["serve", "--listen", &addr, "--json"]).expect(6).says(&[&addr, "in use", "--listen"]);
@@ -311,13 +311,13 @@ fn a_port_in_use_is_named_with_what_to_do() {
 }
 
 #[test]
-fn an_address_that_cannot_be_served_is_named() {
+fn unusable_listen_address_is_reported() {
     echo(&["serve", "--listen", "192.0.2.1:0"]).expect(6).says(&["192.0.2.1:0", "an address of this machine"]);
     echo(&["serve", "--listen", "nosuchhost.invalid:0"]).expect(3).says(&["nosuchhost.invalid:0", "name"]);
 }
 
 #[test]
-fn command_lines_that_make_no_sense_are_refused_with_the_option_named() {
+fn usage_error_names_invalid_option() {
     for (arguments, words) in [
         (&["serve", "--max-conns", "0"] as &[_], &["--max-conns", "at least 1"] as &[_]),
         (&["serve", "--frame", "foo"], &["--frame", "raw", "lines", "length"]),
@@ -348,7 +348,7 @@ fn help_and_version_go_to_stdout() {
 }
 
 #[test]
-fn ready_is_told_to_scripts_and_to_systemd() {
+fn server_writes_ready_file_and_notifies_systemd() {
     let dir = tempfile::tempdir().unwrap();
     let (file, socket) = (dir.path().join("ready.json"), dir.path().join("notify"));
     std::fs::write(&file, "of an earlier life").unwrap();
@@ -373,7 +373,7 @@ fn ready_is_told_to_scripts_and_to_systemd() {
 }
 
 #[test]
-fn people_get_a_ready_line_and_totals_and_sigusr1_tells_how_far_it_is() {
+fn server_prints_ready_line_and_totals_on_sigusr1_and_exit() {
     let mut command = tcp_echo();
     command.args(["serve", "--listen", "127.0.0.1:0"]);
     let mut server = Process::start(command);
@@ -397,7 +397,7 @@ fn people_get_a_ready_line_and_totals_and_sigusr1_tells_how_far_it_is() {
 }
 
 #[test]
-fn a_server_whose_events_nobody_reads_ends_quietly() {
+fn server_exits_quietly_when_stdout_is_closed() {
     let mut command = tcp_echo();
     command.args(["serve", "--json", "--listen", "127.0.0.1:0"]);
     let mut server = Process::start_read_by(command, Reader::OneLine);
@@ -412,7 +412,7 @@ fn a_server_whose_events_nobody_reads_ends_quietly() {
 }
 
 #[test]
-fn a_server_whose_events_nobody_reads_ends_although_there_are_none() {
+fn idle_server_exits_when_stdout_is_closed() {
     let mut command = tcp_echo();
     command.args(["serve", "--json", "--listen", "127.0.0.1:0"]);
     let mut server = Process::start_read_by(command, Reader::OneLine);
@@ -421,13 +421,13 @@ fn a_server_whose_events_nobody_reads_ends_although_there_are_none() {
 }
 
 #[test]
-fn who_goes_on_sending_at_sigterm_gets_back_all_that_was_taken() {
+fn client_sending_during_sigterm_receives_all_echoed_bytes() {
     let mut server = serving(&[]);
     let connection = dial(server.addr);
     let numbers = || (0u32..).flat_map(u32::to_be_bytes);
     let back = std::thread::scope(|scope| {
         scope.spawn(|| {
-            // A window at a time, so that there is always something on its way, and an end to it.
+            // Keep data in flight until a write fails.
             let mut numbers = numbers();
             while (&connection).write_all(&numbers.by_ref().take(4000).collect::<Vec<_>>()).is_ok() {}
         });
@@ -437,7 +437,7 @@ fn who_goes_on_sending_at_sigterm_gets_back_all_that_was_taken() {
         while let Ok(read @ 1..) = std::io::Read::read(&mut &connection, &mut buffer) {
             back.extend_from_slice(&buffer[..read]);
         }
-        drop(connection.shutdown(Shutdown::Both)); // ends the writer, if the server has not
+        drop(connection.shutdown(Shutdown::Both)); // stops the writer thread if the server has not closed the connection
         back
     });
     assert!(numbers().take(back.len()).eq(back.iter().copied()), "what came back is not what was sent");
@@ -448,8 +448,8 @@ fn who_goes_on_sending_at_sigterm_gets_back_all_that_was_taken() {
 }
 
 #[test]
-fn a_reader_of_events_that_stalls_stalls_nobody_else() {
-    // A pipe that nobody reads, once its ready line has been.
+fn blocked_stdout_does_not_stall_clients() {
+    // The server's stdout is a pipe from which the test reads only the ready line.
     let (reader, writer) = std::io::pipe().unwrap();
     let mut command = tcp_echo();
     command.args(["serve", "--json", "--listen", "127.0.0.1:0"]).stdout(writer);
@@ -461,7 +461,7 @@ fn a_reader_of_events_that_stalls_stalls_nobody_else() {
     let ready: serde_json::Value = serde_json::from_str(&line).unwrap();
     let addr: SocketAddr = ready["addr"].as_str().unwrap().parse().unwrap();
     for _ in 0..1000 {
-        drop(dial(addr)); // two events each: more than a pipe holds
+        drop(dial(addr)); // each connection causes two events, and together they fill the pipe
     }
     let mut client = dial(addr);
     client.write_all(b"still there?").unwrap();
@@ -477,7 +477,7 @@ fn a_reader_of_events_that_stalls_stalls_nobody_else() {
 }
 
 #[test]
-fn threads_that_cannot_start_are_told_before_anybody_is_told_ready() {
+fn failure_to_start_threads_is_reported_instead_of_ready() {
     let mut command = with_files(60);
     command.args(["serve", "--listen", "127.0.0.1:0", "--workers", "100"]);
     let ended = run(command).expect(6).says(&["cannot start 100 threads", "--workers", "ulimit -n"]);

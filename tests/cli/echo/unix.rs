@@ -1,4 +1,4 @@
-//! Unix sockets: served, asked, loaded; and what becomes of their files.
+//! Tests `serve`, `send` and `bench` on Unix sockets, and the handling of socket files.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -9,7 +9,7 @@ use std::path::Path;
 use super::echo;
 use crate::common::{PATIENCE, Process, eventually, run, tcp_echo};
 
-/// `tcp-echo serve` at that path, once it is ready.
+/// Starts `tcp-echo serve` on the socket `path` and waits until the server is ready.
 #[track_caller]
 fn serving_at(path: &Path, arguments: &[&str]) -> Process {
     let server = starting_at(path, arguments);
@@ -27,7 +27,7 @@ fn at(path: &Path) -> String {
     format!("unix:{}", path.display())
 }
 
-/// What comes back of `sent`, after which the client sends no more.
+/// Sends `sent`, shuts down the write side, and returns the reply.
 #[track_caller]
 fn ask(path: &Path, sent: &[u8]) -> Vec<u8> {
     let mut stream = UnixStream::connect(path).unwrap();
@@ -40,7 +40,7 @@ fn ask(path: &Path, sent: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_unix_socket_is_served_asked_and_loaded_like_a_port_and_goes_with_its_server() {
+fn unix_socket_works_like_tcp_and_is_removed_at_exit() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("echo.sock");
     let mut server = serving_at(&path, &["--workers", "2"]);
@@ -72,7 +72,7 @@ fn a_unix_socket_is_served_asked_and_loaded_like_a_port_and_goes_with_its_server
 }
 
 #[test]
-fn the_socket_of_a_dead_server_is_taken_over_and_that_of_a_living_one_is_not() {
+fn stale_socket_is_replaced_but_live_socket_is_not() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("echo.sock");
     let mut first = serving_at(&path, &[]);
@@ -83,7 +83,7 @@ fn the_socket_of_a_dead_server_is_taken_over_and_that_of_a_living_one_is_not() {
     let _second = serving_at(&path, &[]);
     assert_eq!(ask(&path, b"taken over"), b"taken over");
 
-    // Somebody else's: one that listens and never accepts, and one that takes datagrams.
+    // Sockets of other programs must stay too: a listener that never accepts, and a datagram socket.
     let (busy, datagrams) = (dir.path().join("busy"), dir.path().join("datagrams"));
     let _busy = UnixListener::bind(&busy).unwrap();
     let _datagrams = UnixDatagram::bind(&datagrams).unwrap();
@@ -94,7 +94,7 @@ fn the_socket_of_a_dead_server_is_taken_over_and_that_of_a_living_one_is_not() {
 }
 
 #[test]
-fn no_file_but_its_own_socket_is_ever_removed() {
+fn server_removes_only_its_own_socket_file() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("notes.txt");
     fs::write(&path, "precious").unwrap();
@@ -105,7 +105,7 @@ fn no_file_but_its_own_socket_is_ever_removed() {
     echo(&["serve", "--listen", &at(&link)]).expect(6).says(&["not a socket"]);
     assert!(link.is_symlink());
 
-    // What somebody has put in its place is not its own any more.
+    // If another file has replaced the socket, the server must not remove that file at exit.
     let socket = dir.path().join("echo.sock");
     let mut server = serving_at(&socket, &[]);
     fs::remove_file(&socket).unwrap();
@@ -116,7 +116,7 @@ fn no_file_but_its_own_socket_is_ever_removed() {
 }
 
 #[test]
-fn of_many_servers_that_want_a_dead_ones_socket_at_once_one_gets_it() {
+fn exactly_one_server_wins_race_for_stale_socket() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("echo.sock");
     serving_at(&path, &[]).kill();
@@ -136,7 +136,7 @@ fn of_many_servers_that_want_a_dead_ones_socket_at_once_one_gets_it() {
 }
 
 #[test]
-fn a_path_that_cannot_be_served_is_refused_with_what_to_do() {
+fn invalid_socket_path_is_rejected_with_hint() {
     let long = format!("unix:/tmp/{}", "x".repeat(120));
     for command in ["serve --listen", "send", "bench"] {
         let arguments: Vec<_> = command.split(' ').collect();
@@ -150,7 +150,7 @@ fn a_path_that_cannot_be_served_is_refused_with_what_to_do() {
     echo(&["serve", "--listen", "unix:echo.sock", "--keepalive-time", "9s"])
         .expect(2)
         .says(&["--keepalive-time", "TCP"]);
-    // The longest, and one that is named from its own directory.
+    // The longest allowed path and a relative path are both accepted.
     let dir = tempfile::tempdir().unwrap();
     let name = "x".repeat(106 - dir.path().as_os_str().len());
     drop(serving_at(&dir.path().join(name), &[]));
