@@ -1,11 +1,10 @@
-//! `netsim bully`: seeds, scripts and pictures.
+//! Tests the seeded runs, scripts and pictures of `netsim bully`.
 
 use serde_json::json;
 
 use super::{answers, sim};
 use crate::common::{Ended, netsim, run_with};
 
-/// What a script answers.
 fn script(text: &str) -> Ended {
     let mut command = netsim();
     command.args(["bully", "--script", "-"]);
@@ -13,7 +12,7 @@ fn script(text: &str) -> Ended {
 }
 
 #[test]
-fn a_sweep_with_a_quorum_has_figures_and_no_kind_of_fault_is_missing() {
+fn quorum_sweep_reports_counts_and_injects_every_fault_kind() {
     let ended = sim(&[
         "bully",
         "--seeds",
@@ -40,7 +39,7 @@ fn a_sweep_with_a_quorum_has_figures_and_no_kind_of_fault_is_missing() {
 }
 
 #[test]
-fn a_split_brain_without_a_quorum_is_counted_and_no_violation() {
+fn split_brain_without_quorum_is_counted_but_allowed() {
     let ended =
         sim(&["bully", "--seeds", "0..10", "--until", "10s", "--quorum=off", "--faults", "partition", "--json"])
             .expect(0);
@@ -48,7 +47,7 @@ fn a_split_brain_without_a_quorum_is_counted_and_no_violation() {
 }
 
 #[test]
-fn a_seed_says_what_it_decides_unless_it_is_told() {
+fn options_override_settings_chosen_by_seed() {
     let first = sim(&["bully", "--seed", "5", "--until", "2s", "--sticky=off", "--nodes", "3"]).expect(0).stdout;
     assert!(first.starts_with("seed 5, 3 nodes: rule ") && first.contains("sticky off"), "{first}");
     sim(&["bully", "--seed", "1", "--rule", "best"]).expect(2).says(&["'best'", "highest and lowest"]);
@@ -58,7 +57,7 @@ fn a_seed_says_what_it_decides_unless_it_is_told() {
 }
 
 #[test]
-fn the_state_of_a_node_has_every_field() {
+fn state_command_prints_every_field() {
     let all = answers(&script("nodes 3 quorum=on\nelapse 500 3\ndeliver all\nstate 3\nstate 1\n").expect(0));
     assert_eq!(
         all[3],
@@ -71,7 +70,7 @@ fn the_state_of_a_node_has_every_field() {
 }
 
 #[test]
-fn a_leader_resigns_and_the_next_best_leads_when_its_command_is_over() {
+fn successor_is_elected_after_resigned_leaders_command_ends() {
     let all = script(
         "nodes 3 quorum=on\ndeliver all\nelapse 500\ndeliver all\nexpect 3 state=leader\nresign 2\nended 3\nresign 3\n\
          expect 3 state=leaving\nended 3\ndeliver all\nexpect 1 leader=n2\nexpect 2 state=leader term=2\ncrash 2\nresign 2\n",
@@ -91,7 +90,7 @@ fn a_leader_resigns_and_the_next_best_leads_when_its_command_is_over() {
 }
 
 #[test]
-fn a_promise_on_a_held_disk_is_not_told_and_is_lost_in_a_crash() {
+fn unsynced_vote_is_not_sent_and_is_lost_in_crash() {
     let text = "nodes 3 quorum=on\nhold-disk 1\nelapse 500 3\ndeliver 3 1 election\ndeliver 1 3 willing\ndeliver 3 1 claim\n\
         expect 1 term=1 promised=3 durable=0\ndeliver 1 3 promise\nexpect 3 state=candidate\ncrash 1\nrestart 1\n\
         expect 1 term=0 promised=none durable=all\n";
@@ -99,7 +98,7 @@ fn a_promise_on_a_held_disk_is_not_told_and_is_lost_in_a_crash() {
 }
 
 #[test]
-fn a_wiped_node_promises_a_term_twice_which_is_a_violation() {
+fn wiped_node_voting_twice_in_one_term_causes_violation() {
     let text = "nodes 3 quorum=on\nelapse 500 3\ndeliver 3 1 election\ndeliver 1 3 willing\ndeliver 3 1 claim\ndeliver 1 3 promise\n\
         expect 3 state=leader term=1\nwipe 1\nelapse 500 2\ndeliver 2 1 election\ndeliver 1 2 willing\nfire 2 silence\n\
         deliver 2 1 claim\ndeliver 1 2 promise\n";
@@ -107,7 +106,7 @@ fn a_wiped_node_promises_a_term_twice_which_is_a_violation() {
 }
 
 #[test]
-fn a_mistake_names_what_there_is() {
+fn script_error_lists_valid_choices() {
     for (line, said) in [
         ("propose 1 x", "unknown command 'propose'. The commands are nodes, fire, "),
         ("fire 1 election", "'election' is not a timer (usage: fire N silence|heartbeat)"),
@@ -122,7 +121,7 @@ fn a_mistake_names_what_there_is() {
 }
 
 #[test]
-fn a_script_is_drawn_with_roles_and_messages_by_their_names() {
+fn picture_shows_bully_role_and_message_names() {
     let mut command = netsim();
     command.args(["bully", "--script", "-", "--trace", "-"]);
     let trace = run_with(command, "nodes 3 quorum=on\nelapse 500 3\ndeliver all\nresign 3\n").expect(0).stdout;

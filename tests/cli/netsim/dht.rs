@@ -1,4 +1,4 @@
-//! `netsim dht`: a network in figures, seeds, and scripts.
+//! Tests the network measurements, seeded runs and scripts of `netsim dht`.
 
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ fn script(text: &str) -> Ended {
 }
 
 #[test]
-fn a_network_is_measured_and_the_same_options_give_the_same_figures() {
+fn network_measurement_is_deterministic() {
     let measure = || {
         let ended = sim(&["dht", "--nodes", "60", "--dead", "0.3", "--lookups", "20", "--json"]).expect(0);
         let mut figures: Value = serde_json::from_str(&ended.stdout).unwrap();
@@ -29,7 +29,7 @@ fn a_network_is_measured_and_the_same_options_give_the_same_figures() {
 }
 
 #[test]
-fn small_networks_with_faults_keep_what_they_promise() {
+fn properties_hold_in_small_networks_with_faults() {
     let ended = sim(&["dht", "--seeds", "0..3", "--until", "20s"]).expect(0);
     assert!(
         ended.stdout.starts_with("3 seeds: every property held") && ended.stdout.contains("items stored"),
@@ -39,13 +39,13 @@ fn small_networks_with_faults_keep_what_they_promise() {
 }
 
 #[test]
-fn a_network_of_nobody_is_refused_and_so_are_too_many_with_faults() {
+fn too_few_working_nodes_or_too_many_nodes_are_rejected() {
     sim(&["dht", "--nodes", "4", "--dead", "0.9", "--liars", "0.9"]).expect(2).says(&["no working node is left"]);
     sim(&["dht", "--nodes", "1000", "--seeds", "0..3"]).expect(2).says(&["at most 99 nodes, not 1000", "--lookups"]);
 }
 
 #[test]
-fn what_one_node_puts_another_one_gets_after_a_third_is_gone() {
+fn get_returns_latest_value_after_writer_crashes() {
     let text = "nodes 5 5:manner=read-only\nrun 5000\nput 2 fruit apple\nrun 2000\nput 3 fruit pear\nrun 2000\ncrash 3\n\
         get 5 fruit\nget 4 nothing\nrun 12000\nexpect 5 got=pear state=joined\nexpect 4 got=nothing keeps=fruit\nstate 3\n";
     let all = answers(&script(text).expect(0));
@@ -57,7 +57,7 @@ fn what_one_node_puts_another_one_gets_after_a_third_is_gone() {
 }
 
 #[test]
-fn values_of_liars_are_seen_through() {
+fn forged_value_is_detected() {
     let text = "nodes 6 2:manner=liar\nrun 5000\nput 3 a b\nrun 3000\nget 4 a\nrun 12000\nexpect 4 got=b\n";
     let all = answers(&script(text).expect(0));
     let got = all.iter().find(|answer| answer["get"] == "a").unwrap();
@@ -65,7 +65,7 @@ fn values_of_liars_are_seen_through() {
 }
 
 #[test]
-fn a_mistake_names_what_there_is() {
+fn script_error_lists_valid_choices() {
     for (line, said) in [
         ("restart 1 manner=odd", "unknown option 'manner=odd'. The options are manner=honest|read-only|liar"),
         ("put 1 name", "an argument is missing (usage: put N NAME TEXT)"),

@@ -1,4 +1,4 @@
-//! Pictures of traces.
+//! Tests `netsim draw`, which turns traces into pictures.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use super::sim;
 use crate::common::{netsim, run_with};
 
-/// The trace of a script, in this directory.
+/// Runs the script `text`, writes its trace into `dir`, and returns the path of the trace.
 fn trace(dir: &Path, text: &str) -> String {
     let path = dir.join("trace.jsonl").to_str().unwrap().to_owned();
     let mut command = netsim();
@@ -16,7 +16,7 @@ fn trace(dir: &Path, text: &str) -> String {
 }
 
 #[test]
-fn a_script_is_drawn_with_its_lines_roles_and_messages() {
+fn picture_shows_script_lines_roles_and_messages() {
     let dir = tempfile::tempdir().unwrap();
     let path = trace(dir.path(), "nodes 3\nfire 1 election\ndeliver all\ncrash 2\npropose 1 <x>&\ndeliver all\n");
     let svg = sim(&["draw", &path, "--title", "A & B"]).expect(0).stdout;
@@ -36,7 +36,7 @@ fn a_script_is_drawn_with_its_lines_roles_and_messages() {
 }
 
 #[test]
-fn a_part_of_a_script_is_named_by_its_lines() {
+fn from_option_selects_script_part_by_line_number() {
     let dir = tempfile::tempdir().unwrap();
     let path = trace(dir.path(), "nodes 3\nfire 1 election\ndeliver all\npropose 1 x\ndeliver all\n");
     let svg = sim(&["draw", &path, "--from", "4"]).expect(0).stdout;
@@ -46,7 +46,7 @@ fn a_part_of_a_script_is_named_by_its_lines() {
 }
 
 #[test]
-fn a_long_run_is_drawn_and_says_what_is_left_out() {
+fn picture_of_long_run_notes_omitted_part() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("run.jsonl").to_str().unwrap().to_owned();
     sim(&["raft", "--seed", "5", "--until", "30s", "--trace", &path]).expect(0);
@@ -56,7 +56,7 @@ fn a_long_run_is_drawn_and_says_what_is_left_out() {
     assert!(!part.contains("Left out: ") && part.contains("200 ms"), "{part}");
 }
 
-/// The picture of a script.
+/// Runs the script `text` and returns the picture of its trace.
 fn picture(text: &str, arguments: &[&str]) -> String {
     let dir = tempfile::tempdir().unwrap();
     let path = trace(dir.path(), text);
@@ -66,7 +66,7 @@ fn picture(text: &str, arguments: &[&str]) -> String {
 const SPLIT: &str = "nodes 4 prevote=off\nfire 1 election\nfire 4 election\ndeliver 1 2\ndeliver 4 3\ndeliver all\n";
 
 #[test]
-fn granted_and_refused_votes_look_different_and_are_counted() {
+fn picture_distinguishes_granted_and_rejected_votes() {
     let svg = picture(SPLIT, &[]);
     for part in ["url(#Vote)", "url(#Voteno)", ">yes</text>", ">no</text>", ">2/4<", ">granted<", ">refused<"] {
         assert!(svg.contains(part), "no {part} in:\n{svg}");
@@ -76,7 +76,7 @@ fn granted_and_refused_votes_look_different_and_are_counted() {
 }
 
 #[test]
-fn a_node_that_asks_for_pre_votes_is_no_candidate_yet() {
+fn pre_vote_phase_is_drawn_separately_from_candidate_role() {
     let svg = picture("nodes 3\nfire 1 election\ndeliver 1 2\ndeliver 2 1\ndeliver all\n", &[]);
     for part in ["n1: asks for pre-votes, term 0", "n1: candidate: asks for votes, term 1", "n1: 2 pre-votes of 3"] {
         assert!(svg.contains(part), "no {part} in:\n{svg}");
@@ -84,7 +84,7 @@ fn a_node_that_asks_for_pre_votes_is_no_candidate_yet() {
 }
 
 #[test]
-fn logs_are_drawn_under_the_lanes_while_they_are_short() {
+fn only_short_logs_are_drawn() {
     let repaired = "nodes 3 prevote=off checkquorum=off\nfire 1 election\ndeliver all\npropose 1 lost\ndrop all\ncrash 1\n\
         fire 2 election\ndeliver all\npropose 2 kept\ndeliver all\nrestart 1\nfire 2 heartbeat\ndeliver all\n";
     let svg = picture(repaired, &[]);
@@ -99,7 +99,7 @@ fn logs_are_drawn_under_the_lanes_while_they_are_short() {
 }
 
 #[test]
-fn a_wiped_node_begins_in_term_0_with_an_empty_log() {
+fn wiped_node_is_drawn_as_follower_in_term_0() {
     let svg = picture("nodes 3 prevote=off\nfire 1 election\ndeliver all\nwipe 2\nelapse 1\n", &[]);
     for part in [">wiped<", "n2: follower, term 0</title></rect>\n<rect", "n2 loses its disk"] {
         assert!(svg.contains(part), "no {part} in:\n{svg}");
@@ -108,7 +108,7 @@ fn a_wiped_node_begins_in_term_0_with_an_empty_log() {
 }
 
 #[test]
-fn the_legend_says_what_the_numbers_mean_and_how_many_there_are() {
+fn legend_explains_numbers_and_counts_messages() {
     let svg = picture("nodes 3 prevote=off\nfire 1 election\ndeliver all\npropose 1 x\ndeliver all\n", &[]);
     for part in [
         "votes it has, with its own",
@@ -122,7 +122,7 @@ fn the_legend_says_what_the_numbers_mean_and_how_many_there_are() {
 }
 
 #[test]
-fn labels_are_whole_and_the_picture_is_as_wide_as_they_need() {
+fn picture_widens_to_fit_long_labels() {
     let width = |svg: &str| -> f64 {
         let from = svg.find(" width=\"").unwrap() + 8;
         svg[from..].split('"').next().unwrap().parse().unwrap()
@@ -149,7 +149,7 @@ fn deliveries_to_different_nodes_share_a_column() {
 }
 
 #[test]
-fn a_picture_is_dark_where_the_reader_prefers_that() {
+fn theme_follows_viewer_preference_unless_specified() {
     let (light, dark) = (".f-paper{fill:#ffffff}", ".f-paper{fill:#0d1117}");
     let both = picture(SPLIT, &[]);
     assert!(both.contains(light) && both.contains(dark) && both.contains("prefers-color-scheme:dark"), "{both}");
@@ -160,7 +160,7 @@ fn a_picture_is_dark_where_the_reader_prefers_that() {
 }
 
 #[test]
-fn nodes_that_are_cut_off_together_have_one_frame() {
+fn nodes_isolated_together_share_one_frame() {
     let svg = picture("nodes 5\nisolate 1 2\nfire 1 election\nheal\nisolate 4\nelapse 1\n", &[]);
     for part in ["cut off: n1, n2<", "cut off: n4<"] {
         assert!(svg.contains(part), "no {part} in:\n{svg}");
@@ -170,7 +170,7 @@ fn nodes_that_are_cut_off_together_have_one_frame() {
 }
 
 #[test]
-fn a_quiet_seed_is_drawn_where_something_happens() {
+fn picture_of_fault_free_run_shows_busiest_period() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("run.jsonl").to_str().unwrap().to_owned();
     sim(&["raft", "--seed", "4", "--until", "20s", "--faults", "none", "--trace", &path]).expect(0);
@@ -183,7 +183,7 @@ fn a_quiet_seed_is_drawn_where_something_happens() {
 }
 
 #[test]
-fn the_words_of_another_protocol_are_drawn_as_they_are() {
+fn names_from_unknown_protocol_are_drawn_unchanged() {
     let svg = picture_of(
         r#"{"event":"start","id":1,"time_us":0}
 {"event":"start","id":2,"time_us":0}
@@ -207,7 +207,7 @@ fn the_words_of_another_protocol_are_drawn_as_they_are() {
     assert!(!svg.contains("term 0") && !svg.contains(">follower<"), "Raft's words are Raft's: {svg}");
 }
 
-/// The picture of these lines, after a header.
+/// Returns the picture of a two-node trace that consists of a header and `lines`.
 fn picture_of(lines: &str) -> String {
     let mut command = netsim();
     command.args(["draw", "-", "--heartbeats"]);
@@ -216,7 +216,7 @@ fn picture_of(lines: &str) -> String {
 }
 
 #[test]
-fn a_node_that_tells_no_role_is_up() {
+fn node_without_role_event_is_drawn_as_up() {
     let svg = picture_of(
         r#"{"event":"start","id":1,"time_us":0}
 {"event":"start","id":2,"time_us":0}
@@ -233,7 +233,7 @@ fn a_node_that_tells_no_role_is_up() {
 }
 
 #[test]
-fn words_that_raft_has_too_keep_their_own_meaning() {
+fn other_protocols_events_are_not_interpreted_as_raft_events() {
     let svg = picture_of(
         r#"{"event":"role","id":1,"state":"primary","term":4,"time_us":0}
 {"event":"state","id":1,"largest":7,"time_us":1000}
@@ -274,9 +274,9 @@ fn heartbeat_reply_is_a_heartbeat_in_the_legend() {
     assert!(!svg.contains("forwarded"), "{svg}");
 }
 
-/// Node 0 has no lane, and a million lanes are no picture: the one ended in a panic, the other in gigabytes.
+/// Without this check, node id 0 would cause a panic, and an id of one million would need gigabytes.
 #[test]
-fn a_node_that_has_no_lane_is_refused() {
+fn node_id_out_of_range_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     for bad in [
         r#""event":"role","id":0,"state":"up""#,
@@ -292,7 +292,7 @@ fn a_node_that_has_no_lane_is_refused() {
 }
 
 #[test]
-fn what_is_no_trace_is_refused() {
+fn invalid_trace_file_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     for (text, said) in
         [("", "nothing happens"), ("hello\n", "line 1"), ("{\"event\":\"send\"}\n", "the first line is neither")]
@@ -305,7 +305,7 @@ fn what_is_no_trace_is_refused() {
 }
 
 #[test]
-fn heartbeats_that_change_nothing_are_hidden_unless_asked_for() {
+fn heartbeats_without_effect_are_hidden_by_default() {
     let beats = "nodes 3 prevote=off\nfire 1 election\ndeliver all\npropose 1 x\ndeliver all\nfire 1 heartbeat\ndeliver all\n\
         fire 1 heartbeat\ndeliver all\n";
     let (few, all) = (picture(beats, &[]), picture(beats, &["--heartbeats"]));
@@ -315,7 +315,7 @@ fn heartbeats_that_change_nothing_are_hidden_unless_asked_for() {
 }
 
 #[test]
-fn only_a_committed_write_is_answered() {
+fn only_committed_write_is_drawn_as_acknowledged() {
     let cut = "nodes 3 prevote=off checkquorum=off\nfire 1 election\ndeliver all\npropose 1 kept\ndeliver all\nisolate 1\n\
         propose 1 lost\nfire 2 election\ndeliver all\nheal\nfire 2 heartbeat\ndeliver all\n";
     let svg = picture(cut, &[]);
@@ -334,7 +334,7 @@ fn pictures_fit_a_page_of_900_pixels() {
 }
 
 #[test]
-fn a_page_has_the_picture_and_what_happens_in_each_step() {
+fn html_page_contains_picture_and_events_of_each_step() {
     let page =
         picture("nodes 3 prevote=off\nfire 1 election\ndeliver all\npropose 1 </script>\ndeliver all\n", &["--html"]);
     assert!(page.starts_with("<!doctype html>") && page.contains("<svg ") && !page.contains("{data}"), "{page}");
@@ -353,7 +353,7 @@ fn a_page_has_the_picture_and_what_happens_in_each_step() {
 }
 
 #[test]
-fn entry_committed_before_the_part_has_a_solid_border() {
+fn entry_committed_before_drawn_range_has_solid_border() {
     let script =
         "nodes 3 prevote=off\nfire 1 election\ndeliver all\npropose 1 x\ndeliver all\ncrash 1\nfire 2 election\n";
     let svg = picture(script, &["--from", "6"]);

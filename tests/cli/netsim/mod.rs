@@ -1,4 +1,4 @@
-//! `netsim`: scripts, seeds and pictures.
+//! Tests the scripts, seeded runs and pictures of `netsim`.
 
 use serde_json::Value;
 
@@ -22,21 +22,20 @@ fn examples_and_script_commands_in_help_fit_80_columns() {
     }
 }
 
-/// Runs `netsim` with these arguments.
 fn sim(arguments: &[&str]) -> Ended {
     let mut command = netsim();
     command.args(arguments);
     run(command)
 }
 
-/// Runs a script from stdin.
+/// Runs `netsim raft` with the script `text` on stdin.
 fn script(text: &str) -> Ended {
     let mut command = netsim();
     command.args(["raft", "--script", "-"]);
     run_with(command, text)
 }
 
-/// Each line of stdout, which is JSON.
+/// Parses each line of stdout as JSON.
 #[track_caller]
 fn answers(ended: &Ended) -> Vec<Value> {
     ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line:?}"))).collect()

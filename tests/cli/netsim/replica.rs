@@ -1,11 +1,10 @@
-//! `netsim replica`: seeds, the loss meter, scripts.
+//! Tests the seeded runs, lost-write reports and scripts of `netsim replica`.
 
 use serde_json::json;
 
 use super::{answers, sim};
 use crate::common::{Ended, netsim, run_with};
 
-/// What a script answers.
 fn script(text: &str) -> Ended {
     let mut command = netsim();
     command.args(["replica", "--script", "-"]);
@@ -13,7 +12,7 @@ fn script(text: &str) -> Ended {
 }
 
 #[test]
-fn a_sweep_ends_with_the_loss_meter_and_no_kind_of_fault_is_missing() {
+fn sweep_counts_lost_writes_and_injects_every_fault_kind() {
     let arguments = ["replica", "--seeds", "0..20", "--until", "10s", "--rule", "lowest", "--replication", "async"];
     let ended = sim(&[&arguments[..], &["--json", "--check-determinism"]].concat()).expect(0);
     let all = answers(&ended);
@@ -32,7 +31,7 @@ fn a_sweep_ends_with_the_loss_meter_and_no_kind_of_fault_is_missing() {
 }
 
 #[test]
-fn with_votes_and_copies_on_a_majority_nothing_is_lost() {
+fn vote_rule_with_semi_sync_loses_no_writes() {
     let arguments =
         ["replica", "--seeds", "0..10", "--until", "10s", "--rule", "vote", "--replication", "semi-sync", "--json"];
     let summary = answers(&sim(&arguments).expect(0)).pop().unwrap();
@@ -41,7 +40,7 @@ fn with_votes_and_copies_on_a_majority_nothing_is_lost() {
 }
 
 #[test]
-fn a_seed_says_what_it_decides_unless_it_is_told() {
+fn options_override_settings_chosen_by_seed() {
     let told = ["--rule", "vote", "--replication", "async", "--min-replicas", "1", "--lag-timeout", "200ms"];
     let first =
         sim(&[&["replica", "--seed", "5", "--until", "2s", "--nodes", "3"][..], &told].concat()).expect(0).stdout;
@@ -54,7 +53,7 @@ fn a_seed_says_what_it_decides_unless_it_is_told() {
 }
 
 #[test]
-fn a_script_asks_and_is_answered_when_the_answer_is_there() {
+fn script_prints_each_response_when_request_completes() {
     let text = "nodes 3 rule=vote replication=semi-sync\nrun 2000\nput 2 a x\nput 1 a x\nrun 100\nget 3 a 2\ndelete 1 a 7\nverify 1\n\
                 run 500\nsnapshot 1\nrun 500\nstep-down 1 3\nrun 1000\nexpect 3 state=leader store=a=x\npromote 2\nrun 1000\n\
                 expect 2 state=leader lacks=none\n";
@@ -75,7 +74,7 @@ fn a_script_asks_and_is_answered_when_the_answer_is_there() {
 }
 
 #[test]
-fn rejected_writes_stay_in_the_state_until_the_script_says_that_they_are_in_a_file() {
+fn diverged_node_keeps_rejected_writes_until_save_command() {
     let text = "nodes 3 saves=by-hand\nrun 2000\nput 1 a before\nrun 100\nisolate 1\nput 1 a lost\nrun 16000\nput 2 b kept\n\
                 run 100\nheal\nrun 8000\nexpect 1 is=diverged store=a=lost rejected=none\nsave 1\nrun 3000\n\
                 expect 1 is=none store=a=before,b=kept rejected=a=lost lacks=a=lost\nsave 1\n";
@@ -83,12 +82,12 @@ fn rejected_writes_stay_in_the_state_until_the_script_says_that_they_are_in_a_fi
     assert_eq!(all.last().unwrap()["error"], "node 1 has no rejected writes to save");
 }
 
-/// The leader acknowledges a write while it is isolated, and follows another leader afterwards.
+/// A script in which an isolated leader acknowledges a write and later follows another leader.
 const LOSES_A_WRITE: &str =
     "nodes 3\nrun 2000\nput 1 a one\nrun 100\nisolate 1\nput 1 b two\nrun 16000\nput 2 c three\nheal\nrun 8000\n";
 
 #[test]
-fn script_that_loses_a_write_names_it_at_the_end() {
+fn lost_write_is_reported_at_end_of_script() {
     let ended = script(LOSES_A_WRITE).expect(0);
     assert!(answers(&ended).iter().all(|answer| answer.get("lost").is_none()), "{}", ended.stdout);
     assert_eq!(
@@ -100,7 +99,7 @@ fn script_that_loses_a_write_names_it_at_the_end() {
 }
 
 #[test]
-fn lost_write_is_the_last_json_line_with_json() {
+fn json_output_reports_lost_write_in_last_line() {
     let mut command = netsim();
     command.args(["replica", "--script", "-", "--json"]);
     let ended = run_with(command, LOSES_A_WRITE).expect(0);
@@ -123,7 +122,7 @@ fn write_that_only_a_stopped_node_has_counts_as_lost() {
 }
 
 #[test]
-fn what_is_not_as_expected_ends_a_script_and_a_mistake_names_what_there_is() {
+fn failed_expect_exits_1_and_script_error_exits_2() {
     script("nodes 3\nrun 2000\nexpect 1 state=follower\n").expect(1).says(&["line 3", "state=leader"]);
     script("nodes 3 rule=best\n").expect(2).says(&["rule=lowest|highest|vote"]);
     script("nodes 3\nput 1 a\n").expect(2).says(&["put N KEY VALUE"]);
@@ -132,11 +131,11 @@ fn what_is_not_as_expected_ends_a_script_and_a_mistake_names_what_there_is() {
     script("nodes 3\npromote 1 gently\n").expect(2).says(&["gently", "promote N [force]"]);
 }
 
-/// The rest of a cluster goes on while node 3 is disconnected and leads alone.
+/// A script in which node 3 is isolated and becomes a leader, while the other nodes accept two writes.
 const RETURN: &str = "nodes 3 replication=async rule=lowest\nrun 8000\nisolate 3\nput 1 a one\nput 1 b two\nrun 8000\n";
 
 #[test]
-fn returning_leader_without_writes_costs_no_write() {
+fn rejoining_leader_without_writes_causes_no_data_loss() {
     script(&format!(
         "{RETURN}snapshot 1\nsnapshot 2\nrun 100\nheal\nrun 8000\nexpect 3 lacks=none store=a=one,b=two\n"
     ))
@@ -145,7 +144,7 @@ fn returning_leader_without_writes_costs_no_write() {
 }
 
 #[test]
-fn empty_node_that_led_alone_gets_the_data() {
+fn wiped_isolated_leader_receives_data_after_rejoining() {
     let alone =
         "nodes 3 replication=async rule=lowest\nrun 8000\nput 1 a one\nrun 1000\nisolate 1\nwipe 1\nrun 20000\n";
     script(&format!("{alone}heal\nrun 9000\nexpect 1 lacks=none store=a=one\nexpect 2 store=a=one\n")).expect(0);

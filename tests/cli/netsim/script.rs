@@ -1,21 +1,21 @@
-//! Scripts: each command has its answer, and a mistake is named.
+//! Tests the output of each `netsim raft` script command, and the error messages for invalid scripts.
 
 use serde_json::{Value, json};
 
 use super::{answers, script, sim};
 use crate::common::{netsim, run_with};
 
-/// Three nodes, the first of which leads.
+/// A script that starts three nodes and elects node 1 as the leader.
 const ELECTED: &str = "nodes 3\nfire 1 election\ndeliver all\n";
 
-/// What the script answers after the election.
+/// Runs `text` after the election, and returns only the output of `text`.
 fn after_election(text: &str) -> Vec<Value> {
     let mut all = answers(&script(&format!("{ELECTED}{text}")).expect(0));
     all.split_off(3)
 }
 
 #[test]
-fn the_state_of_a_node_has_every_field() {
+fn state_command_prints_every_field() {
     let state = &after_election("propose 1 x\ndeliver all\nstate 1\n")[2];
     for (field, value) in [
         ("id", json!(1)),
@@ -38,20 +38,20 @@ fn the_state_of_a_node_has_every_field() {
 }
 
 #[test]
-fn state_without_a_number_shows_all_nodes_in_order() {
+fn state_without_node_id_prints_all_nodes_in_order() {
     let ids: Vec<_> = after_election("state\n").iter().map(|state| state["id"].clone()).collect();
     assert_eq!(ids, [1, 2, 3]);
 }
 
 #[test]
-fn a_proposal_has_a_place_or_an_error() {
+fn propose_returns_log_index_or_error() {
     let all = after_election("propose 1 x\npropose 2 y\n");
     assert_eq!((&all[0]["propose"], &all[0]["index"], &all[0]["term"]), (&json!("x"), &json!(2), &json!(1)));
     assert_eq!((&all[1]["ok"], &all[1]["error"], &all[1]["leader"]), (&json!(false), &json!("not leader"), &json!(1)));
 }
 
 #[test]
-fn a_read_answers_when_a_majority_has_confirmed_the_leader() {
+fn read_completes_after_majority_confirms_leader() {
     let all = after_election("propose 1 x\ndeliver all\nread 1\ndeliver all\n");
     assert_eq!(all[2]["waiting"], true);
     let read = &all[4];
@@ -69,7 +69,7 @@ fn messages_in_flight_are_shown_oldest_first() {
 }
 
 #[test]
-fn what_cannot_be_done_now_is_answered_and_the_script_goes_on() {
+fn script_continues_after_failed_command() {
     let all =
         after_election("crash 2\npropose 2 x\ncrash 2\nrestart 1\nfire 2 election\nfire 3 heartbeat\nrestart 2\n");
     let oks: Vec<_> = all.iter().map(|answer| answer["ok"].as_bool().unwrap()).collect();
@@ -78,7 +78,7 @@ fn what_cannot_be_done_now_is_answered_and_the_script_goes_on() {
 }
 
 #[test]
-fn a_mistake_is_exit_2_and_names_line_and_text() {
+fn script_error_exits_2_and_quotes_line() {
     for (text, said) in [
         ("nodes 3\n\n# good so far\nfrie 1 election\n", vec!["line 4", "frie 1 election", "unknown command 'frie'"]),
         ("fire 1 election\n", vec!["line 1", "start it with 'nodes COUNT'"]),
@@ -94,20 +94,20 @@ fn a_mistake_is_exit_2_and_names_line_and_text() {
 }
 
 #[test]
-fn answers_before_a_mistake_are_printed() {
+fn output_before_script_error_is_printed() {
     let all = answers(&script("nodes 3\nstate 1\nnonsense\n").expect(2));
     assert_eq!(all[1]["id"], 1);
 }
 
 #[test]
-fn time_that_elapses_for_one_node_makes_it_a_candidate_alone() {
+fn elapse_for_one_node_makes_only_that_node_a_candidate() {
     let all = answers(&script("nodes 3\nelapse 400 2\nstate\n").expect(0));
     let states: Vec<_> = all[2..].iter().map(|state| state["state"].clone()).collect();
     assert_eq!(states, ["follower", "candidate", "follower"]);
 }
 
 #[test]
-fn with_check_quorum_off_a_node_that_hears_a_leader_votes_all_the_same() {
+fn without_check_quorum_follower_votes_despite_live_leader() {
     let elect_another = "fire 2 election\ndeliver all\nstate 2\n";
     let sticky = script(&format!("nodes 3 prevote=off\nfire 1 election\ndeliver all\n{elect_another}")).expect(0);
     assert_eq!(answers(&sticky).last().unwrap()["state"], "candidate");
@@ -116,7 +116,7 @@ fn with_check_quorum_off_a_node_that_hears_a_leader_votes_all_the_same() {
 }
 
 #[test]
-fn members_join_as_learners_and_are_promoted_when_they_have_caught_up() {
+fn new_member_is_promoted_to_voter_after_catching_up() {
     let text = "add 4\ndeliver all\nfire 1 heartbeat\ndeliver all\nfire 1 heartbeat\ndeliver all\nstate 4\n";
     let all = after_election(text);
     let state = all.last().unwrap();
@@ -124,7 +124,7 @@ fn members_join_as_learners_and_are_promoted_when_they_have_caught_up() {
 }
 
 #[test]
-fn a_snapshot_shortens_the_log_and_keeps_what_was_applied() {
+fn snapshot_compacts_log_and_keeps_applied_data() {
     let all = after_election("propose 1 a\npropose 1 b\ndeliver all\nsnapshot 1\ncrash 1\nrestart 1\nstate 1\n");
     let state = all.last().unwrap();
     assert_eq!((&state["first"], &state["last"], &state["log"]), (&json!(4), &json!(3), &json!([])));
@@ -132,7 +132,7 @@ fn a_snapshot_shortens_the_log_and_keeps_what_was_applied() {
 }
 
 #[test]
-fn what_is_not_as_expected_is_exit_1_and_says_what_is() {
+fn failed_expect_exits_1_and_prints_actual_values() {
     let good =
         "expect 1 state=leader term=1 leader=n1 voted_for=1 data=\nexpect n2 leader=1 members=n1,n2,n3 read=waits\n";
     let oks: Vec<_> = after_election(good).iter().map(|answer| answer["ok"].clone()).collect();
@@ -149,9 +149,9 @@ fn what_is_not_as_expected_is_exit_1_and_says_what_is() {
     script("nodes 3\nfire 1 election\nexpect 1 state=candidate pre_vote=true term=0\n").expect(0);
 }
 
-/// Which is why a node that lost its disk must not vote.
+/// Shows why a node that has lost its disk must not vote.
 #[test]
-fn a_wiped_node_votes_twice_and_two_nodes_lead_one_term() {
+fn wiped_node_voting_twice_elects_two_leaders_in_one_term() {
     let first =
         "nodes 3 prevote=off checkquorum=off\nfire 1 election\ndeliver 1 2\ndeliver 2 1\nexpect 1 state=leader\n";
     let second = "fire 3 election\ndeliver 3 2\ndeliver 2 3\n";
@@ -170,7 +170,7 @@ fn a_message_can_be_delivered_or_dropped_by_its_type() {
 }
 
 #[test]
-fn each_node_can_be_set_up_in_its_own_way() {
+fn options_can_be_set_per_node() {
     let text = "nodes 3 prevote=off n2:prevote=on\nfire 1 election\nfire 2 election\n\
         expect 1 pre_vote=false term=1\nexpect 2 pre_vote=true term=0\n\
         crash 2\nrestart 2 prevote=off\nfire 2 election\nexpect 2 pre_vote=false term=1\n\
@@ -179,7 +179,7 @@ fn each_node_can_be_set_up_in_its_own_way() {
 }
 
 #[test]
-fn progress_shows_what_a_leader_knows_of_the_others() {
+fn progress_prints_replication_state_of_followers() {
     let all = after_election("cut 1 3\npropose 1 x\ndeliver all\nprogress 1\nprogress 2\n");
     let known = |peer: usize| all.iter().find(|answer| answer["peer"] == peer).unwrap();
     assert_eq!((&known(2)["match_index"], &known(2)["next_index"]), (&json!(2), &json!(3)));
@@ -190,7 +190,7 @@ fn progress_shows_what_a_leader_knows_of_the_others() {
 }
 
 #[test]
-fn a_trace_on_stdout_is_there_alone_and_can_be_drawn() {
+fn trace_on_stdout_replaces_other_output_and_can_be_drawn() {
     let mut command = netsim();
     command.args(["raft", "--script", "-", "--trace", "-"]);
     let trace = run_with(command, format!("{ELECTED}state\nexpect 1 state=leader\n")).expect(0);
@@ -210,10 +210,10 @@ fn a_trace_on_stdout_is_there_alone_and_can_be_drawn() {
     assert_eq!(answers(&failed)[0]["event"], "trace", "what happened until then");
 }
 
-/// No script makes a correct Raft break a promise: `scripts/mutants.sh` runs this with a bug put in.
+/// No script can make a correct Raft violate a property, so `scripts/mutants.sh` runs this test with an injected bug.
 #[test]
 #[cfg_attr(not(feature = "mutants"), ignore = "needs a build with the feature mutants, and NETBELT_MUTANT")]
-fn a_broken_promise_is_exit_1_and_names_the_line_the_command_and_the_promise() {
+fn violation_exits_1_and_names_line_command_and_property() {
     let ended = script("nodes 3 prevote=off\nfire 1 election\ncut 1 2\n# and now another\nfire 2 election\nstate\n");
     let ended = ended.expect(1).says(&["line 5", "election safety"]);
     let violation = answers(&ended).pop().unwrap();

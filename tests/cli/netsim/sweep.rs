@@ -1,4 +1,4 @@
-//! Seeds: in order, the same each time, and to be seen again.
+//! Tests seeded runs of `netsim raft`: order of results, determinism and traces.
 
 use std::fs;
 
@@ -18,7 +18,7 @@ fn a_sweep_ends_with_a_summary() {
 }
 
 #[test]
-fn a_seed_says_first_what_it_decides_and_is_the_same_each_time() {
+fn seeded_run_prints_its_settings_and_is_deterministic() {
     let run = || sim(&["raft", "--seed", "17", "--nodes", "3", "--until", "2s"]).expect(0).stdout;
     let first = run();
     assert!(first.starts_with("seed 17, 3 nodes: pre-vote"), "{first}");
@@ -27,7 +27,7 @@ fn a_seed_says_first_what_it_decides_and_is_the_same_each_time() {
 }
 
 #[test]
-fn only_the_faults_asked_for_happen() {
+fn only_requested_faults_are_injected() {
     let ended = sim(&["raft", "--seeds", "0..8", "--until", "3s", "--faults", "crash,disk", "--json"]).expect(0);
     let faults = &answers(&ended).pop().unwrap()["faults"];
     assert!(faults["crash"].as_u64().unwrap() > 0, "{faults}");
@@ -37,7 +37,7 @@ fn only_the_faults_asked_for_happen() {
 }
 
 #[test]
-fn a_trace_is_json_lines_in_the_order_of_time() {
+fn trace_is_json_lines_sorted_by_time() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("run.jsonl");
     sim(&["raft", "--seed", "3", "--until", "2s", "--trace", path.to_str().unwrap()]).expect(0);
@@ -52,7 +52,7 @@ fn a_trace_is_json_lines_in_the_order_of_time() {
 }
 
 #[test]
-fn arguments_that_make_no_sense_are_exit_2() {
+fn invalid_arguments_exit_2() {
     for (arguments, said) in [
         (vec!["raft"], "--seeds 0..100"),
         (vec!["raft", "--seeds", "5..5"], "not a range of seeds"),

@@ -1,11 +1,11 @@
-//! `netsim sync`: storms over the peers of sync-peer.
+//! Tests `netsim sync`, which simulates `sync-peer` under storms of random file changes and faults.
 
 use serde_json::json;
 
 use super::{answers, sim};
 
 #[test]
-fn a_sweep_of_storms_holds_and_no_kind_of_fault_is_missing() {
+fn sweep_passes_and_injects_every_fault_kind() {
     let ended = sim(&["sync", "--peers", "3", "--seeds", "0..20", "--json", "--check-determinism"]).expect(0);
     let summary = answers(&ended).pop().unwrap();
     assert_eq!((&summary["seeds"], &summary["failed"]), (&json!(20), &json!(0)));
@@ -18,7 +18,7 @@ fn a_sweep_of_storms_holds_and_no_kind_of_fault_is_missing() {
 }
 
 #[test]
-fn a_storm_is_the_same_each_time_byte_for_byte_and_shorter_when_asked() {
+fn trace_is_deterministic_and_shorter_with_fewer_steps() {
     let trace = |steps| sim(&["sync", "--seed", "7", "--steps", steps, "--trace", "-"]).expect(0).stdout;
     let whole = trace("30");
     assert_eq!(whole, trace("30"));
@@ -29,7 +29,7 @@ fn a_storm_is_the_same_each_time_byte_for_byte_and_shorter_when_asked() {
 }
 
 #[test]
-fn a_seed_says_what_it_decides() {
+fn seeded_run_prints_its_settings() {
     let ended = sim(&["sync", "--seed", "5", "--peers", "2", "--faults", "crash,power"]).expect(0);
     assert!(
         ended.stdout.starts_with("seed 5, 2 peers: of ") && ended.stdout.contains("seed 5: every property held"),
