@@ -1,4 +1,4 @@
-//! What is run, with what, and how it is counted.
+//! Tests how jobs become commands, and how their results are reported and counted.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -14,31 +14,31 @@ fn each_line_is_a_job_and_is_appended_to_the_command() {
 }
 
 #[test]
-fn the_command_may_stand_without_two_dashes_and_keeps_its_own_options() {
+fn command_without_double_dash_keeps_its_own_options() {
     assert_eq!(pool_of("x", &["-j2", "printf", "-v%s", "--json"]).expect(0).stdout, "-v--json-vx");
 }
 
 #[test]
-fn places_are_filled_wherever_they_stand() {
+fn placeholders_are_replaced_in_any_position() {
     let ended = pool_of("a\nb\n", &["-j1", "--", "echo", "{#}:{}:{%}", "{}{}"]).expect(0);
     assert_eq!(ended.stdout, "1:a:1 aa\n2:b:1 bb\n");
     assert_eq!(pool_of("echo\n", &["--", "{}", "hi"]).expect(0).stdout, "hi\n");
 }
 
 #[test]
-fn nothing_in_a_job_means_anything_to_a_shell() {
+fn shell_metacharacters_in_input_are_passed_literally() {
     let nasty = "$(touch x) `touch x`; touch x & | > x * ~ \\ \"'";
     assert_eq!(pool_of(nasty, &["--", "printf", "%s"]).expect(0).stdout, nasty);
 }
 
 #[test]
-fn jobs_may_end_with_nul_and_hold_newlines() {
+fn nul_separated_jobs_can_contain_newlines() {
     let ended = pool_of("a\nb\0c\0", &["-0", "-k", "--", "printf", "<%s>"]).expect(0);
     assert_eq!(ended.stdout, "<a\nb><c>");
 }
 
 #[test]
-fn jobs_need_not_be_text() {
+fn non_utf8_job_is_reported_in_base64() {
     let ended = pool_of(b"\xff\xfe\n".to_vec(), &["--json", "--", "printf", "%s"]).expect(0);
     let (jobs, _) = jobs_and_summary(&ended);
     assert_eq!((&jobs[0]["input_base64"], &jobs[0]["stdout_base64"]), (&"//4=".into(), &"//4=".into()), "{}", jobs[0]);
@@ -46,7 +46,7 @@ fn jobs_need_not_be_text() {
 }
 
 #[test]
-fn a_job_says_who_did_it_and_how_it_came_out() {
+fn job_event_reports_worker_and_result() {
     let ended = pool_of("a\n", &["--json", "--", "sh", "-c", "echo out $1; echo err >&2; exit 3", "sh"]).expect(1);
     let (jobs, summary) = jobs_and_summary(&ended);
     let job = &jobs[0];
@@ -64,21 +64,21 @@ fn a_job_says_who_did_it_and_how_it_came_out() {
 }
 
 #[test]
-fn a_job_that_a_signal_ends_has_no_exit_code() {
+fn job_killed_by_signal_has_no_exit_code() {
     let ended = pool_of("KILL\n", &["--json", "--", "sh", "-c", "kill -$1 $$", "sh"]).expect(1);
     let (jobs, _) = jobs_and_summary(&ended);
     assert_eq!((&jobs[0]["exit"], &jobs[0]["signal"]), (&Value::Null, &9.into()), "{}", jobs[0]);
 }
 
 #[test]
-fn a_failed_job_is_named_and_the_others_are_run() {
+fn failed_job_is_reported_and_other_jobs_still_run() {
     let ended = pool_of("0\n7\n0\n", &["--", "sh", "-c", "exit $1", "sh"]).expect(1);
     ended.says(&["job 2 (7): exit code 7", "2 of 3 jobs succeeded, 1 failed"]);
     assert_eq!(pool_of("0\n7\n", &["-q", "--", "sh", "-c", "exit $1", "sh"]).expect(1).stderr.lines().count(), 1);
 }
 
 #[test]
-fn a_command_that_is_not_there_or_not_executable_fails_its_job_alone() {
+fn missing_or_non_executable_command_fails_only_its_job() {
     let dir = tempfile::tempdir().unwrap();
     let plain = dir.path().join("plain");
     fs::write(&plain, "text").unwrap();
@@ -95,8 +95,8 @@ fn a_command_that_is_not_there_or_not_executable_fails_its_job_alone() {
 }
 
 #[test]
-fn what_no_command_line_can_hold_fails_its_job_alone() {
-    // Linux takes 128 KiB as one argument; worker-pool takes 1 MiB as a job.
+fn oversized_input_or_nul_byte_fails_only_its_job() {
+    // Linux limits an argument to 128 KiB, and worker-pool limits a job to 1 MiB.
     let input = [b"a\0b\n".to_vec(), vec![b'x'; 200 << 10], b"\n".to_vec(), vec![b'y'; 2 << 20], b"\nlast\n".to_vec()];
     let ended = pool_of(input.concat(), &["--json", "--", "echo"]).expect(1);
     let (jobs, summary) = jobs_and_summary(&ended);
@@ -108,7 +108,7 @@ fn what_no_command_line_can_hold_fails_its_job_alone() {
 }
 
 #[test]
-fn jobs_have_nothing_on_stdin() {
+fn stdin_of_jobs_is_empty() {
     assert_eq!(pool_of("a\nb\n", &["-j1", "--", "sh", "-c", "cat; echo $1", "sh"]).expect(0).stdout, "a\nb\n");
 }
 
@@ -123,12 +123,12 @@ fn ten_thousand_jobs_are_each_run_once() {
 }
 
 #[test]
-fn n_run_at_once_and_no_more() {
+fn concurrent_jobs_reach_but_never_exceed_worker_count() {
     let dir = tempfile::tempdir().unwrap();
     for name in ["a", "b", "c"] {
         fifo(&dir.path().join(name));
     }
-    // The first three wait for each other, and so run at once; each job counts those that run with it.
+    // The first three jobs wait for each other, so they must run concurrently. Each job prints the number of running jobs.
     let script = "mkdir run.$1; case $1 in 1) echo > b; echo > a;; 2) read _ < a; echo > c;; \
                   3) read _ < b; read _ < c;; esac; ls -d run.* | wc -l; rmdir run.$1";
     let arguments = ["-j3", "--timeout", "20s", "--", "sh", "-c", script, "sh"];
@@ -138,11 +138,11 @@ fn n_run_at_once_and_no_more() {
 }
 
 #[test]
-fn a_full_queue_stops_the_reader() {
+fn full_queue_pauses_reading_of_input() {
     let dir = tempfile::tempdir().unwrap();
     let gate = dir.path().join("gate");
     fifo(&gate);
-    // Lines of a kilobyte, for ever; each counts itself once it is taken from the pipe.
+    // The producer writes 1 KiB lines endlessly, and stores the number of written lines in the file `made`.
     let feed = "i=0; while :; do i=$((i+1)); printf '%01024d\\n' $i; echo $i > made; done";
     let script = format!("{{ {feed}; }} | \"$0\" -j2 --queue 4 -- sh -c 'read _ < gate' sh");
     let mut command = Command::new("sh");
@@ -154,13 +154,13 @@ fn a_full_queue_stops_the_reader() {
     let made = eventually("a reader that waits", || {
         same = if made() == last { same + 1 } else { 0 };
         last = made().or(last);
-        // The pipe and one read hold 64 lines each, and a few are in the queue.
+        // The pipe and the read buffer hold 64 lines each, and the queue holds a few more.
         last.filter(|_| same > 30).ok_or(format!("{last:?}"))
     });
     assert!((4..=200).contains(&made), "{made} lines were taken");
     let children = format!("/proc/{}/task/{}/children", process.pid(), process.pid());
     for child in fs::read_to_string(children).unwrap().split_whitespace() {
-        signal(child.parse().unwrap(), "HUP"); // ends both: the one that feeds, and worker-pool with its jobs
+        signal(child.parse().unwrap(), "HUP"); // stops the producer, and worker-pool with its jobs
     }
     process.ended();
 }
@@ -178,7 +178,7 @@ fn dry_run_prints_the_commands_and_runs_none() {
 }
 
 #[test]
-fn without_jobs_there_is_nothing_to_do() {
+fn empty_or_unreadable_stdin_runs_no_job() {
     assert_eq!(pool_of("", &["--", "false"]).expect(0).stdout, "");
     let mut closed = Command::new("sh");
     closed.args(["-c", "exec \"$0\" -- false <&-", env!("CARGO_BIN_EXE_worker-pool")]);
@@ -189,7 +189,7 @@ fn without_jobs_there_is_nothing_to_do() {
 }
 
 #[test]
-fn the_demo_doubles_each_number_once_and_says_who_did_it() {
+fn demo_doubles_each_number_once_and_names_worker() {
     let ended = run(pool(&["demo"])).expect(0);
     let lines: Vec<_> = ended.stdout.lines().collect();
     assert_eq!(lines.len(), 6, "{}", ended.stdout);
@@ -217,7 +217,7 @@ fn a_command_named_demo_can_be_run() {
 }
 
 #[test]
-fn tries_count_the_first_attempt_and_retries_do_not() {
+fn tries_option_counts_first_attempt_but_retries_does_not() {
     for (option, number, attempts) in
         [("--tries", "1", 1), ("--tries", "3", 3), ("--retries", "3", 4), ("--tries", "0", 6)]
     {

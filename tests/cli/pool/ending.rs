@@ -1,15 +1,15 @@
-//! Time-outs, retries, and jobs that end others: nothing is left behind.
+//! Tests timeouts, retries, `--halt` and `--first`, and checks that stopped jobs leave no processes behind.
 
 use std::io::Write;
 
 use super::*;
 use crate::common::{Process, Reader, signal};
 
-/// Notes its own process id and that of a child, which outlives it unless the group is ended.
+/// A script that records its own process id and that of a child. The child survives unless the whole process group is killed.
 const FAMILY: &str = "sleep 1000 & echo $$ $! >> pids; wait";
 
 #[test]
-fn a_job_out_of_time_is_ended_with_all_it_has_started() {
+fn timeout_kills_job_and_its_children() {
     let dir = tempfile::tempdir().unwrap();
     let ended = pool_in(dir.path(), "a\nb\n", &["--timeout", "3s", "--json", "--", "sh", "-c", FAMILY]).expect(1);
     let (jobs, summary) = jobs_and_summary(&ended);
@@ -20,9 +20,10 @@ fn a_job_out_of_time_is_ended_with_all_it_has_started() {
 }
 
 #[test]
-fn a_job_out_of_time_is_ended_with_what_has_left_its_group_too() {
+fn timeout_kills_children_that_left_process_group() {
     let dir = tempfile::tempdir().unwrap();
-    // In a session of its own; a daemon whose parent has gone; and one that is deaf besides. None holds the output.
+    // The job starts three processes: a child in its own session, an orphaned daemon, and a daemon that survives SIGTERM.
+    // None of them keeps the job's output open.
     let apart = "setsid sleep 1000 >/dev/null 2>&1 & echo $! >> pids";
     let daemon = "(setsid sh -c 'echo $$ >> pids; exec sleep 1000' >/dev/null 2>&1 &)";
     let deaf = "(setsid sh -c 'trap : TERM; echo $$ >> pids; while :; do sleep 1000; done' >/dev/null 2>&1 &)";
@@ -35,7 +36,7 @@ fn a_job_out_of_time_is_ended_with_what_has_left_its_group_too() {
 }
 
 #[test]
-fn the_jobs_of_a_pool_that_is_a_job_are_ended_with_it() {
+fn timeout_kills_jobs_of_nested_pool() {
     let dir = tempfile::tempdir().unwrap();
     let inner = format!(
         "exec {} -- sh -c 'trap : TERM; echo $$ >> pids; while :; do sleep 1; done'",
@@ -49,9 +50,9 @@ fn the_jobs_of_a_pool_that_is_a_job_are_ended_with_it() {
 }
 
 #[test]
-fn what_other_jobs_have_started_is_let_alone() {
+fn timeout_spares_processes_of_other_jobs() {
     let dir = tempfile::tempdir().unwrap();
-    // The second ends well and leaves a process behind, as it may; the first is out of time.
+    // Job 1 times out. Job 2 succeeds and leaves a background process, which is allowed.
     let script = "case $1 in 1) exec sleep 1000;; 2) setsid sleep 1000 >/dev/null 2>&1 & echo $! >> pids;; esac";
     let arguments = ["-j2", "--timeout", "2s", "--", "sh", "-c", script, "sh"];
     pool_in(dir.path(), seq(2), &arguments).expect(1).says(&["job 1 (1): timed out", "1 of 2 jobs succeeded"]);
@@ -61,7 +62,7 @@ fn what_other_jobs_have_started_is_let_alone() {
 }
 
 #[test]
-fn who_ignores_sigterm_is_killed_after_the_grace() {
+fn job_ignoring_sigterm_is_killed_after_grace_period() {
     let dir = tempfile::tempdir().unwrap();
     let deaf = "trap '' TERM; sleep 1000 & echo $$ $! >> pids; wait";
     let arguments = ["--timeout", "3s", "--grace", "100ms", "--json", "--", "sh", "-c", deaf];
@@ -71,9 +72,9 @@ fn who_ignores_sigterm_is_killed_after_the_grace() {
 }
 
 #[test]
-fn a_child_that_ignores_sigterm_is_killed_although_its_parent_has_gone() {
+fn child_ignoring_sigterm_is_killed_after_parent_exits() {
     let dir = tempfile::tempdir().unwrap();
-    // The child has closed its output: nothing but the process table tells of it.
+    // The child has closed its output, so the pool can find the child only in the process table.
     let script = "(trap '' TERM; echo ready > up; exec sleep 1000 >/dev/null 2>&1) & echo $$ $! >> pids; wait";
     let arguments = ["--timeout", "3s", "--grace", "100ms", "--", "sh", "-c", script];
     pool_in(dir.path(), "a\n", &arguments).expect(1).says(&["timed out after 3s"]);
@@ -81,7 +82,7 @@ fn a_child_that_ignores_sigterm_is_killed_although_its_parent_has_gone() {
 }
 
 #[test]
-fn who_ends_well_on_sigterm_has_the_grace_to_do_so() {
+fn job_can_clean_up_during_grace_period() {
     let script = "trap 'echo cleaned up; exit 0' TERM; sleep 1000 & wait";
     let arguments = ["--timeout", "3s", "--grace", "20s", "--json", "--", "sh", "-c", script];
     let (jobs, _) = jobs_and_summary(&pool_of("a\n", &arguments).expect(1));
@@ -89,7 +90,7 @@ fn who_ends_well_on_sigterm_has_the_grace_to_do_so() {
 }
 
 #[test]
-fn a_job_that_leaves_a_process_behind_ends_without_it() {
+fn job_completes_while_its_background_process_keeps_running() {
     let dir = tempfile::tempdir().unwrap();
     let script = "sleep 1000 & echo $! > pids; echo done";
     let arguments = ["--grace", "200ms", "--", "sh", "-c", script];
@@ -99,7 +100,7 @@ fn a_job_that_leaves_a_process_behind_ends_without_it() {
     assert!(is_alive(&pids[0]), "as with xargs, it lives on");
     signal(pids[0].parse().unwrap(), "KILL");
 
-    // One that does not hold the output is not waited for at all.
+    // If the background process does not keep the output open, the pool does not wait at all.
     let script = "sleep 1000 >/dev/null 2>&1 & echo $! > pids; echo done";
     let ended = pool_in(dir.path(), "a\n", &["--grace", "1000s", "--", "sh", "-c", script]).expect(0);
     assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("done\n", ""));
@@ -107,7 +108,7 @@ fn a_job_that_leaves_a_process_behind_ends_without_it() {
 }
 
 #[test]
-fn a_job_that_ended_by_itself_is_not_out_of_time_although_its_output_is_held() {
+fn exited_job_does_not_time_out_while_child_holds_output() {
     let dir = tempfile::tempdir().unwrap();
     let script = "sleep 1000 & echo $! >> pids; echo done; exit $1";
     let arguments = ["--timeout", "2s", "--grace", "1000s", "--retries", "1", "--backoff", "1ms", "--joblog", "log"];
@@ -127,7 +128,7 @@ fn a_job_that_ended_by_itself_is_not_out_of_time_although_its_output_is_held() {
 }
 
 #[test]
-fn what_is_still_being_printed_when_the_command_ends_is_waited_for() {
+fn child_output_after_job_exit_is_collected() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let script = "(read _ < gate; echo late) & echo early; echo $$ > pids";
@@ -143,7 +144,7 @@ fn what_is_still_being_printed_when_the_command_ends_is_waited_for() {
 }
 
 #[test]
-fn a_job_is_tried_again_until_it_ends_well() {
+fn job_is_retried_until_it_succeeds() {
     let dir = tempfile::tempdir().unwrap();
     let script = "echo x >> tries; [ $(wc -l < tries) -ge 3 ] && echo at last";
     let arguments = ["--retries", "5", "--backoff", "1ms", "--json", "--", "sh", "-c", script];
@@ -153,7 +154,7 @@ fn a_job_is_tried_again_until_it_ends_well() {
 }
 
 #[test]
-fn the_pause_between_attempts_doubles() {
+fn backoff_doubles_after_each_attempt() {
     let arguments = ["--retries", "3", "--backoff", "40ms", "--json", "--", "false"];
     let (jobs, _) = jobs_and_summary(&pool_of("a\n", &arguments).expect(1));
     assert_eq!(jobs[0]["attempts"], 4);
@@ -164,17 +165,17 @@ fn the_pause_between_attempts_doubles() {
 }
 
 #[test]
-fn each_attempt_has_its_own_time() {
+fn each_attempt_has_its_own_timeout() {
     let arguments = ["--retries", "2", "--backoff", "1ms", "--timeout", "100ms", "--json", "--", "sleep"];
     let (jobs, _) = jobs_and_summary(&pool_of("1000\n", &arguments).expect(1));
     assert_eq!((&jobs[0]["attempts"], &jobs[0]["status"]), (&3.into(), &"timeout".into()), "{}", jobs[0]);
 }
 
 #[test]
-fn halt_soon_starts_no_more_and_finishes_what_runs() {
+fn halt_soon_finishes_running_jobs_and_starts_no_more() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
-    // The first fails once the second runs; the second ends once the first one's end has been seen.
+    // Job 1 fails only after job 2 has started.
     let script = "case $1 in 1) read _ < gate; exit 1;; 2) echo > gate; echo second;; *) echo more;; esac";
     let arguments = ["-j2", "--halt", "soon", "--json", "--", "sh", "-c", script, "sh"];
     let ended = pool_in(dir.path(), seq(1000), &arguments).expect(1);
@@ -185,7 +186,7 @@ fn halt_soon_starts_no_more_and_finishes_what_runs() {
 }
 
 #[test]
-fn halt_now_ends_what_runs() {
+fn halt_now_kills_running_jobs() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let script = "case $1 in 1) read _ < gate; exit 1;; *) sleep 1000 & echo $$ $! >> pids; echo > gate; wait;; esac";
@@ -197,7 +198,7 @@ fn halt_now_ends_what_runs() {
 }
 
 #[test]
-fn a_pool_may_halt_after_several_failures() {
+fn halt_triggers_at_failure_count_or_percentage() {
     let fail = |halt: &str, jobs: &[&str]| {
         let arguments = [&["-j1", "--json", "--halt", halt, "sh", "-c", "exit $1", "sh", ":::"], jobs].concat();
         let (jobs, summary) = jobs_and_summary(&crate::common::run(pool(&arguments)).expect(1));
@@ -212,13 +213,13 @@ fn a_pool_may_halt_after_several_failures() {
 }
 
 #[test]
-fn halt_never_runs_them_all() {
+fn failures_do_not_halt_pool_by_default() {
     let (jobs, summary) = jobs_and_summary(&pool_of(seq(50), &["--json", "--", "false"]).expect(1));
     assert_eq!((jobs.len(), &summary["failed"], &summary["halted"]), (50, &50.into(), &false.into()));
 }
 
 #[test]
-fn the_first_success_ends_the_others_and_is_all_that_is_printed() {
+fn first_option_prints_first_success_and_kills_other_jobs() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let script = "case $1 in 1) echo slow; sleep 1000 & echo $$ $! >> pids; echo > gate; wait;; 2) echo bad; exit 1;; \
@@ -231,7 +232,7 @@ fn the_first_success_ends_the_others_and_is_all_that_is_printed() {
 }
 
 #[test]
-fn first_fails_when_none_succeeds() {
+fn first_option_fails_if_no_job_succeeds() {
     pool_of(seq(3), &["--first", "--", "false"]).expect(1).says(&["no job succeeded"]);
     let (jobs, summary) = jobs_and_summary(&pool_of("", &["--first", "--json", "--", "true"]).expect(1));
     assert_eq!((jobs.len(), &summary["ok"]), (0, &0.into()));
@@ -240,9 +241,9 @@ fn first_fails_when_none_succeeds() {
 }
 
 #[test]
-fn a_reader_that_has_enough_ends_all_jobs_quietly() {
+fn closed_stdout_stops_all_jobs_quietly() {
     let dir = tempfile::tempdir().unwrap();
-    // The others print nothing, so only the pipe itself tells that nobody reads it any more.
+    // Only job 1 prints a line, so the pool must detect the closed pipe without a failed write.
     let script =
         "case $1 in 1) until [ -s pids ]; do :; done; echo enough;; *) sleep 1000 & echo $$ $! >> pids; wait;; esac";
     for arguments in [&[][..], &["--json"]] {

@@ -1,4 +1,4 @@
-//! What a command gets: words, files, batches, columns, combinations, and parts of them.
+//! Tests how inputs become command arguments: `:::`, files, batches, columns, combinations and placeholders.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -6,13 +6,13 @@ use std::os::unix::ffi::OsStrExt;
 use super::*;
 use crate::common::run;
 
-/// One at a time, and in order.
+/// Runs `worker-pool -k`, which prints the results in input order.
 fn ordered(arguments: &[&str]) -> Ended {
     run(pool(&[&["-k"], arguments].concat()))
 }
 
 #[test]
-fn jobs_may_stand_behind_the_command() {
+fn jobs_can_be_given_as_arguments() {
     let ended = ordered(&["printf", "<%s>\\n", ":::", "a b", "", "-n"]).expect(0);
     assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("<a b>\n<>\n<-n>\n", ""));
     assert_eq!(ordered(&["--shell", ":::", "echo a | tr a b", "echo c"]).expect(0).stdout, "b\nc\n");
@@ -37,7 +37,7 @@ fn several_sources_give_every_combination() {
 }
 
 #[test]
-fn jobs_may_come_from_a_file() {
+fn jobs_can_be_read_from_file() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("jobs"), "a\nb c\n").unwrap();
     fs::write(dir.path().join("nuls"), "a\nb\0c").unwrap();
@@ -55,7 +55,7 @@ fn jobs_may_come_from_a_file() {
 }
 
 #[test]
-fn nothing_behind_the_separator_is_no_job() {
+fn separator_without_inputs_runs_no_job() {
     for arguments in [&["echo", ":::"][..], &["echo", ":::", "a", ":::"]] {
         let ended = ordered(arguments).expect(0).says(&["there are no jobs", "nothing follows :::"]);
         assert_eq!(ended.stdout, "");
@@ -66,14 +66,14 @@ fn nothing_behind_the_separator_is_no_job() {
 }
 
 #[test]
-fn behind_two_dashes_the_separator_is_the_commands() {
+fn separator_after_double_dash_is_passed_to_command() {
     assert_eq!(pool_of("a\n", &["--", "echo", ":::", "b"]).expect(0).stdout, "::: b a\n");
     assert_eq!(ordered(&["echo", "--", ":::", "a"]).expect(0).stdout, "-- a\n", "these dashes are the command's own");
     pool_of("", &["--", "echo", ":::", "b"]).expect(0).says(&["::: belongs to the command", "worker-pool CMD :::"]);
 }
 
 #[test]
-fn several_lines_may_go_to_one_command() {
+fn max_args_passes_several_lines_to_one_command() {
     for option in ["-n2", "-L2", "-N2", "--max-args=2", "--max-lines=2"] {
         let ended = pool_of("a b\nc\nd\n", &["-j1", option, "printf", "<%s>", "{}", "end\n"]).expect(0);
         assert_eq!(ended.stdout, "<a b><c><end\n><d><end\n>", "{option}");
@@ -88,7 +88,7 @@ fn several_lines_may_go_to_one_command() {
 }
 
 #[test]
-fn a_batch_that_no_command_could_take_is_shared_out() {
+fn oversized_batch_is_split_across_commands() {
     let ended = pool_of(seq(100_000), &["-j1", "-n", "1000000", "--json", "--", "echo"]).expect(0);
     let (jobs, _) = jobs_and_summary(&ended);
     assert!((2..100).contains(&jobs.len()), "{} commands", jobs.len());
@@ -99,7 +99,7 @@ fn a_batch_that_no_command_could_take_is_shared_out() {
 }
 
 #[test]
-fn a_line_may_have_columns() {
+fn colsep_splits_line_into_columns() {
     let table = "a b , c\nd,e,f\n";
     let of = |command: &[&str]| pool_of(table, &[&["-k", "--colsep", ","], command].concat()).expect(0).stdout;
     assert_eq!(of(&["printf", "<%s>", "{2}", "{1}"]), "<c><a b><e><d>");
@@ -111,7 +111,7 @@ fn a_line_may_have_columns() {
 }
 
 #[test]
-fn parts_of_a_path_have_places_of_their_own() {
+fn placeholders_select_parts_of_path() {
     let ended = ordered(&["echo", "{.} {/} {//} {/.}", ":::", "a/b.c/d.tar.gz", "x"]).expect(0);
     assert_eq!(ended.stdout, "a/b.c/d.tar d.tar.gz a/b.c d.tar\nx x . x\n");
     let ended = ordered(&["echo", "{1/.}-{2.}-{1//}", ":::", "a/b.c", ":::", "d.e"]).expect(0);
@@ -121,8 +121,8 @@ fn parts_of_a_path_have_places_of_their_own() {
 }
 
 #[test]
-fn what_only_looks_like_a_place_is_text() {
-    // As scripts have it that are older than these places.
+fn numbered_placeholder_is_literal_with_single_input() {
+    // Scripts that predate numbered placeholders may contain text such as `{3}`, and must keep working.
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("a"), "no 12 but 345\n").unwrap();
     let grep = ["grep", "-oE", "[0-9]{3}"];
@@ -132,7 +132,7 @@ fn what_only_looks_like_a_place_is_text() {
 }
 
 #[test]
-fn another_string_may_stand_for_the_job() {
+fn custom_placeholder_replaces_braces() {
     for option in [&["-I", ",,"][..], &["-I,,"]] {
         let ended = pool_of("a b\n", &[option, &["printf", "<%s>", ",,.bak", "{}"]].concat()).expect(0);
         assert_eq!(ended.stdout, "<a b.bak><{}>");
@@ -143,7 +143,7 @@ fn another_string_may_stand_for_the_job() {
 }
 
 #[test]
-fn names_need_not_be_text() {
+fn non_utf8_arguments_are_accepted() {
     let name = OsStr::from_bytes(b"a \xff");
     let mut command = pool(&["--json", "printf", "%s", ":::"]);
     command.args([name, OsStr::new("b")]);

@@ -7,7 +7,7 @@ use crate::common::{Process, run};
 
 const HEADER: &str = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand";
 
-/// The columns of each line but the header.
+/// Returns the columns of each line after the header.
 fn lines(log: &Path) -> Vec<Vec<String>> {
     let text = fs::read_to_string(log).unwrap();
     let mut lines = text.lines();
@@ -15,7 +15,7 @@ fn lines(log: &Path) -> Vec<Vec<String>> {
     lines.map(|line| line.splitn(9, '\t').map(str::to_owned).collect()).collect()
 }
 
-/// Runs `sh -c script sh JOB` for these jobs, with `log` as the job log in `dir`; gives what was run.
+/// Runs `jobs` in `dir` with the job log `log`, and expects the exit code `code`. Returns the jobs that ran, separated by spaces.
 fn run_logged(dir: &Path, jobs: &str, arguments: &[&str], code: i32) -> String {
     let script = "echo ran $1 >> ran; exit ${2-0}";
     let arguments = [&["-j1", "--joblog", "log"], arguments, &["--", "sh", "-c", script, "sh"]].concat();
@@ -44,7 +44,7 @@ fn the_log_has_the_columns_of_gnu_parallel() {
 }
 
 #[test]
-fn resume_runs_what_is_not_in_the_log() {
+fn resume_runs_only_jobs_missing_from_log() {
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(run_logged(dir.path(), "a\nb\n", &[], 0), "a b");
     assert_eq!(run_logged(dir.path(), "a\nb\n", &["--resume"], 0), "");
@@ -54,18 +54,18 @@ fn resume_runs_what_is_not_in_the_log() {
 }
 
 #[test]
-fn changed_input_never_skips_or_runs_the_wrong_command() {
+fn resume_with_changed_input_matches_jobs_by_command() {
     let dir = tempfile::tempdir().unwrap();
     run_logged(dir.path(), "a\nb\n", &[], 0);
     assert_eq!(run_logged(dir.path(), "new\nb\na\na\n", &["--resume"], 0), "new a", "the second a has no line yet");
     assert_eq!(run_logged(dir.path(), "a\na\na\nnew\n", &["--resume"], 0), "a");
-    // Another command with the same jobs is another thing.
+    // The same input with a different command is a new job.
     let ended = pool_in(dir.path(), "a\n", &["--joblog", "log", "--resume", "--", "echo", "other"]).expect(0);
     assert_eq!(ended.stdout, "other a\n");
 }
 
 #[test]
-fn resume_skips_what_failed_and_resume_failed_does_not() {
+fn failed_jobs_are_rerun_only_with_resume_failed() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["--joblog", "log", "--", "sh", "-c", "[ -e fixed ] || exit $1", "sh"];
     let go = |option: &str, code| {
@@ -83,7 +83,7 @@ fn resume_skips_what_failed_and_resume_failed_does_not() {
 }
 
 #[test]
-fn people_are_told_what_resume_skips() {
+fn resume_reports_skipped_jobs() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["--joblog", "log", "--resume", "--", "sh", "-c", "exit $1", "sh"];
     pool_in(dir.path(), "0\n7\n", &arguments).expect(1);
@@ -95,7 +95,7 @@ fn people_are_told_what_resume_skips() {
 }
 
 #[test]
-fn the_worker_does_not_matter_to_resume() {
+fn resume_ignores_worker_number_in_command() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["-j4", "--joblog", "log", "--resume", "--", "echo", "{%}", "{}"];
     assert_eq!(pool_in(dir.path(), seq(20), &arguments).expect(0).stdout.lines().count(), 20);
@@ -104,7 +104,7 @@ fn the_worker_does_not_matter_to_resume() {
 }
 
 #[test]
-fn a_pool_that_was_killed_goes_on_where_it_was() {
+fn resume_continues_after_pool_is_killed() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let script = "case $1 in 3) [ -e resumed ] || { : > begun; read _ < gate; };; esac; echo $1 >> ran";
@@ -119,13 +119,13 @@ fn a_pool_that_was_killed_goes_on_where_it_was() {
         text => Err(text),
     });
     process.kill();
-    // Opening the gate lets the orphan of the killed pool end.
+    // The killed pool has left job 3 running. Open the gate so that this job can exit.
     open_gate(&dir.path().join("gate"));
     eventually("the orphan's end", || match fs::read_to_string(dir.path().join("ran")).unwrap_or_default() {
         text if text.ends_with("3\n") => Ok(()),
         text => Err(text),
     });
-    // As if the kill had come in the middle of a line.
+    // Append a partial line, as if the pool had been killed during a write.
     let mut torn = fs::OpenOptions::new().append(true).open(&log).unwrap();
     torn.write_all(b"3\t:\t17000000").unwrap();
     fs::write(dir.path().join("resumed"), "").unwrap();
@@ -144,7 +144,7 @@ fn a_job_that_was_cancelled_is_not_in_the_log() {
 }
 
 #[test]
-fn a_log_is_never_lost() {
+fn existing_log_file_is_never_overwritten() {
     let dir = tempfile::tempdir().unwrap();
     run_logged(dir.path(), "a\n", &[], 0);
     let before = fs::read(dir.path().join("log")).unwrap();
@@ -161,7 +161,7 @@ fn a_log_is_never_lost() {
 }
 
 #[test]
-fn a_log_that_cannot_be_written_is_named_before_any_job_is_run() {
+fn unwritable_log_is_reported_before_any_job_runs() {
     let dir = tempfile::tempdir().unwrap();
     for log in [".", "no/such/dir/log"] {
         let ended = pool_in(dir.path(), "a\n", &["--joblog", log, "--", "touch"]).expect(6);
@@ -173,7 +173,7 @@ fn a_log_that_cannot_be_written_is_named_before_any_job_is_run() {
 }
 
 #[test]
-fn two_pools_do_not_share_a_log() {
+fn second_pool_cannot_use_locked_log() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let mut command = pool(&["--joblog", "log", "--", "sh", "-c", "echo $$ >> pids; read _ < gate"]);
@@ -181,7 +181,7 @@ fn two_pools_do_not_share_a_log() {
     let (mut process, mut stdin) = Process::start_fed(command);
     stdin.write_all(b"a\n").unwrap();
     drop(stdin);
-    pids(&dir.path().join("pids"), 1); // the log is locked before a job runs, but after the file was created
+    pids(&dir.path().join("pids"), 1); // wait for the job, because the log file exists before the pool locks it
     let second = pool_in(dir.path(), "a\n", &["--joblog", "log", "--resume", "--", "true"]).expect(6);
     second.says(&["in use by another worker-pool"]);
     open_gate(&dir.path().join("gate"));
@@ -189,7 +189,7 @@ fn two_pools_do_not_share_a_log() {
 }
 
 #[test]
-fn a_dry_run_shows_what_resume_would_run_and_touches_no_log() {
+fn dry_run_with_resume_lists_new_jobs_and_writes_no_log() {
     let dir = tempfile::tempdir().unwrap();
     run_logged(dir.path(), "a\n", &[], 0);
     let before = fs::read(dir.path().join("log")).unwrap();
@@ -204,7 +204,7 @@ fn a_dry_run_shows_what_resume_would_run_and_touches_no_log() {
 }
 
 #[test]
-fn gnu_parallel_goes_on_where_we_were_and_we_where_it_was() {
+fn job_log_is_interchangeable_with_gnu_parallel() {
     let dir = tempfile::tempdir().unwrap();
     let parallel = |arguments: &[&str]| {
         let mut command = Command::new("parallel");
@@ -220,7 +220,7 @@ fn gnu_parallel_goes_on_where_we_were_and_we_where_it_was() {
     assert_eq!(run(parallel(&with(&["1"]))).expect(0).stdout, "did 1 a b\ndid 1 c\n");
     let ours = [&["-j1", "--joblog", "log", "--resume"], &with(&["1", "2"])[..]].concat();
     assert_eq!(pool_in(dir.path(), "", &ours).expect(0).stdout, "did 2 a b\ndid 2 c\n");
-    // It goes by the numbers alone.
+    // GNU parallel identifies finished jobs only by their sequence numbers.
     fs::remove_file(dir.path().join("log")).unwrap();
     let ours = [&["-j1", "--joblog", "log"], &with(&["1"])[..]].concat();
     pool_in(dir.path(), "", &ours).expect(0);
@@ -251,7 +251,7 @@ fn gnu_parallel_goes_on_where_we_were_and_we_where_it_was() {
 }
 
 #[test]
-fn log_of_release_7e886a0_is_resumed() {
+fn log_of_release_7e886a0_can_be_resumed() {
     let dir = tempfile::tempdir().unwrap();
     let commands = ["echo http://h/a%20b", r"echo 'it'\''s'", r"echo $'a\tb\351\''"];
     let lines = commands.map(|command| format!("1\t:\t1700000000.125\t     0.001\t0\t2\t0\t0\t{command}\n"));

@@ -1,4 +1,4 @@
-//! Machines that have no place: for files, for processes, for threads.
+//! Tests behaviour under low limits on open files, processes and threads.
 
 use std::collections::HashSet;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use super::*;
 use crate::common::{Process, copy_program, run};
 
-/// Runs so many jobs of some seconds under these limits: each is run and logged once.
+/// Runs `jobs` jobs of `seconds` each under the `ulimit` command `limits`. Asserts that each job succeeds and is logged once.
 fn all_run(limits: &str, jobs: u32, workers: &str, seconds: f32) -> Ended {
     let dir = tempfile::tempdir().unwrap();
     let script =
@@ -25,7 +25,7 @@ fn all_run(limits: &str, jobs: u32, workers: &str, seconds: f32) -> Ended {
 }
 
 #[test]
-fn more_jobs_than_there_are_files_for_wait_for_a_place_and_all_are_run() {
+fn jobs_beyond_file_limit_wait_and_all_run() {
     assert_eq!(
         all_run("ulimit -n 256", 150, "150", 0.3).says(&["at most", "of 150 jobs", "ulimit -n"]).stderr.lines().count(),
         1
@@ -34,12 +34,12 @@ fn more_jobs_than_there_are_files_for_wait_for_a_place_and_all_are_run() {
 }
 
 #[test]
-fn few_files_are_enough_for_a_pool_of_many_workers() {
+fn file_limit_of_1024_is_enough_for_150_workers() {
     assert_eq!(all_run("ulimit -n 1024", 150, "150", 2.0).stderr, "", "150 run at a time");
 }
 
 #[test]
-fn with_any_number_of_files_all_jobs_are_run_or_it_says_that_it_cannot_start() {
+fn pool_runs_all_jobs_or_fails_to_start_at_any_file_limit() {
     let mut well = 0;
     for files in (5..64).step_by(3).chain([16]) {
         let mut command = Command::new("bash");
@@ -58,7 +58,7 @@ fn with_any_number_of_files_all_jobs_are_run_or_it_says_that_it_cannot_start() {
 }
 
 #[test]
-fn long_output_finds_its_files_at_a_limit_too() {
+fn long_output_can_spill_to_files_at_low_file_limit() {
     let mut command = Command::new("bash");
     let script = "ulimit -n 64; exec \"$0\" -j 20 -k -- sh -c 'head -c 1200000 /dev/zero; echo' sh";
     command.args(["-c", script, env!("CARGO_BIN_EXE_worker-pool")]);
@@ -83,25 +83,25 @@ fn jobs_do_not_inherit_a_raised_limit_of_files() {
     }
 }
 
-/// Returns the id of a user without processes. The limit also counts processes of other test programs and of earlier runs.
+/// Returns the id of a user without processes. The process limit is per user, so processes of other tests would count against it.
 fn idle_user() -> u32 {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let owner = |entry: std::io::Result<fs::DirEntry>| Some(entry.ok()?.metadata().ok()?.uid());
     let busy: HashSet<_> = fs::read_dir("/proc").unwrap().filter_map(owner).collect();
-    // Test programs that run side by side begin at different places.
+    // Concurrent test programs start their search at different user ids.
     let start = std::process::id().wrapping_mul(97);
     let mut users =
         std::iter::repeat_with(|| 20_000 + start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % 40_000);
     users.find(|user| !busy.contains(user)).expect("there is always another one")
 }
 
-/// `tool` as a user who has no other process and may have so many; nothing when we may not become that user.
+/// Returns a command that runs `tool` as `user` with a limit of `processes` processes. Returns `None` unless the test runs as root.
 fn limited_to(processes: u32, user: u32, dir: &Path, tool: &str) -> Option<Command> {
     if !rustix::process::geteuid().is_root() {
         eprintln!("skipped: only root can become a user who has no other process");
         return None;
     }
-    // Not below a directory that is closed to others.
+    // Copy the binary, because `user` may have no access to the build directory.
     let copy = dir.join(tool);
     if !copy.exists() {
         let binary = Path::new(env!("CARGO_BIN_EXE_worker-pool")).with_file_name(tool);
@@ -114,7 +114,7 @@ fn limited_to(processes: u32, user: u32, dir: &Path, tool: &str) -> Option<Comma
 }
 
 #[test]
-fn with_any_number_of_processes_all_jobs_are_run_or_it_says_that_it_cannot_start() {
+fn pool_runs_all_jobs_or_fails_to_start_at_any_process_limit() {
     let dir = tempfile::tempdir().unwrap();
     let mut well = 0;
     for processes in 1..=14 {
@@ -133,7 +133,7 @@ fn with_any_number_of_processes_all_jobs_are_run_or_it_says_that_it_cannot_start
 }
 
 #[test]
-fn jobs_that_start_processes_have_room_as_under_xargs() {
+fn jobs_can_fork_at_low_process_limit_as_with_xargs() {
     let dir = tempfile::tempdir().unwrap();
     for processes in [13, 16, 18] {
         let Some(mut command) = limited_to(processes, idle_user(), dir.path(), "worker-pool") else { return };
@@ -143,12 +143,12 @@ fn jobs_that_start_processes_have_room_as_under_xargs() {
 }
 
 #[test]
-fn a_job_that_was_never_started_is_not_in_the_log_and_is_run_by_the_next_run() {
+fn unstarted_job_is_not_logged_and_runs_on_resume() {
     let dir = tempfile::tempdir().unwrap();
     let logged = ["--joblog", "log", "--resume", "-j2", "--", "echo"];
     let user = idle_user();
     let Some(mut command) = limited_to(5, user, dir.path(), "worker-pool") else { return };
-    // Its own threads are all that it may have, as long as there is something to read: no job can be started.
+    // While stdin is open, the pool's own threads use up the process limit, so no job can start.
     command.args(logged);
     let (mut process, mut stdin) = Process::start_fed(command);
     std::io::Write::write_all(&mut stdin, seq(3).as_bytes()).unwrap();
@@ -166,7 +166,7 @@ fn a_job_that_was_never_started_is_not_in_the_log_and_is_run_by_the_next_run() {
 }
 
 #[test]
-fn a_signal_ends_the_wait_for_a_place() {
+fn signal_cancels_jobs_waiting_at_process_limit() {
     let dir = tempfile::tempdir().unwrap();
     let Some(mut command) = limited_to(6, idle_user(), dir.path(), "worker-pool") else { return };
     command.args(["-j4", "--", "sh", "-c", "echo $$ >> pids; exec sleep 1000", "sh"]);
@@ -180,7 +180,7 @@ fn a_signal_ends_the_wait_for_a_place() {
 }
 
 #[test]
-fn no_tool_panics_where_there_are_no_threads() {
+fn no_tool_panics_when_threads_cannot_be_created() {
     let dir = tempfile::tempdir().unwrap();
     let tools: [&[&str]; 7] = [
         &["tcp-echo", "serve", "--listen", "127.0.0.1:0"],
@@ -212,7 +212,7 @@ fn no_tool_panics_where_there_are_no_threads() {
     }
 }
 
-/// Ends a server once it serves, unless it ends before.
+/// Starts a server and waits until it exits. Sends SIGTERM if the server becomes ready.
 fn serves_or_ends(command: Command) -> Ended {
     let mut process = Process::start(command);
     let serves = eventually("a server that serves or ends", || {

@@ -1,4 +1,4 @@
-//! Lists as people save them: blank lines, other encodings, CSV and headers.
+//! Tests job lists with blank lines, other encodings, CSV and headers.
 
 use super::*;
 
@@ -7,7 +7,7 @@ fn printed(jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> Ended {
 }
 
 #[test]
-fn blank_lines_are_jobs_only_on_request() {
+fn blank_lines_are_skipped_by_default() {
     let list = "\na\n \t\r\nb\n\n";
     assert_eq!(printed(list, &[]).expect(0).stdout, "<a><b>");
     assert_eq!(printed(list, &["--keep-blank"]).expect(0).stdout, "<><a>< \t\r><b><>");
@@ -17,7 +17,7 @@ fn blank_lines_are_jobs_only_on_request() {
 }
 
 #[test]
-fn share_of_failures_counts_no_blank_line_and_no_header() {
+fn halt_percentage_ignores_blank_lines_and_header() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("jobs"), "code\n1\n\n\n\n0\n").unwrap();
     let arguments = ["-j1", "-a", "jobs", "--header", "--halt", "soon,fail=50%", "--json", "--shell", "exit {code}"];
@@ -30,7 +30,7 @@ fn byte_order_mark_is_not_a_part_of_the_first_job() {
 }
 
 #[test]
-fn utf16_is_named_before_any_job_runs() {
+fn utf16_input_is_rejected_before_any_job_runs() {
     for (mark, bytes) in
         [("\u{feff}", u16::to_le_bytes as fn(_) -> _), ("\u{feff}", u16::to_be_bytes), ("", u16::to_le_bytes)]
     {

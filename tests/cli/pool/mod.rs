@@ -1,4 +1,4 @@
-//! `worker-pool`: real commands, synchronised through named pipes and files.
+//! Tests `worker-pool` with real commands. The tests synchronise with the jobs through named pipes and files.
 
 use std::fs;
 use std::io::Write as _;
@@ -26,32 +26,31 @@ pub(crate) mod terminal;
 mod usage;
 mod workers;
 
-/// `worker-pool` with these arguments.
 fn pool(arguments: &[&str]) -> Command {
     let mut command = worker_pool();
     command.args(arguments);
     command
 }
 
-/// Runs it with these jobs, to its end.
+/// Runs `worker-pool` with `jobs` on stdin, and waits for it to exit.
 fn pool_of(jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> Ended {
     run_with(pool(arguments), jobs)
 }
 
-/// Runs it in this directory.
+/// Runs `worker-pool` in `dir` with `jobs` on stdin, and waits for it to exit.
 fn pool_in(dir: &Path, jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> Ended {
     let mut command = pool(arguments);
     command.current_dir(dir);
     run_with(command, jobs)
 }
 
-/// Each line of stdout, which is JSON.
+/// Parses each line of stdout as JSON.
 #[track_caller]
 fn events(ended: &Ended) -> Vec<Value> {
     ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line:?}"))).collect()
 }
 
-/// The job events by number, and the summary, which comes once and last.
+/// Returns the job events, sorted by job number, and the summary. Asserts that the only summary is the last event.
 #[track_caller]
 fn jobs_and_summary(ended: &Ended) -> (Vec<Value>, Value) {
     let mut events = events(ended);
@@ -76,7 +75,7 @@ fn fifo(path: &Path) {
     assert!(Command::new("mkfifo").arg(path).status().expect("there is mkfifo").success());
 }
 
-/// Writes a line to a named pipe as soon as a job reads from it. Fails after a time limit, where a normal write would wait for ever.
+/// Writes a line to a named pipe as soon as a job reads from the pipe. Fails after a timeout, whereas a normal write would block for ever.
 #[track_caller]
 fn open_gate(path: &Path) {
     let mut options = fs::OpenOptions::new();
@@ -85,13 +84,13 @@ fn open_gate(path: &Path) {
     gate.write_all(b"\n").unwrap();
 }
 
-/// Whether a process runs; a zombie does not.
+/// Returns true if the process exists and is not a zombie.
 fn is_alive(pid: &str) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(") ").is_some_and(|(_, state)| !state.starts_with('Z'))
 }
 
-/// The process ids in a file, once there are so many.
+/// Waits until `file` contains at least `count` process ids, and returns them.
 #[track_caller]
 fn pids(file: &Path, count: usize) -> Vec<String> {
     eventually("the process ids of the jobs", || {

@@ -1,4 +1,4 @@
-//! Results in the order of the input.
+//! Tests the order in which results are printed, with and without `--keep-order`.
 
 use std::io::Write;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::common::Process;
 
 #[test]
-fn results_come_as_jobs_end() {
+fn results_are_printed_in_completion_order_by_default() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let script = "[ $1 = 2 ] || read _ < gate; echo job $1";
@@ -22,7 +22,7 @@ fn results_come_as_jobs_end() {
 }
 
 #[test]
-fn or_in_the_order_of_the_input_although_each_job_waits_for_the_next_one() {
+fn keep_order_holds_when_jobs_finish_in_reverse() {
     let script = "[ $1 = 3 ] || read _ < after$(($1 + 1)); echo $1; [ $1 = 1 ] || echo > after$1";
     for arguments in [&["-k"][..], &["--keep-order", "--json"]] {
         let dir = tempfile::tempdir().unwrap();
@@ -48,11 +48,11 @@ fn a_thousand_jobs_keep_their_order() {
 }
 
 #[test]
-fn no_job_is_begun_that_would_wait_behind_a_full_window() {
+fn no_job_starts_while_window_is_full() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate2"));
     fifo(&dir.path().join("gate3"));
-    // The first job goes on when the second and the third have begun; the fourth is beyond the window.
+    // Job 1 waits until jobs 2 and 3 have started, and then counts the started jobs. Job 4 is outside the window.
     let script = "echo $1 >> begun; \
                   case $1 in 1) read _ < gate2; read _ < gate3; cat begun | wc -l;; 2|3) echo > gate$1;; esac";
     let arguments = ["-k", "--window", "3", "-j4", "--", "sh", "-c", script, "sh"];

@@ -1,9 +1,9 @@
-//! What jobs print: whole, in one piece, however much it is.
+//! Tests that the output of each job is complete and is not mixed with other output, whatever its size.
 
 use super::*;
 use crate::common::{Process, run};
 
-/// More than a job's output may take of memory.
+/// A command that prints 2 MiB and one byte, which exceeds the 1 MiB of output that a job may keep in memory.
 const PRINT: &str = "yes 0123456789 | head -c 2097153";
 
 fn two_mebibytes() -> String {
@@ -13,7 +13,7 @@ fn two_mebibytes() -> String {
 }
 
 #[test]
-fn the_output_of_a_job_is_one_block() {
+fn output_of_jobs_is_not_interleaved() {
     let script = "for i in 1 2 3 4 5 6 7 8 9; do echo $1; done";
     let ended = pool_of(seq(100), &["-j8", "--", "sh", "-c", script, "sh"]).expect(0);
     let lines: Vec<_> = ended.stdout.lines().collect();
@@ -22,19 +22,19 @@ fn the_output_of_a_job_is_one_block() {
 }
 
 #[test]
-fn stderr_goes_to_stderr() {
+fn job_stderr_goes_to_pool_stderr() {
     let ended = pool_of("a\n", &["--", "sh", "-c", "echo out; echo err >&2"]).expect(0);
     assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("out\n", "err\n"));
 }
 
 #[test]
-fn long_output_is_printed_whole() {
+fn long_output_is_printed_completely() {
     let ended = pool_of("1\n", &["--", "sh", "-c", &format!("{PRINT}; {PRINT} >&2")]).expect(0);
     assert!(ended.stdout == two_mebibytes() && ended.stderr == two_mebibytes(), "{} bytes", ended.stdout.len());
 }
 
 #[test]
-fn output_at_the_bound_stays_in_memory() {
+fn output_at_size_limit_stays_in_memory() {
     let at_bound = |bytes: usize| {
         let script = format!("head -c {bytes} /dev/zero | tr '\\0' x");
         let (jobs, _) = jobs_and_summary(&pool_of("1\n", &["--json", "--", "sh", "-c", &script]).expect(0));
@@ -49,7 +49,7 @@ fn output_at_the_bound_stays_in_memory() {
 }
 
 #[test]
-fn for_programs_long_output_is_in_a_file_that_stays() {
+fn json_mode_keeps_long_output_in_file() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = pool(&["--json", "--", "sh", "-c", PRINT]);
     command.env("TMPDIR", dir.path());
@@ -65,10 +65,10 @@ fn for_programs_long_output_is_in_a_file_that_stays() {
 }
 
 #[test]
-fn no_file_stays_that_no_line_names() {
+fn spill_file_is_removed_if_its_event_cannot_be_written() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new("sh");
-    // Nothing can be written there, and that is no closed pipe, which would end the job before.
+    // Writes to /dev/full fail. A closed pipe would not work for this test, because the pool would stop the job too early.
     command.args(["-c", "exec \"$0\" --json -- sh -c \"$1\" > /dev/full", env!("CARGO_BIN_EXE_worker-pool"), PRINT]);
     command.env("TMPDIR", dir.path());
     run_with(command, "1\n").expect(6).says(&["cannot write to stdout"]);
@@ -76,9 +76,9 @@ fn no_file_stays_that_no_line_names() {
 }
 
 #[test]
-fn a_character_that_is_cut_in_half_is_left_to_the_file() {
+fn truncated_output_ends_at_character_boundary() {
     let dir = tempfile::tempdir().unwrap();
-    // An odd byte first, so that a two-byte character lies across the bound.
+    // Print a single byte first, so that a two-byte character crosses the 1 MiB limit.
     let script = "printf x; yes é | tr -d '\\n' | head -c 1048576";
     let mut command = pool(&["--json", "--", "sh", "-c", script]);
     command.env("TMPDIR", dir.path());
@@ -88,7 +88,7 @@ fn a_character_that_is_cut_in_half_is_left_to_the_file() {
 }
 
 #[test]
-fn output_that_cannot_be_kept_is_trouble_of_this_machine() {
+fn failure_to_create_spill_file_exits_6() {
     for arguments in [&["--json"][..], &[]] {
         let arguments = [arguments, &["-j1", "--", "sh", "-c", "yes 0123456789"]].concat();
         let mut command = pool(&arguments);
@@ -99,7 +99,7 @@ fn output_that_cannot_be_kept_is_trouble_of_this_machine() {
 }
 
 #[test]
-fn spilled_output_leaves_no_file_behind_in_text() {
+fn text_mode_removes_spill_files() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = pool(&["--", "sh", "-c", PRINT]);
     command.env("TMPDIR", dir.path());
@@ -108,7 +108,7 @@ fn spilled_output_leaves_no_file_behind_in_text() {
 }
 
 #[test]
-fn each_line_may_begin_with_its_job() {
+fn tag_option_prefixes_each_line_with_job_input() {
     let script = "printf \"$1 1\\n$1 2\"; echo $1 err >&2";
     let ended = pool_of("a b\nc\n", &["-k", "--tag", "--", "sh", "-c", script, "sh"]).expect(0);
     assert_eq!(ended.stdout, "a b\ta b 1\na b\ta b 2\nc\tc 1\nc\tc 2\n", "an unfinished line is finished");
@@ -120,7 +120,7 @@ fn each_line_may_begin_with_its_job() {
 }
 
 #[test]
-fn lines_may_be_printed_as_they_come() {
+fn line_buffer_prints_lines_while_jobs_run() {
     let dir = tempfile::tempdir().unwrap();
     for gate in ["gate1", "gate2"] {
         fifo(&dir.path().join(gate));
@@ -142,7 +142,7 @@ fn lines_may_be_printed_as_they_come() {
 }
 
 #[test]
-fn lines_that_are_printed_as_they_come_are_all_printed_and_none_is_broken() {
+fn line_buffer_neither_loses_nor_splits_lines() {
     let line = "0123456789".repeat(20);
     let script = format!("yes {line} | head -n 20000");
     let ended = run(pool(&["-j4", "--lb", "--tag", "sh", "-c", &script, ":::", "1", "2", "3", "4"])).expect(0);
@@ -155,7 +155,8 @@ fn lines_that_are_printed_as_they_come_are_all_printed_and_none_is_broken() {
 
 #[test]
 fn line_buffer_loses_nothing_while_the_reader_pauses() {
-    // The first job fills all queues. The second one fits into its pipe, and ends before its output is read.
+    // The output of the first job fills all queues. The output of the second job fits into its pipe, so that job exits before its output is
+    // read.
     let dir = tempfile::tempdir().unwrap();
     let script = r#""$0" -j2 --line-buffer --grace 50ms --shell ::: 'yes | head -c 4000000' 'sleep .5; seq 9000; : > over' |
         { until [ -e over ]; do sleep .1; done; sleep .5; grep -vc y; }"#;

@@ -1,4 +1,4 @@
-//! `-S`: two real sshd, `a` and `b`, each in its own network namespace.
+//! Tests remote jobs (`-S`) against two real sshd servers, `a` and `b`, each in its own network namespace.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;
@@ -15,7 +15,7 @@ use crate::common::{Process, inside, run, signal, write_script};
 const SSHD: &str = "/usr/sbin/sshd";
 const HOSTS: [(u8, &str); 2] = [(2, "a"), (3, "b")];
 
-/// The pool runs on machine 1. Jobs find the name of their host in `$WHERE`.
+/// A test network with the pool on machine 1 and two SSH hosts. Jobs can read the name of their host from `$WHERE`.
 struct Farm {
     _servers: Vec<Process>,
     net: Net,
@@ -23,7 +23,7 @@ struct Farm {
 }
 
 impl Farm {
-    /// `config` is added to the configuration of ssh.
+    /// Starts the hosts, and adds `config` to the ssh client configuration. Returns `None` if the test must be skipped.
     fn start(config: &str) -> Option<Self> {
         if !Path::new(SSHD).exists() {
             eprintln!("SKIPPED: this test needs openssh-server");
@@ -64,7 +64,7 @@ impl Farm {
         self.dir.path().join(name)
     }
 
-    /// `worker-pool`, whose jobs run in the directory of the test.
+    /// Returns a `worker-pool` command for machine 1. Its jobs run in the test directory.
     fn pool(&self, arguments: &[&str]) -> Command {
         let mut command = pool(&[&["--workdir", "."], arguments].concat());
         command.current_dir(self.dir.path()).env("WHERE", "here");
@@ -76,7 +76,7 @@ impl Farm {
         run(self.pool(arguments))
     }
 
-    /// Returns the process id of the child of sshd that serves the pool. A job must have run [`HANG`] on the host.
+    /// Returns the id of the sshd process that serves the pool's session on `host`. A job must have run [`HANG`] on that host.
     fn session(&self, host: &str) -> u32 {
         let agent = &pids(&self.path(&format!("agent.{host}")), 1)[0];
         let status = fs::read_to_string(format!("/proc/{agent}/status")).unwrap();
@@ -85,7 +85,7 @@ impl Farm {
         sshd.parse().unwrap()
     }
 
-    /// Returns the number, host and exit value in each line of the job log, sorted by number.
+    /// Returns the job number, host and exit value of each line in the job log, sorted by job number.
     fn log(&self) -> Vec<(u32, String, String)> {
         let log = fs::read_to_string(self.path("log")).unwrap();
         let lines = log.lines().skip(1).map(|line| line.split('\t').collect::<Vec<_>>());
@@ -96,7 +96,8 @@ impl Farm {
     }
 }
 
-/// The first attempt of a job hangs with a daemon. It writes three process ids to `pids`: its own, the daemon's and the agent's.
+/// A script that starts a daemon and hangs on the first attempt of each job.
+/// The script appends the process ids of the job, the daemon and the remote agent to `pids`.
 const HANG: &str =
     "if mkdir first.{}; then echo $PPID > agent.$WHERE; setsid sleep 1000 & echo $$ $! $PPID >> pids; wait; fi 2>&-";
 
@@ -105,7 +106,7 @@ fn end_of(mut process: Process) -> Ended {
 }
 
 #[test]
-fn killed_session_and_cut_link_leave_each_job_logged_once() {
+fn each_job_is_logged_once_despite_lost_connections() {
     let Some(farm) = Farm::start("ServerAliveInterval 2") else { return };
     let jobs = std::env::var("REMOTE_JOBS").map_or(1000, |jobs| jobs.parse().unwrap());
     fs::write(farm.path("jobs"), seq(jobs)).unwrap();
@@ -122,7 +123,7 @@ fn killed_session_and_cut_link_leave_each_job_logged_once() {
         "lost the connection to b",
     ]);
     all_are_gone(&hanging);
-    signal(cut_off, "KILL"); // this sshd waits for TCP to time out
+    signal(cut_off, "KILL"); // this sshd would otherwise run until its TCP connection times out
     let (done, summary) = jobs_and_summary(&ended);
     assert!(done.iter().all(|job| job["stdout"] == format!("{}\n", job["job"])));
     assert_eq!(
@@ -135,7 +136,7 @@ fn killed_session_and_cut_link_leave_each_job_logged_once() {
 }
 
 #[test]
-fn jobs_of_a_lost_host_are_named_and_can_be_resumed() {
+fn jobs_of_lost_host_are_reported_and_can_be_resumed() {
     let Some(farm) = Farm::start("") else { return };
     let with = |option| ["-S", "a/2", option, "--joblog", "log", "--shell", HANG, ":::", "x", "y"];
     let process = Process::start(farm.pool(&with("--resume")));
@@ -165,7 +166,7 @@ fn run_ends_with_exit_1_when_no_host_is_left() {
 }
 
 #[test]
-fn options_work_on_hosts_as_on_this_machine() {
+fn options_behave_the_same_remotely_and_locally() {
     let Some(farm) = Farm::start("") else { return };
     fs::write(farm.path("a/.bashrc"), "printf 'welcome\\nno newline'").unwrap();
     let large = "head -c 3000000 /dev/zero | tr '\\0' {}; echo {} >&2";
@@ -198,7 +199,7 @@ fn options_work_on_hosts_as_on_this_machine() {
 }
 
 #[test]
-fn each_host_runs_its_share_and_a_retry_changes_the_host() {
+fn jobs_are_spread_over_hosts_and_retried_on_another_host() {
     let Some(farm) = Farm::start("") else { return };
     let together = "echo $WHERE >> all; until [ $(wc -l < all) = 5 ]; do sleep .1; done; echo $WHERE # {}";
     let (jobs, _) = jobs_and_summary(
@@ -216,7 +217,7 @@ fn each_host_runs_its_share_and_a_retry_changes_the_host() {
 }
 
 #[test]
-fn host_without_this_version_is_refused_unless_it_is_brought() {
+fn host_without_matching_binary_requires_bring_option() {
     let Some(farm) = Farm::start("") else { return };
     let echo = |options: &[&str]| farm.run(&[options, &["--joblog", "log", "--resume", "echo", ":::", "x"]].concat());
     fs::remove_file(farm.path("a/worker-pool")).unwrap();
@@ -240,7 +241,7 @@ fn host_without_this_version_is_refused_unless_it_is_brought() {
 }
 
 #[test]
-fn ctrl_c_lets_remote_jobs_finish_and_kill_ends_them() {
+fn remote_jobs_finish_after_ctrl_c_but_stop_after_sigkill() {
     let Some(farm) = Farm::start("") else { return };
     fifo(&farm.path("gate"));
     let mut command = farm.pool(&["-S", "a/1", "--shell", "echo $$ > begun; read _ < gate; echo {}", ":::", "x", "y"]);
@@ -260,7 +261,7 @@ fn ctrl_c_lets_remote_jobs_finish_and_kill_ends_them() {
 }
 
 #[test]
-fn slow_login_to_one_host_does_not_lose_the_other() {
+fn slow_login_to_one_host_does_not_disconnect_other_host() {
     let Some(farm) = Farm::start("ServerAliveInterval 2\nServerAliveCountMax 2") else { return };
     fs::write(farm.path("b/.bashrc"), "sleep 7").unwrap();
     let ended = farm.run(&["-S", "a/1,b/1", "--json", "echo", ":::", "x", "y"]).expect(0).says(&["waiting for "]);
@@ -268,7 +269,7 @@ fn slow_login_to_one_host_does_not_lose_the_other() {
 }
 
 #[test]
-fn job_that_waits_for_its_delay_is_not_lost_with_the_host() {
+fn delayed_job_is_not_lost_when_host_disconnects() {
     let Some(farm) = Farm::start("") else { return };
     let script = format!("[ {{}} = y ] || {HANG}");
     let process =

@@ -1,10 +1,10 @@
-//! `--shell`: pipelines, and jobs that would like to be code.
+//! Tests `--shell`: pipelines, quoting and protection against shell injection.
 
 use super::*;
 use crate::common::run;
 
 #[test]
-fn a_shell_runs_pipelines_with_the_job_as_one_word() {
+fn shell_runs_pipeline_with_input_as_one_word() {
     let ended = pool_of("a  b\n", &["--shell", "--", "printf '%s' {} | tr a-z A-Z"]).expect(0);
     assert_eq!(ended.stdout, "A  B");
     assert_eq!(
@@ -15,7 +15,7 @@ fn a_shell_runs_pipelines_with_the_job_as_one_word() {
 }
 
 #[test]
-fn without_a_command_each_line_is_one() {
+fn shell_without_command_runs_each_line_as_command() {
     let ended = pool_of("echo a | tr a b\nexit 3\n\n", &["--shell", "--json", "--keep-blank"]).expect(1);
     let (jobs, _) = jobs_and_summary(&ended);
     let exits: Vec<_> = jobs.iter().map(|job| job["exit"].as_i64()).collect();
@@ -23,13 +23,13 @@ fn without_a_command_each_line_is_one() {
 }
 
 #[test]
-fn a_command_that_only_a_shell_would_understand_is_named_as_such() {
+fn shell_syntax_without_shell_option_gets_hint() {
     pool_of("a\n", &["echo {} | rev"]).expect(1).says(&["cannot run echo a | rev", "use --shell"]);
     assert!(!pool_of("a\n", &["no-such-command"]).expect(1).stderr.contains("--shell"));
 }
 
 #[test]
-fn no_job_is_code() {
+fn job_input_cannot_inject_shell_code() {
     let dir = tempfile::tempdir().unwrap();
     let attempts = [
         "; touch pwned",
@@ -58,7 +58,7 @@ fn no_job_is_code() {
 }
 
 #[test]
-fn a_dry_run_shows_what_can_be_pasted_into_a_shell() {
+fn dry_run_output_can_be_pasted_into_shell() {
     let ended = pool_of("it's\n", &["--shell", "--dry-run", "--", "echo {} | rev"]).expect(0);
     let mut pasted = Command::new("sh");
     pasted.args(["-c", &ended.stdout]);
@@ -66,7 +66,7 @@ fn a_dry_run_shows_what_can_be_pasted_into_a_shell() {
 }
 
 #[test]
-fn job_works_in_arithmetic_case_and_here_documents() {
+fn placeholder_works_in_arithmetic_case_and_here_documents() {
     for (script, job, wanted) in [
         ("echo $(({} * 2)) \"$((1 + {}))\"", "21", "42 22\n"),
         ("echo \"$(case {} in x) ;; a*) printf '<%s>' {};; esac)\"", "a  *", "<a  *>\n"),
@@ -80,7 +80,7 @@ fn job_works_in_arithmetic_case_and_here_documents() {
 }
 
 #[test]
-fn function_that_bash_exports_is_a_command() {
+fn exported_bash_function_can_be_run_as_command() {
     let script = r#"inner() { printf '<%s>' "$@"; }; show() { [[ $1 ]] && inner "$@"; }; export -f inner show
         "$0" show x ::: 'a $b' && "$0" --shell 'show {} | tr c C' ::: 'c d' && "$0" --shell ::: 'show e'"#;
     let mut command = Command::new("bash");

@@ -1,11 +1,11 @@
-//! Signals: the first one starts no more jobs, the second one ends those that run.
+//! Tests signal handling. After the first signal no new jobs start, and the second signal stops the running jobs.
 
 use std::io::Write;
 
 use super::*;
 use crate::common::Process;
 
-/// A pool with one job that runs until a line comes through `gate`, and more jobs that wait behind it.
+/// Starts a pool with one running job and two queued jobs. The running job waits for a line on the named pipe `gate`.
 fn one_that_runs(dir: &Path, arguments: &[&str]) -> (Process, std::process::ChildStdin) {
     fifo(&dir.join("gate"));
     let script = "sleep 1000 & echo $$ $! >> pids; read _ < gate; kill $!; echo finished $1";
@@ -19,7 +19,7 @@ fn one_that_runs(dir: &Path, arguments: &[&str]) -> (Process, std::process::Chil
 }
 
 #[test]
-fn after_the_first_signal_the_running_job_is_finished_and_no_other_is_begun() {
+fn first_signal_finishes_running_job_and_starts_no_more() {
     for (name, code) in [("INT", 130), ("TERM", 143)] {
         let dir = tempfile::tempdir().unwrap();
         let (mut process, _stdin) = one_that_runs(dir.path(), &[]);
@@ -34,7 +34,7 @@ fn after_the_first_signal_the_running_job_is_finished_and_no_other_is_begun() {
 }
 
 #[test]
-fn the_summary_says_that_it_was_interrupted() {
+fn summary_is_marked_interrupted_after_signal() {
     let dir = tempfile::tempdir().unwrap();
     let (mut process, _stdin) = one_that_runs(dir.path(), &["--json", "-vv"]);
     process.signal("INT");
@@ -48,11 +48,11 @@ fn the_summary_says_that_it_was_interrupted() {
 }
 
 #[test]
-fn a_second_signal_ends_the_running_job_and_its_children() {
+fn second_signal_kills_running_job_and_its_children() {
     let dir = tempfile::tempdir().unwrap();
     let (mut process, _stdin) = one_that_runs(dir.path(), &["--json", "-vv"]);
     process.signal("INT");
-    process.err.line_with("no new jobs start"); // two signals at once may arrive as one
+    process.err.line_with("no new jobs start"); // without this wait, the kernel may merge the two signals
     process.signal("INT");
     assert_eq!(process.ended().code(), Some(130));
     let events = process.out.events();
@@ -63,11 +63,11 @@ fn a_second_signal_ends_the_running_job_and_its_children() {
 }
 
 #[test]
-fn signals_are_heard_although_nobody_takes_what_is_printed() {
+fn signals_are_handled_while_stdout_is_blocked() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("stalled");
     fifo(&path);
-    // Open for reading, and never read.
+    // Keep the pipe open without reading, so that the pool's writes block.
     let stalled = fs::File::options().read(true).write(true).open(&path).unwrap();
     let script = "exec \"$0\" -j1 --grace 1ms -- head -c 1000000 > stalled";
     let mut command = Command::new("sh");
@@ -88,7 +88,7 @@ fn signals_are_heard_although_nobody_takes_what_is_printed() {
 }
 
 #[test]
-fn a_lost_terminal_and_quit_end_the_jobs_at_once() {
+fn sighup_and_sigquit_kill_jobs_immediately() {
     for (name, code) in [("HUP", 129), ("QUIT", 131)] {
         let dir = tempfile::tempdir().unwrap();
         let (mut process, _stdin) = one_that_runs(dir.path(), &[]);
@@ -117,7 +117,7 @@ fn nohup_is_honoured() {
 }
 
 #[test]
-fn usr1_tells_how_far_it_is() {
+fn sigusr1_prints_progress() {
     let dir = tempfile::tempdir().unwrap();
     let (mut process, _stdin) = one_that_runs(dir.path(), &["--json"]);
     process.signal("USR1");
@@ -136,7 +136,7 @@ fn usr1_tells_how_far_it_is() {
 }
 
 #[test]
-fn a_retry_that_waits_is_given_up() {
+fn sigint_cancels_pending_retry() {
     let dir = tempfile::tempdir().unwrap();
     let script = "echo $$ >> pids; exit 1";
     let mut command = pool(&["--retries", "9", "--backoff", "1000s", "--json", "-vv", "--", "sh", "-c", script, "sh"]);

@@ -1,4 +1,4 @@
-//! In a real pseudo-terminal, below a real shell: Ctrl-Z, `fg`, jobs that want the terminal, the bar.
+//! Tests `worker-pool` under a real shell in a pseudo-terminal: Ctrl-Z, `fg`, jobs that use the terminal, and the progress bar.
 
 use std::io::{Read, Write};
 use std::process::Child;
@@ -10,7 +10,7 @@ use pty_process::blocking::Pty;
 use super::*;
 use crate::common::children;
 
-/// An interactive shell in a terminal of its own. Killed when dropped, and with it whatever it runs.
+/// An interactive shell in its own pseudo-terminal. Dropping this value kills the shell, which also ends its commands.
 pub(crate) struct Terminal {
     pty: Arc<Pty>,
     shell: Child,
@@ -52,7 +52,7 @@ impl Terminal {
         self.shown.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Waits until this is on the terminal; forgets all before and gives it.
+    /// Waits until the terminal shows the text `what`. Removes and returns all output up to and including that text.
     #[track_caller]
     pub(crate) fn shows(&self, what: &str) -> String {
         eventually(&format!("{what:?} on the terminal"), || {
@@ -66,7 +66,7 @@ impl Terminal {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        // Whoever is left in the session is told that the terminal is gone; who is stopped goes on to hear it.
+        // When the shell dies, the kernel sends SIGHUP to the remaining processes, and SIGCONT so that stopped processes handle it.
         let _ = self.shell.kill();
         let _ = self.shell.wait();
         if std::thread::panicking() {
@@ -75,7 +75,7 @@ impl Drop for Terminal {
     }
 }
 
-/// The state of a process: `S` sleeps, `T` is stopped.
+/// Returns the state letter of a process, such as `S` (sleeping) or `T` (stopped).
 fn state(pid: &str) -> String {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(") ").map(|(_, rest)| rest[..1].to_owned()).unwrap_or_default()
@@ -119,7 +119,7 @@ fn ctrl_z_stops_the_pool_and_its_jobs_and_fg_continues_both() {
 }
 
 #[test]
-fn a_pause_does_not_count_as_time() {
+fn suspended_time_does_not_count_towards_timeout() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     fs::write(dir.path().join("job"), "echo $$ >> pids; read _ < gate; echo job done in time\n").unwrap();
@@ -130,7 +130,7 @@ fn a_pause_does_not_count_as_time() {
     terminal.types("\x1a");
     terminal.shows("Stopped");
     all_in_state(&jobs, |state| state == "T");
-    // The pause alone is longer than the job may take.
+    // Keep the pool suspended for longer than the job's timeout.
     eventually("six seconds", || match begun.elapsed() {
         Ok(age) if age.as_secs() >= 6 => Ok(()),
         age => Err(format!("{age:?}")),
@@ -143,8 +143,8 @@ fn a_pause_does_not_count_as_time() {
 }
 
 #[test]
-fn ctrl_z_where_nobody_could_continue_it_stops_nothing() {
-    // A session without a shell that controls jobs, as below `ssh host worker-pool` or in a container.
+fn sigtstp_is_ignored_without_job_control_shell() {
+    // Use a session without a job-control shell, as with `ssh host worker-pool` or in a container.
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let mut command = Command::new("setsid");
@@ -156,14 +156,14 @@ fn ctrl_z_where_nobody_could_continue_it_stops_nothing() {
     let pids = pids(&dir.path().join("pids"), 2);
     crate::common::signal(pids[0].parse().unwrap(), "TSTP");
     crate::common::signal(pids[0].parse().unwrap(), "USR1");
-    process.out.event("interval"); // it is at work
+    process.out.event("interval"); // proves that the pool is still running
     open_gate(&dir.path().join("gate"));
     assert_eq!(process.ended().code(), Some(0));
 }
 
-/// Who is brought into a container from outside has session and group 0 there, and the pool panicked.
+/// A process that enters a container from outside has session id 0 and group id 0 in the container. These ids must not cause a panic.
 #[test]
-fn ctrl_z_in_a_container_whose_session_is_outside_stops_nothing() {
+fn sigtstp_is_ignored_if_session_is_outside_container() {
     let container = ["--pid", "--fork", "--mount-proc"];
     if !Command::new("unshare").args(container).arg("true").status().is_ok_and(|status| status.success()) {
         return eprintln!("SKIPPED: no process namespace can be made here");
@@ -176,13 +176,13 @@ fn ctrl_z_in_a_container_whose_session_is_outside_stops_nothing() {
     let (mut process, mut stdin) = crate::common::Process::start_fed(command);
     stdin.write_all(b"1\n").unwrap();
     drop(stdin);
-    process.out.event("interval"); // it is at work
+    process.out.event("interval"); // proves that the pool is still running
     open_gate(&dir.path().join("gate"));
     assert_eq!(process.ended().code(), Some(0));
 }
 
 #[test]
-fn a_job_that_wants_to_read_from_the_terminal_is_ended_and_named() {
+fn job_that_uses_terminal_is_killed_and_reported() {
     let dir = tempfile::tempdir().unwrap();
     let terminal = Terminal::open(dir.path());
     let wants = ["read x < /dev/tty", "sh -c 'read x < /dev/tty; :'; :", "stty -echo < /dev/tty"];
@@ -196,7 +196,7 @@ fn a_job_that_wants_to_read_from_the_terminal_is_ended_and_named() {
 }
 
 #[test]
-fn a_job_may_have_the_terminal() {
+fn tty_option_gives_job_the_terminal() {
     let dir = tempfile::tempdir().unwrap();
     let terminal = Terminal::open(dir.path());
     fs::write(dir.path().join("job"), "printf \"$1? \"; read x; [ -t 1 ] && echo \"$1 is <$x>\"\n").unwrap();
@@ -213,7 +213,7 @@ fn a_job_may_have_the_terminal() {
 }
 
 #[test]
-fn a_job_that_has_the_terminal_is_stopped_continued_and_ended_as_others_are() {
+fn tty_job_obeys_ctrl_z_fg_ctrl_c_and_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let terminal = Terminal::open(dir.path());
     fs::write(dir.path().join("job"), "sh -c 'echo $$ $PPID > $0; exec sleep 1000' $1; :\n").unwrap();
@@ -235,7 +235,7 @@ fn a_job_that_has_the_terminal_is_stopped_continued_and_ended_as_others_are() {
 }
 
 #[test]
-fn without_a_terminal_no_job_can_have_it() {
+fn tty_option_fails_without_terminal() {
     let mut command = Command::new("setsid");
     command.args(["-w", env!("CARGO_BIN_EXE_worker-pool"), "--tty", "echo", ":::", "a"]);
     let ended = crate::common::run(command).expect(6).says(&["--tty: there is no terminal"]);
@@ -243,7 +243,7 @@ fn without_a_terminal_no_job_can_have_it() {
 }
 
 #[test]
-fn a_job_that_was_stopped_by_hand_is_left_alone() {
+fn job_stopped_by_sigstop_is_not_killed() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("job"), "echo $$ >> pids; kill -STOP $$; echo went on\n").unwrap();
     let mut command = pool(&["--", "sh", "job"]);
@@ -265,7 +265,7 @@ fn a_job_that_was_stopped_by_hand_is_left_alone() {
 }
 
 #[test]
-fn the_bar_tells_what_was_read_so_far_and_the_time_left_once_a_job_has_ended() {
+fn progress_bar_shows_time_left_only_after_first_job_ends() {
     let dir = tempfile::tempdir().unwrap();
     for name in ["gate1", "gate2", "gate3", "more"] {
         fifo(&dir.path().join(name));
@@ -277,7 +277,7 @@ fn the_bar_tells_what_was_read_so_far_and_the_time_left_once_a_job_has_ended() {
     open_gate(&dir.path().join("more"));
     let before = terminal.shows("] 0/3, ");
     assert!(!before.contains("left"), "nothing is known yet: {before:?}");
-    let before = terminal.shows("] 0/3, "); // drawn again
+    let before = terminal.shows("] 0/3, "); // wait for the next redraw
     assert!(!before.contains("left"), "nothing is known yet: {before:?}");
     open_gate(&dir.path().join("gate1"));
     terminal.shows("] 1/3, ");

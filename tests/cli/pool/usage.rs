@@ -1,10 +1,10 @@
-//! Command lines that are wrong.
+//! Tests the usage errors and the help text of `worker-pool`.
 
 use super::*;
 use crate::common::run;
 
 #[test]
-fn what_makes_no_sense_is_refused_with_what_would() {
+fn invalid_arguments_are_rejected_with_hint() {
     pool_of("a", &[]).expect(2).says(&["there is no command", "worker-pool -- wc -l"]);
     for bad in ["0", "0%", "many", "5000"] {
         pool_of("a", &["--workers", bad, "--", "echo"]).expect(2).says(&["--workers"]);
@@ -37,7 +37,7 @@ fn what_makes_no_sense_is_refused_with_what_would() {
 }
 
 #[test]
-fn what_people_bring_from_xargs_and_parallel_has_an_answer_that_helps() {
+fn unsupported_xargs_and_parallel_options_get_hints() {
     for (options, answer) in [
         (&["--jobs", "4"][..], "-j N"),
         (&["-X"], "-n 1000"),
@@ -58,13 +58,13 @@ fn what_people_bring_from_xargs_and_parallel_has_an_answer_that_helps() {
 }
 
 #[test]
-fn a_usage_error_is_an_event_for_programs() {
+fn usage_error_is_printed_as_json_event() {
     let event = pool_of("a", &["--json"]).expect(2).json();
     assert_eq!((&event["event"], &event["kind"]), (&"error".into(), &"usage".into()), "{event}");
 }
 
 #[test]
-fn help_has_examples_and_exit_codes_and_fits_the_line() {
+fn help_has_examples_and_exit_codes() {
     for arguments in [&["--help"][..], &["demo", "--help"]] {
         let help = run(pool(arguments)).expect(0);
         assert!(help.stdout.contains("Examples:") && help.stdout.contains("Usage:"), "{}", help.stdout);
@@ -76,7 +76,7 @@ fn help_has_examples_and_exit_codes_and_fits_the_line() {
 }
 
 #[test]
-fn durations_that_no_clock_can_hold_are_as_good_as_none() {
+fn huge_durations_are_treated_as_unlimited() {
     let age = "500000000000years";
     let arguments = ["--timeout", age, "--grace", age, "--backoff", age, "--retries", "1", "--", "echo"];
     assert_eq!(pool_of("a", &arguments).expect(0).stdout, "a\n");

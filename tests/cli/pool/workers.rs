@@ -1,13 +1,13 @@
-//! How many jobs run at a time, and how quickly they follow each other.
+//! Tests the number of concurrent jobs and the delay between job starts.
 
 use super::*;
 use crate::common::run;
 
 #[test]
-fn the_number_of_workers_may_go_by_the_processors() {
+fn worker_count_can_be_percentage_of_processors() {
     let dir = tempfile::tempdir().unwrap();
     let processors = std::thread::available_parallelism().unwrap().get();
-    // All of them wait for the last one.
+    // Each job waits until all jobs have started.
     let script = "echo $1 >> begun; until [ $(wc -l < begun) -ge $0 ]; do :; done";
     let all = (2 * processors).to_string();
     let arguments = ["-j200%", "--timeout", "20s", "--", "sh", "-c", script, &all];
@@ -15,18 +15,19 @@ fn the_number_of_workers_may_go_by_the_processors() {
 }
 
 #[test]
-fn a_file_says_how_many_workers_there_are_and_may_change_that() {
+fn worker_count_follows_changes_to_file() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("workers"), "1\n").unwrap();
     fifo(&dir.path().join("gate"));
-    // The first job raises the number; the next two can only end together; one of them lowers it. Each tells who was there.
+    // Job 1 raises the worker count to 2. Jobs 2 and 3 must run concurrently to finish, and job 3 lowers the count to 1.
+    // Each job prints the number of running jobs.
     let script = "mkdir run.$1; case $1 in 1) echo 2 > workers;; 2) read _ < gate;; 3) echo > gate; echo 1 > workers;; esac; \
                   ls -d run.* | wc -l; rmdir run.$1";
     let arguments = ["-j", "workers", "--timeout", "20s", "--json", "--", "sh", "-c", script, "sh"];
     let (jobs, summary) = jobs_and_summary(&pool_in(dir.path(), seq(40), &arguments).expect(0));
     assert_eq!(summary["ok"], 40);
     assert!(jobs.iter().all(|job| job["worker"].as_u64() <= Some(2)), "{jobs:?}");
-    // One of the two may have had its next job before the number was lowered.
+    // Skip the first five jobs, because a worker may have received its next job before the count was lowered.
     assert!(
         jobs[5..].iter().all(|job| job["worker"] == 1 && job["stdout"].as_str().unwrap().trim() == "1"),
         "{jobs:?}"
@@ -34,7 +35,7 @@ fn a_file_says_how_many_workers_there_are_and_may_change_that() {
 }
 
 #[test]
-fn a_file_that_makes_no_sense_is_refused_at_first_and_named_later() {
+fn invalid_worker_file_fails_at_start_but_only_warns_later() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("workers"), "some\n").unwrap();
     let arguments = ["-j", "workers", "--", "sh", "-c", "echo none > workers; echo $1", "sh"];
@@ -45,7 +46,7 @@ fn a_file_that_makes_no_sense_is_refused_at_first_and_named_later() {
 }
 
 #[test]
-fn commands_may_be_started_at_a_distance() {
+fn delay_option_spaces_out_job_starts() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["-j4", "--delay", "200ms", "--joblog", "log", "true", ":::", "1", "2", "3", "4"];
     let mut command = pool(&arguments);
