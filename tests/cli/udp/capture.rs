@@ -1,4 +1,4 @@
-//! What `udp-listen` leaves in a capture, and the table of sources.
+//! Tests the `--pcap` and `--sources` options of `udp-listen`.
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{client, events, listen_command, listener, send, summary};
 use crate::common::{Process, Server, eventually, udp_listen};
 
-/// The packets of a capture: seconds, nanoseconds, and what there is from the IP header on.
+/// Parses a pcap file. Returns the seconds, the nanoseconds and the IP packet of each record.
 fn packets(capture: &[u8]) -> Vec<(u32, u32, Vec<u8>)> {
     let field = |at: usize| u32::from_le_bytes(capture[at..at + 4].try_into().unwrap());
     assert_eq!((field(0), field(20)), (0xa1b2_3c4d, 101), "nanoseconds, and packets that begin with IP");
@@ -23,7 +23,7 @@ fn packets(capture: &[u8]) -> Vec<(u32, u32, Vec<u8>)> {
 }
 
 #[test]
-fn a_capture_holds_what_came_as_packets_with_the_kernels_time() {
+fn capture_contains_ip_packets_with_kernel_timestamps() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("packets.pcap");
     let mut command = udp_listen();
@@ -47,7 +47,7 @@ fn a_capture_holds_what_came_as_packets_with_the_kernels_time() {
 }
 
 #[test]
-fn tshark_reads_a_capture_and_finds_nothing_wrong() {
+fn tshark_reads_capture_without_errors() {
     if !Command::new("tshark").arg("--version").output().is_ok_and(|output| output.status.success()) {
         return eprintln!("SKIPPED: there is no tshark");
     }
@@ -87,7 +87,7 @@ fn tshark_reads_a_capture_and_finds_nothing_wrong() {
 }
 
 #[test]
-fn a_capture_that_cannot_be_written_is_named_and_what_came_is_told_all_the_same() {
+fn unwritable_capture_is_reported_and_summary_is_printed() {
     let mut server = listener(&["--pcap", "/dev/full"]);
     client("127.0.0.1:0").send_to(b"x", server.addr).unwrap();
     assert_eq!(server.process.ended().code(), Some(6));
@@ -108,7 +108,7 @@ fn a_capture_that_cannot_be_written_is_named_and_what_came_is_told_all_the_same(
 }
 
 #[test]
-fn a_capture_goes_on_behind_an_earlier_one_only_if_asked_to() {
+fn append_continues_existing_capture() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("packets.pcap");
     for text in ["one", "two"] {
@@ -122,7 +122,7 @@ fn a_capture_goes_on_behind_an_earlier_one_only_if_asked_to() {
 }
 
 #[test]
-fn append_removes_a_record_that_was_cut_short() {
+fn append_removes_incomplete_last_record() {
     let dir = tempfile::tempdir().unwrap();
     let (pcap, out) = (dir.path().join("packets.pcap"), dir.path().join("lines"));
     let receive = |text: &str| {
@@ -148,11 +148,11 @@ fn append_removes_a_record_that_was_cut_short() {
 }
 
 #[test]
-fn an_interrupt_ends_the_wait_for_whoever_is_to_read_a_named_pipe() {
+fn sigint_interrupts_wait_for_named_pipe_reader() {
     let dir = tempfile::tempdir().unwrap();
     let pipe = dir.path().join("pipe");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    let addr = client("127.0.0.1:0").local_addr().unwrap(); // free again at once
+    let addr = client("127.0.0.1:0").local_addr().unwrap(); // the socket is dropped here, which frees the port
     let mut command = udp_listen();
     command.args(["--listen", &addr.to_string(), "--pcap", pipe.to_str().unwrap()]);
     let mut process = Process::start(command);
@@ -166,7 +166,7 @@ fn an_interrupt_ends_the_wait_for_whoever_is_to_read_a_named_pipe() {
 }
 
 #[test]
-fn the_sources_are_told_at_the_end_the_busiest_first() {
+fn summary_lists_busiest_source_first() {
     let mut server = listener(&["--quiet", "--sources"]);
     let clients = [client("127.0.0.1:0"), client("127.0.0.1:0")];
     for (client, times) in clients.iter().zip([1, 3]) {

@@ -1,4 +1,4 @@
-//! What `udp-listen` shows.
+//! Tests the output of `udp-listen`.
 
 #![expect(clippy::disallowed_methods, reason = "the kernel's time is compared with that of a real clock")]
 
@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{client, events, listen_command, listener, summary};
 use crate::common::{Process, Reader, Server, eventually, udp_listen};
 
-/// A listener that talks to people, once it is ready, and a socket that sends to it.
+/// Starts a listener with text output. Returns the ready listener and a socket that is connected to it.
 fn for_people(arguments: &[&str]) -> (Process, UdpSocket) {
     let mut command = udp_listen();
     command.args(["--listen", "127.0.0.1:0"]).args(arguments);
@@ -22,7 +22,7 @@ fn for_people(arguments: &[&str]) -> (Process, UdpSocket) {
 }
 
 #[test]
-fn a_packet_has_the_kernels_time_and_both_addresses() {
+fn packet_event_has_kernel_timestamp_and_both_addresses() {
     let server = listener(&[]);
     let client = client("127.0.0.1:0");
     let before = SystemTime::now();
@@ -43,7 +43,7 @@ fn a_packet_has_the_kernels_time_and_both_addresses() {
 }
 
 #[test]
-fn people_read_a_line_a_packet_in_which_nothing_moves_the_cursor() {
+fn text_output_has_one_escaped_line_per_packet() {
     let (mut process, client) = for_people(&["--count", "4"]);
     let from = client.local_addr().unwrap();
     for payload in [&b"hello"[..], b"a\r\nb\x1b[31m\\", b"\xff\x00", b""] {
@@ -61,7 +61,7 @@ fn people_read_a_line_a_packet_in_which_nothing_moves_the_cursor() {
 }
 
 #[test]
-fn what_is_no_text_is_shown_in_hexadecimal_and_so_is_all_when_asked() {
+fn payload_is_shown_as_hex_if_binary_or_requested() {
     let server = listener(&[]);
     client("127.0.0.1:0").send_to(b"\xff\xfe\x00", server.addr).unwrap();
     let packet = server.process.out.event("packet");
@@ -74,7 +74,7 @@ fn what_is_no_text_is_shown_in_hexadecimal_and_so_is_all_when_asked() {
 }
 
 #[test]
-fn a_datagram_longer_than_what_is_kept_is_marked_and_its_real_length_told() {
+fn truncated_datagram_is_marked_and_shows_full_length() {
     let mut server = listener(&["--size", "4"]);
     let client = client("127.0.0.1:0");
     client.send_to(b"four", server.addr).unwrap();
@@ -96,7 +96,7 @@ fn a_datagram_longer_than_what_is_kept_is_marked_and_its_real_length_told() {
 }
 
 #[test]
-fn the_longest_datagram_is_taken_whole() {
+fn largest_datagram_is_received_without_truncation() {
     let server = listener(&[]);
     let longest: String = "longest ".chars().cycle().take(65_507).collect();
     client("127.0.0.1:0").send_to(longest.as_bytes(), server.addr).unwrap();
@@ -106,11 +106,11 @@ fn the_longest_datagram_is_taken_whole() {
 }
 
 #[test]
-fn it_stops_after_a_count_and_takes_not_one_more() {
+fn listener_stops_after_exactly_count_packets() {
     let mut server = listener(&["--count", "3"]);
     let client = client("127.0.0.1:0");
     for _ in 0..10 {
-        let _ = client.send_to(b"x", server.addr); // refused when it has ended
+        let _ = client.send_to(b"x", server.addr); // may fail after the listener has exited
     }
     assert_eq!(server.process.ended().code(), Some(0));
     assert_eq!(events(&server.process, "packet").len(), 3);
@@ -121,7 +121,7 @@ fn it_stops_after_a_count_and_takes_not_one_more() {
 }
 
 #[test]
-fn it_stops_after_a_time() {
+fn listener_stops_after_duration() {
     let mut server = listener(&["--duration", "300ms"]);
     assert_eq!(server.process.ended().code(), Some(0));
     let summary = server.process.out.event("summary");
@@ -130,7 +130,7 @@ fn it_stops_after_a_time() {
 }
 
 #[test]
-fn a_signal_ends_it_well_and_loses_nothing_that_had_arrived() {
+fn signal_stops_listener_without_losing_queued_packets() {
     for signal in ["INT", "TERM"] {
         let mut server = listener(&[]);
         let client = client("127.0.0.1:0");
@@ -151,7 +151,7 @@ fn a_signal_ends_it_well_and_loses_nothing_that_had_arrived() {
 }
 
 #[test]
-fn it_tells_how_far_it_is_when_asked_and_as_often_as_asked() {
+fn statistics_are_printed_on_sigusr1_and_at_stats_interval() {
     let mut server = listener(&[]);
     let client = client("127.0.0.1:0");
     client.send_to(b"one", server.addr).unwrap();
@@ -174,7 +174,7 @@ fn it_tells_how_far_it_is_when_asked_and_as_often_as_asked() {
 }
 
 #[test]
-fn quiet_counts_without_showing() {
+fn quiet_option_counts_packets_without_printing_them() {
     let (mut process, client) = for_people(&["--quiet", "--count", "2"]);
     client.send(b"three").unwrap();
     client.send(&[b'x'; 60_000]).unwrap();
@@ -185,12 +185,12 @@ fn quiet_counts_without_showing() {
 }
 
 #[test]
-fn a_reader_that_has_enough_ends_it_quietly() {
+fn listener_exits_quietly_when_stdout_is_closed() {
     let mut process = Process::start_read_by(listen_command(&[]), Reader::OneLine);
     let ready = process.out.event("ready");
     let client = client("127.0.0.1:0");
     eventually("the end of a listener that nobody reads", || {
-        let _ = client.send_to(b"hello?", ready["addr"].as_str().unwrap()); // refused when it has ended
+        let _ = client.send_to(b"hello?", ready["addr"].as_str().unwrap()); // may fail after the listener has exited
         match std::fs::read_to_string(format!("/proc/{}/stat", process.pid())) {
             Ok(stat) if stat.contains(") Z ") => Ok(()),
             other => Err(format!("{other:?}")),
@@ -201,10 +201,10 @@ fn a_reader_that_has_enough_ends_it_quietly() {
 }
 
 #[test]
-fn the_datagrams_go_to_a_file_and_the_rest_to_stdout() {
+fn out_option_writes_packets_to_file_and_summary_to_stdout() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("packets.jsonl");
-    std::fs::write(&file, "").unwrap(); // as mktemp leaves it
+    std::fs::write(&file, "").unwrap(); // an existing empty file, such as mktemp creates, must be accepted
     let mut server = listener(&["--out", file.to_str().unwrap()]);
     let client = client("127.0.0.1:0");
     for _ in 0..100 {
@@ -222,7 +222,7 @@ fn the_datagrams_go_to_a_file_and_the_rest_to_stdout() {
 }
 
 #[test]
-fn what_a_file_holds_is_not_lost_to_another_run() {
+fn existing_out_file_is_never_overwritten() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("packets.jsonl");
     let path = file.to_str().unwrap();
@@ -241,7 +241,7 @@ fn what_a_file_holds_is_not_lost_to_another_run() {
 }
 
 #[test]
-fn a_reader_that_goes_while_nothing_comes_ends_it_too() {
+fn idle_listener_exits_when_stdout_is_closed() {
     for arguments in [&["--json"][..], &[]] {
         let mut command = udp_listen();
         command.args(["--listen", "127.0.0.1:0"]).args(arguments);
@@ -249,7 +249,7 @@ fn a_reader_that_goes_while_nothing_comes_ends_it_too() {
         assert_eq!(process.ended().code(), Some(0));
         assert_eq!(process.err.text(), "");
     }
-    // Where no datagrams are shown on stdout, a script may take the ready line and leave.
+    // With `--quiet` or `--out`, the listener keeps running if a script closes stdout after the ready line.
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().join("out");
     for arguments in [&["--quiet"][..], &["--out", out.to_str().unwrap()]] {
@@ -263,7 +263,7 @@ fn a_reader_that_goes_while_nothing_comes_ends_it_too() {
 }
 
 #[test]
-fn systemd_hears_when_it_begins_and_when_it_stops() {
+fn listener_notifies_systemd_of_start_and_stop() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("notify");
     let socket = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
@@ -280,7 +280,7 @@ fn systemd_hears_when_it_begins_and_when_it_stops() {
 }
 
 #[test]
-fn localhost_is_the_same_for_every_tool_and_a_port_that_is_taken_is_not_passed_over() {
+fn localhost_binds_ipv4_without_fallback_if_port_is_in_use() {
     let mut command = udp_listen();
     command.args(["--listen", "localhost:0", "--json"]);
     let server = Server::start(command);
@@ -290,7 +290,7 @@ fn localhost_is_the_same_for_every_tool_and_a_port_that_is_taken_is_not_passed_o
 }
 
 #[test]
-fn a_file_that_cannot_be_written_is_named() {
+fn unwritable_out_file_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().to_str().unwrap();
     let said = Server::try_start(listen_command(&["--out", path])).unwrap_err();
@@ -306,7 +306,7 @@ fn a_file_that_cannot_be_written_is_named() {
 }
 
 #[test]
-fn ipv6_and_ipv4_come_through_one_socket_and_look_like_what_they_are() {
+fn dual_stack_listener_shows_plain_ipv4_and_ipv6_addresses() {
     let mut command = udp_listen();
     command.args(["--listen", "[::]:0", "--json"]);
     let mut server = Server::start(command);
@@ -323,7 +323,7 @@ fn ipv6_and_ipv4_come_through_one_socket_and_look_like_what_they_are() {
 }
 
 #[test]
-fn a_script_finds_the_address_in_the_ready_file() {
+fn ready_file_contains_ready_event() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("ready");
     let server = listener(&["--ready-file", file.to_str().unwrap()]);

@@ -1,9 +1,9 @@
-//! What is lost is counted.
+//! Tests that `udp-listen` counts dropped datagrams.
 
 use super::{listener, send, summary};
 
 #[test]
-fn what_came_and_what_was_dropped_is_all_that_was_sent() {
+fn received_plus_dropped_equals_sent() {
     for mode in [&["--rcvbuf", "16KiB"][..], &["--rcvbuf", "16KiB", "--quiet"]] {
         let mut server = listener(mode);
         server.process.signal("STOP");
@@ -20,7 +20,7 @@ fn what_came_and_what_was_dropped_is_all_that_was_sent() {
 }
 
 #[test]
-fn a_thousand_in_one_blast_are_not_too_many() {
+fn burst_of_thousand_datagrams_is_received_without_drops() {
     let mut server = listener(&[]);
     let sent = send(&["--json", &server.addr.to_string(), "--size", "64", "--count", "1000"]).expect(0).json();
     assert_eq!((&sent["sent"], &sent["bytes"]), (&1000.into(), &64_000.into()));

@@ -17,41 +17,38 @@ mod stamps;
 mod usage;
 mod way;
 
-/// `udp-listen --json` on a free port of 127.0.0.1, with these arguments.
+/// Returns a `udp-listen --json` command that listens on a free port of 127.0.0.1.
 fn listen_command(arguments: &[&str]) -> Command {
     let mut command = udp_listen();
     command.args(["--listen", "127.0.0.1:0", "--json"]).args(arguments);
     command
 }
 
-/// The same, ready.
+/// Starts `udp-listen --json` on a free port and waits until the listener is ready.
 #[track_caller]
 fn listener(arguments: &[&str]) -> Server {
     Server::start(listen_command(arguments))
 }
 
-/// `udp-listen` with these arguments, to its end.
 fn listen(arguments: &[&str]) -> Ended {
     let mut command = udp_listen();
     command.args(arguments);
     run(command)
 }
 
-/// `udp-send` with these arguments, to its end.
 fn send(arguments: &[&str]) -> Ended {
     let mut command = udp_send();
     command.args(arguments);
     run(command)
 }
 
-/// A socket that gives up waiting.
+/// Binds a UDP socket with a read timeout.
 fn client(addr: &str) -> UdpSocket {
     let socket = UdpSocket::bind(addr).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
     socket
 }
 
-/// What a socket receives next.
 #[track_caller]
 fn next(socket: &UdpSocket) -> Vec<u8> {
     let mut buffer = vec![0; 1 << 16];
@@ -60,12 +57,12 @@ fn next(socket: &UdpSocket) -> Vec<u8> {
     buffer
 }
 
-/// The events of that name.
+/// Returns the events of type `name` that the process has printed.
 fn events(process: &Process, name: &str) -> Vec<Value> {
     process.out.events().into_iter().filter(|event| event["event"] == name).collect()
 }
 
-/// Interrupts a listener: gives its only summary. All that was sent before is in it.
+/// Stops a listener with SIGINT and returns its summary, which covers all datagrams sent before this call.
 #[track_caller]
 fn summary(server: &mut Server) -> Value {
     server.process.signal("INT");

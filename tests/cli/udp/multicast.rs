@@ -1,11 +1,11 @@
-//! Groups and broadcasts, on the loopback interface.
+//! Tests multicast and broadcast on the loopback interface.
 
 use std::net::{Ipv4Addr, UdpSocket};
 
 use super::{client, events, listen, send, summary};
 use crate::common::{Server, udp_listen};
 
-/// Whether a group can be used on the loopback interface here; says so when it cannot.
+/// Returns true if the loopback interface supports multicast. Otherwise prints a skip message.
 fn lo_has_multicast() -> bool {
     let probe = UdpSocket::bind("127.0.0.1:0").unwrap();
     let joined = probe.join_multicast_v4(&Ipv4Addr::new(239, 255, 7, 7), &Ipv4Addr::LOCALHOST);
@@ -22,7 +22,7 @@ fn joined(arguments: &[&str]) -> Server {
 }
 
 #[test]
-fn a_group_is_heard_by_all_who_joined_it_and_answered_by_none() {
+fn multicast_reaches_all_members_and_gets_no_reply() {
     if !lo_has_multicast() {
         return;
     }
@@ -40,7 +40,7 @@ fn a_group_is_heard_by_all_who_joined_it_and_answered_by_none() {
 }
 
 #[test]
-fn a_group_that_was_not_joined_is_not_heard_although_another_process_joined_it() {
+fn listener_ignores_group_joined_only_by_another_process() {
     if !lo_has_multicast() {
         return;
     }
@@ -58,7 +58,7 @@ fn an_ipv6_group_is_joined_through_its_interface() {
     if probe.join_multicast_v6(&"ff15::7:7".parse().unwrap(), 1).is_err() {
         return eprintln!("SKIPPED: the loopback interface takes no IPv6 multicast here");
     }
-    // One socket, a group of each family.
+    // One socket joins both an IPv6 group and an IPv4 group.
     let mut server = joined(&["--listen", "[::]:0", "--join", "ff15::7:8%lo", "--join", "239.255.7.11%lo"]);
     let port = server.addr.port();
     send(&[&format!("239.255.7.11:{port}"), "four", "--interface", "lo"]).expect(0);
@@ -67,7 +67,7 @@ fn an_ipv6_group_is_joined_through_its_interface() {
     let packets = events(&server.process, "packet");
     assert_eq!((&packets[0]["to"], &packets[0]["text"]), (&format!("239.255.7.11:{port}").into(), &"four".into()));
     if six.code == Some(3) || packets.len() == 1 {
-        // Most kernels have no route for it, and do not take it back with one.
+        // Most kernels have no IPv6 multicast route on the loopback interface, and do not deliver the datagram even with a route.
         return eprintln!("SKIPPED: the loopback interface passes on no IPv6 groups here: {}", six.stderr);
     }
     six.expect(0);
@@ -75,7 +75,7 @@ fn an_ipv6_group_is_joined_through_its_interface() {
 }
 
 #[test]
-fn a_broadcast_needs_a_yes_and_gets_no_reply() {
+fn broadcast_requires_option_and_gets_no_reply() {
     let mut command = udp_listen();
     command.args(["--json", "--listen", "0.0.0.0:0", "--reply", "echo"]);
     let mut server = Server::start(command);
@@ -83,7 +83,7 @@ fn a_broadcast_needs_a_yes_and_gets_no_reply() {
     send(&[&everybody, "hello"]).expect(2).says(&[&everybody, "--broadcast"]);
     let waited = send(&[&everybody, "hello", "--broadcast", "--wait-reply", "100ms"]).expect(124);
     assert_eq!(waited.stdout, "");
-    // A unicast shows that the silence was not for lack of a voice.
+    // Check with a unicast datagram that the listener does reply in other cases.
     let client = client("127.0.0.1:0");
     client.connect(("127.0.0.1", server.addr.port())).unwrap();
     client.send(b"alone").unwrap();
@@ -94,7 +94,7 @@ fn a_broadcast_needs_a_yes_and_gets_no_reply() {
 }
 
 #[test]
-fn a_group_that_can_never_be_heard_is_refused() {
+fn unusable_group_or_interface_is_rejected() {
     let refused = listen(&["--listen", "127.0.0.1:0", "--join", "239.1.2.3"]).expect(2);
     refused.says(&["127.0.0.1:0", "239.1.2.3", "--listen 0.0.0.0:0"]);
     listen(&["--listen", "0.0.0.0:0", "--join", "ff15::1"]).expect(2).says(&["--listen [::]:0"]);

@@ -1,4 +1,4 @@
-//! Replies that harm nobody.
+//! Tests `udp-listen --reply`, including its protection against amplification and reply loops.
 
 use std::io::ErrorKind;
 
@@ -6,7 +6,7 @@ use super::{client, listener, next, summary};
 use crate::common::{Server, udp_listen};
 
 #[test]
-fn echo_gives_back_what_came() {
+fn echo_reply_returns_payload_unchanged() {
     let mut server = listener(&["--reply", "echo"]);
     let client = client("127.0.0.1:0");
     client.connect(server.addr).unwrap();
@@ -19,7 +19,7 @@ fn echo_gives_back_what_came() {
 }
 
 #[test]
-fn a_text_is_cut_to_as_many_bytes_as_came() {
+fn text_reply_is_truncated_to_request_length() {
     let server = listener(&["--reply", "a long answer"]);
     let client = client("127.0.0.1:0");
     client.connect(server.addr).unwrap();
@@ -30,7 +30,7 @@ fn a_text_is_cut_to_as_many_bytes_as_came() {
 }
 
 #[test]
-fn a_truncated_datagram_is_echoed_as_far_as_it_was_kept() {
+fn echo_of_truncated_datagram_is_truncated() {
     let server = listener(&["--reply", "echo", "--size", "3"]);
     let client = client("127.0.0.1:0");
     client.connect(server.addr).unwrap();
@@ -39,22 +39,22 @@ fn a_truncated_datagram_is_echoed_as_far_as_it_was_kept() {
 }
 
 #[test]
-fn the_reply_comes_from_the_address_that_was_asked() {
+fn reply_is_sent_from_destination_address_of_request() {
     for (listen, asked) in [("0.0.0.0:0", "127.0.0.2"), ("[::]:0", "127.0.0.3"), ("[::]:0", "::1")] {
         let mut command = udp_listen();
         command.args(["--json", "--quiet", "--reply", "echo", "--listen", listen]);
         let server = Server::start(command);
         let client = client(if asked == "::1" { "[::1]:0" } else { "127.0.0.1:0" });
-        client.connect((asked, server.addr.port())).unwrap(); // hears nobody else
+        client.connect((asked, server.addr.port())).unwrap(); // a connected socket receives only from this address
         client.send(b"is it you?").unwrap();
         assert_eq!(next(&client), b"is it you?", "{listen} {asked}");
     }
 }
 
 #[test]
-fn this_very_socket_is_not_answered() {
+fn datagram_from_listeners_own_port_gets_no_reply() {
     let mut server = listener(&["--reply", "echo"]);
-    let twin = client(&format!("127.0.0.2:{}", server.addr.port())); // the same port of this same machine
+    let twin = client(&format!("127.0.0.2:{}", server.addr.port())); // the listener's port, on another local address
     twin.send_to(b"quarrel?", server.addr).unwrap();
     let other = client("127.0.0.2:0");
     other.send_to(b"hello", server.addr).unwrap();
@@ -66,7 +66,7 @@ fn this_very_socket_is_not_answered() {
 }
 
 #[test]
-fn a_port_below_1024_is_not_answered() {
+fn datagram_from_port_below_1024_gets_no_reply() {
     let Some(service) = (1000..1024).find_map(|port| std::net::UdpSocket::bind(("127.0.0.1", port)).ok()) else {
         return eprintln!("SKIPPED: no port below 1024 may be bound here");
     };
@@ -81,7 +81,7 @@ fn a_port_below_1024_is_not_answered() {
 }
 
 #[test]
-fn a_source_has_so_many_replies_a_second() {
+fn reply_rate_is_limited_per_source() {
     let mut server = listener(&["--reply", "echo", "--reply-rate", "5", "--quiet"]);
     let (flood, other) = (client("127.0.0.1:0"), client("127.0.0.2:0"));
     for _ in 0..500 {

@@ -1,4 +1,4 @@
-//! What `udp-send` sends, and what it makes of what comes back.
+//! Tests the datagrams that `udp-send` sends, and its handling of replies.
 
 use std::time::{Duration, SystemTime};
 
@@ -6,7 +6,7 @@ use super::{client, events, listener, next, send, summary};
 use crate::common::{Process, Server, run, run_with, udp_listen, udp_send};
 
 #[test]
-fn words_are_one_datagram_and_a_count_repeats_it() {
+fn arguments_form_one_datagram_and_count_repeats_it() {
     let receiver = client("127.0.0.1:0");
     let addr = receiver.local_addr().unwrap().to_string();
     let sent = send(&[&addr, "hello", "there"]).expect(0);
@@ -41,7 +41,7 @@ fn each_line_of_stdin_is_a_datagram_byte_for_byte() {
 }
 
 #[test]
-fn a_line_that_is_too_long_is_named_and_those_before_it_are_sent() {
+fn oversized_line_is_reported_after_earlier_lines_are_sent() {
     let receiver = client("127.0.0.1:0");
     let mut command = udp_send();
     command.arg(receiver.local_addr().unwrap().to_string());
@@ -57,7 +57,7 @@ fn a_line_that_is_too_long_is_named_and_those_before_it_are_sent() {
 }
 
 #[test]
-fn nothing_to_send_is_an_error() {
+fn empty_input_is_an_error() {
     let mut empty = udp_send();
     empty.arg("127.0.0.1:9");
     run_with(empty, "").expect(2).says(&["nothing to send", "stdin", "TEXT"]);
@@ -70,7 +70,7 @@ fn nothing_to_send_is_an_error() {
 }
 
 #[test]
-fn filler_is_numbered_and_has_its_size() {
+fn size_option_sends_numbered_padded_datagrams() {
     let receiver = client("127.0.0.1:0");
     let addr = receiver.local_addr().unwrap().to_string();
     send(&[&addr, "--size", "6", "--count", "3"]).expect(0);
@@ -84,7 +84,7 @@ fn filler_is_numbered_and_has_its_size() {
 }
 
 #[test]
-fn a_pace_is_kept_by_the_receivers_clock() {
+fn rate_option_spaces_out_arrival_times() {
     let mut server = listener(&[]);
     let sent = send(&["--json", &server.addr.to_string(), "tick", "--count", "41", "--rate", "100"]).expect(0).json();
     assert_eq!(summary(&mut server)["packets"], 41);
@@ -94,7 +94,7 @@ fn a_pace_is_kept_by_the_receivers_clock() {
     let packets = events(&server.process, "packet");
     let start = time(&packets[0]);
     for (number, packet) in packets.iter().enumerate() {
-        // The first may be late itself, as may any on a busy machine; without a pace, the last comes 400 ms early.
+        // Allow 150 ms, because the first datagram may be late on a busy machine. Without pacing, the last datagram would be 400 ms early.
         let due = Duration::from_millis(10 * number as u64);
         let since = time(packet).duration_since(start).unwrap();
         assert!(since + Duration::from_millis(150) > due, "number {number} came {since:?} after the first");
@@ -104,7 +104,7 @@ fn a_pace_is_kept_by_the_receivers_clock() {
 }
 
 #[test]
-fn it_sends_for_a_time() {
+fn sender_stops_after_duration() {
     let mut server = listener(&["--quiet"]);
     let sent = send(&["--json", &server.addr.to_string(), "x", "--duration", "200ms", "--rate", "50"]).expect(0).json();
     let count = sent["sent"].as_u64().unwrap();
@@ -113,7 +113,7 @@ fn it_sends_for_a_time() {
 }
 
 #[test]
-fn a_reply_is_printed_bare_and_its_time_told_to_programs() {
+fn reply_is_printed_as_text_or_as_json_with_round_trip_time() {
     let server = listener(&["--reply", "echo"]);
     let addr = server.addr.to_string();
     assert_eq!(send(&[&addr, "hello", "--wait-reply", "10s"]).expect(0).stdout, "hello\n");
@@ -130,7 +130,7 @@ fn a_reply_is_printed_bare_and_its_time_told_to_programs() {
 }
 
 #[test]
-fn a_conversation_prints_replies_while_lines_still_come() {
+fn replies_are_printed_while_stdin_is_open() {
     use std::io::Write;
     let server = listener(&["--reply", "echo"]);
     let mut command = udp_send();
@@ -145,7 +145,7 @@ fn a_conversation_prints_replies_while_lines_still_come() {
 }
 
 #[test]
-fn silence_is_a_deadline() {
+fn missing_reply_times_out_with_exit_124() {
     let silent = client("127.0.0.1:0");
     let addr = silent.local_addr().unwrap().to_string();
     let waited =
@@ -156,19 +156,19 @@ fn silence_is_a_deadline() {
 }
 
 #[test]
-fn fewer_replies_than_datagrams_are_a_deadline_too() {
+fn fewer_replies_than_datagrams_time_out_with_exit_124() {
     let server = listener(&["--reply", "echo", "--reply-rate", "3"]);
     let addr = server.addr.to_string();
     let waited = send(&["--json", &addr, "x", "--count", "20", "--wait-reply", "200ms"]).expect(124);
     let summary: serde_json::Value = serde_json::from_str(waited.stdout.lines().rev().nth(1).unwrap()).unwrap();
     let replies = summary["replies"].as_u64().unwrap();
-    assert!((3..20).contains(&replies), "{summary}"); // 3, unless the machine is so slow that there is time for more
+    assert!((3..20).contains(&replies), "{summary}"); // normally 3, but on a slow machine the rate limit allows more
     waited.says(&[&format!("only {replies} of 20 replies from {addr} within 200ms")]);
 }
 
 #[test]
-fn a_port_at_which_nothing_listens_is_told() {
-    // A socket that hears another one only keeps the port, and is not there for us.
+fn closed_port_is_reported() {
+    // A socket that is connected to another address reserves the port, but the port appears closed to `udp-send`.
     let nobody = client("127.0.0.1:0");
     nobody.connect("127.0.0.1:1").unwrap();
     let addr = nobody.local_addr().unwrap().to_string();
@@ -182,7 +182,7 @@ fn a_port_at_which_nothing_listens_is_told() {
 }
 
 #[test]
-fn an_interrupted_run_tells_how_far_it_came() {
+fn interrupted_sender_prints_partial_summary() {
     let receiver = client("127.0.0.1:0");
     for (signal, code) in [("INT", 130), ("TERM", 143)] {
         let mut command = udp_send();
@@ -215,7 +215,7 @@ fn an_interrupt_does_not_wait_for_stdin() {
 }
 
 #[test]
-fn ipv6_works_as_ipv4_does_and_localhost_is_where_servers_listen() {
+fn sender_reaches_ipv6_address_and_localhost() {
     let mut command = udp_listen();
     command.args(["--listen", "[::1]:0", "--json", "--reply", "echo"]);
     let server = Server::start(command);

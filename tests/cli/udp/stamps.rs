@@ -1,4 +1,4 @@
-//! What `udp-send --stamp` sends, and what `udp-listen` makes of what becomes of it on the way.
+//! Tests `udp-send --stamp`, and the loss, reordering and jitter that `udp-listen` calculates from the stamps.
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -11,16 +11,16 @@ use super::{client, events, listener, send, summary};
 use crate::common::net::Net;
 use crate::common::{PATIENCE, Process, Server, run, udp_listen, udp_send};
 
-/// How often a sender says how many it has sent.
+/// How many times a sender transmits its end report, which contains the number of datagrams sent.
 const ENDS: usize = 6;
 
-/// The number in a stamp, unless it is that of the end.
+/// Returns the sequence number of a stamped datagram, or `None` for an end report.
 fn number(datagram: &[u8]) -> Option<u64> {
     assert_eq!(&datagram[..7], b"NBSTAMP");
     (datagram[7] == 1).then(|| u64::from_be_bytes(datagram[16..24].try_into().unwrap()))
 }
 
-/// A stamp as the page describes it, from a machine that has no mark.
+/// Builds a stamp in the format of docs/udp.md, with machine id 0 (unknown).
 fn stamp(run: u64, number: u64, since: Duration) -> Vec<u8> {
     let mut bytes = b"NBSTAMP\x01".to_vec();
     for field in [run, number, 0, since.as_nanos() as u64, 0] {
@@ -29,8 +29,10 @@ fn stamp(run: u64, number: u64, since: Duration) -> Vec<u8> {
     bytes
 }
 
-/// Passes a run on to `to`, as `deal` says: it gets each number, and gives those that are to go now. `ends` of the last words
-/// pass.
+/// Starts a relay that forwards one stamped run to `to`, and returns the relay's address and thread.
+///
+/// The relay calls `select` with each received sequence number, and forwards the datagrams whose numbers `select` returns. Only the last
+/// `ends` end reports are forwarded.
 fn relay(
     to: SocketAddr,
     ends: usize,
@@ -63,7 +65,7 @@ fn relay(
     (addr, std::thread::spawn(pass))
 }
 
-/// Of 200: 1, 50 to 54 and 200 are lost, 60 comes twice, 61 three times, 70 after 71, and 80 after 83.
+/// Faults for a run of 200 datagrams. Drops 1, 50 to 54 and 200. Sends 60 twice and 61 three times. Sends 70 after 71, and 80 after 83.
 fn faults(number: u64) -> Vec<u64> {
     match number {
         1 | 50..=54 | 70 | 80 | 200 => vec![],
@@ -80,7 +82,7 @@ fn counts(run: &Value) -> [&Value; 5] {
 }
 
 #[test]
-fn what_was_lost_swapped_and_doubled_on_the_way_is_told_exactly() {
+fn loss_reordering_and_duplicates_are_counted_exactly() {
     let mut server = listener(&["--quiet"]);
     let (addr, relay) = relay(server.addr, 1, faults);
     let sent = send(&["--json", &addr, "--stamp", "--count", "200", "--rate", "2000"]).expect(0).json();
@@ -95,8 +97,8 @@ fn what_was_lost_swapped_and_doubled_on_the_way_is_told_exactly() {
     assert!(0.0 < p50 && p50 <= max && max < PATIENCE.as_micros() as f64, "{run}");
 }
 
-/// What a listener makes of so many datagrams that left through this queue. Says so and gives nothing where the kernel has none
-/// of that kind.
+/// Sends a stamped run through the `tc` queueing discipline `queue`, and returns the listener's statistics for the run.
+/// Prints a skip message and returns `None` if the kernel does not support `queue`.
 fn through(net: &Net, queue: &str, arguments: &[&str]) -> Option<Value> {
     let mut command = udp_listen();
     command.args(["--json", "--quiet", "--listen", "10.99.0.2:0"]);
@@ -106,7 +108,7 @@ fn through(net: &Net, queue: &str, arguments: &[&str]) -> Option<Value> {
         command.arg(server.addr.to_string()).args(arguments);
         run(net.on(1, &command)).expect(0);
     };
-    send(&["hello"]); // they know each other's link address before anything can be lost
+    send(&["hello"]); // resolves the link-layer addresses before the queue can drop packets
     let mut tc = Command::new("tc");
     tc.args(["qdisc", "replace", "dev", "eth0", "root"]).args(queue.split(' '));
     let made = net.on(1, &tc).output().unwrap();
@@ -120,9 +122,9 @@ fn through(net: &Net, queue: &str, arguments: &[&str]) -> Option<Value> {
 }
 
 #[test]
-fn what_netem_does_to_datagrams_is_told() {
+fn netem_faults_are_counted() {
     let Some(net) = Net::of(2, &[]) else { return };
-    // Every second one is lost; each is doubled; every second one is held up, and overtaken by the others.
+    // The three cases: drop every second datagram, duplicate every datagram, and delay every second datagram so that others overtake it.
     for (fault, expected) in [
         ("netem loss state 100% 100%", [200, 100, 100, 0, 0]),
         ("netem duplicate 100%", [200, 200, 0, 0, 200]),
@@ -131,23 +133,23 @@ fn what_netem_does_to_datagrams_is_told() {
         let Some(run) = through(&net, fault, &["--count", "200"]) else { return };
         assert_eq!(counts(&run), expected, "{fault}: {run}");
     }
-    // Every second one takes 10 ms longer, and none is overtaken: that is the difference from each to the next.
+    // Delay every second datagram by 10 ms, which is too short for reordering at this rate. The jitter must then be about 10 ms.
     let run = through(&net, "netem delay 10ms reorder 100% gap 2", &["--count", "60", "--rate", "50"]).unwrap();
     let [jitter, latency] = ["jitter_us", "latency_p90_us"].map(|field| run[field].as_f64().unwrap());
     assert!((7_000.0..15_000.0).contains(&jitter) && latency >= 10_000.0, "{run}");
 }
 
 #[test]
-fn what_a_full_queue_of_the_sending_machine_drops_is_lost_and_ends_nothing() {
+fn full_send_queue_causes_loss_but_no_error() {
     let Some(net) = Net::of(2, &[]) else { return };
-    // Half of what comes leaves.
+    // The send rate is twice the rate of the queue, so the queue drops about half of the datagrams.
     let arguments = ["--size", "1000", "--rate", "2Mbit", "--count", "100"];
     let Some(run) = through(&net, "tbf rate 1mbit burst 3k limit 5k", &arguments) else { return };
     assert!(run["sent"] == 100 && run["lost"].as_u64().is_some_and(|lost| (20..=80).contains(&lost)), "{run}");
 }
 
 #[test]
-fn people_read_the_same_in_a_line_before_the_last() {
+fn text_output_prints_run_statistics_before_totals() {
     let mut command = udp_listen();
     command.args(["--listen", "127.0.0.1:0", "--quiet"]);
     let mut process = Process::start(command);
@@ -165,7 +167,7 @@ fn people_read_the_same_in_a_line_before_the_last() {
 }
 
 #[test]
-fn without_the_senders_last_word_only_what_is_sure_is_told() {
+fn trailing_loss_is_not_counted_without_end_report() {
     let mut server = listener(&["--quiet"]);
     let (addr, relay) = relay(server.addr, 0, faults);
     send(&[&addr, "--stamp", "--count", "200", "--rate", "2000"]).expect(0);
@@ -175,7 +177,7 @@ fn without_the_senders_last_word_only_what_is_sure_is_told() {
 }
 
 #[test]
-fn a_run_of_which_nothing_came_but_its_end_has_lost_all() {
+fn run_with_only_end_report_counts_all_datagrams_as_lost() {
     let mut server = listener(&["--quiet"]);
     let (addr, relay) = relay(server.addr, 1, |_| vec![]);
     send(&[&addr, "--stamp", "--count", "20"]).expect(0);
@@ -186,7 +188,7 @@ fn a_run_of_which_nothing_came_but_its_end_has_lost_all() {
 }
 
 #[test]
-fn senders_are_told_apart_and_one_that_is_interrupted_says_how_many_it_sent() {
+fn interrupted_senders_each_report_their_own_sent_count() {
     let mut server = listener(&["--quiet", "--stats", "20ms"]);
     let start = || {
         let mut command = udp_send();
@@ -219,7 +221,7 @@ fn senders_are_told_apart_and_one_that_is_interrupted_says_how_many_it_sent() {
 }
 
 #[test]
-fn jitter_is_what_rfc_3550_makes_of_the_times() {
+fn jitter_matches_rfc_3550_formula() {
     let mut server = listener(&[]);
     let client = client("127.0.0.1:0");
     let since = |number: u64| Duration::from_millis(7 * number * number % 40);
@@ -244,7 +246,7 @@ fn jitter_is_what_rfc_3550_makes_of_the_times() {
 }
 
 #[test]
-fn what_was_sent_before_anybody_listened_is_not_lost() {
+fn datagrams_sent_before_listener_start_do_not_count_as_lost() {
     let mut server = listener(&["--quiet"]);
     let client = client("127.0.0.1:0");
     for number in [501, 502, 504] {
@@ -256,7 +258,7 @@ fn what_was_sent_before_anybody_listened_is_not_lost() {
 }
 
 #[test]
-fn a_stamp_is_shown_as_what_it_says_and_what_only_resembles_one_as_it_is() {
+fn valid_stamp_is_decoded_and_invalid_stamp_is_shown_raw() {
     let mut command = udp_listen();
     command.args(["--listen", "127.0.0.1:0", "--count", "2"]);
     let mut process = Process::start(command);
@@ -275,7 +277,7 @@ fn a_stamp_is_shown_as_what_it_says_and_what_only_resembles_one_as_it_is() {
 }
 
 #[test]
-fn an_echo_tells_the_round_trip_of_each() {
+fn echoed_stamps_report_round_trip_times() {
     let server = listener(&["--quiet", "--reply", "echo"]);
     let addr = server.addr.to_string();
     let told = send(&["--json", &addr, "--stamp", "--count", "20", "--wait-reply", "10s"]).expect(0);
@@ -293,7 +295,7 @@ fn an_echo_tells_the_round_trip_of_each() {
 }
 
 #[test]
-fn a_listener_that_has_enough_is_no_failure_of_the_sender() {
+fn sender_succeeds_if_listener_exits_before_end_report() {
     let mut server = listener(&["--quiet", "--count", "3"]);
     send(&[&server.addr.to_string(), "--stamp", "--count", "3"]).expect(0);
     assert_eq!(server.process.ended().code(), Some(0));

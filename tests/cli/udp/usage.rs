@@ -1,4 +1,4 @@
-//! Command lines that are wrong.
+//! Tests the usage errors and the help text of `udp-listen` and `udp-send`.
 
 use std::net::UdpSocket;
 
@@ -18,7 +18,7 @@ fn help_has_examples_and_exit_codes() {
 }
 
 #[test]
-fn a_port_in_use_is_named() {
+fn port_in_use_is_reported() {
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
     let event = listen(&["--json", "--listen", &addr]).expect(6).says(&[&addr, "in use", "--listen"]).json();
@@ -26,7 +26,7 @@ fn a_port_in_use_is_named() {
 }
 
 #[test]
-fn a_name_without_address_is_named() {
+fn unresolvable_host_name_is_reported() {
     for event in [
         listen(&["--json", "--listen", "nosuchhost.invalid:9000"]).expect(3).says(&["nosuchhost.invalid"]).json(),
         send(&["--json", "nosuchhost.invalid:9000", "x"]).expect(3).says(&["nosuchhost.invalid"]).json(),
@@ -36,12 +36,12 @@ fn a_name_without_address_is_named() {
 }
 
 #[test]
-fn an_address_of_another_machine_cannot_be_listened_on() {
+fn non_local_listen_address_is_rejected() {
     listen(&["--listen", "192.0.2.1:0"]).expect(6).says(&["192.0.2.1:0", "address of this machine"]);
 }
 
 #[test]
-fn values_that_cannot_work_are_refused_with_the_reason() {
+fn invalid_arguments_are_rejected_with_reason() {
     for (arguments, words) in [
         (&["--listen", "9000"][..], &["--listen", "HOST:PORT, such as 127.0.0.1:9000"][..]),
         (&["--listen", ":9000"], &["':9000' has no host", "127.0.0.1:9000, or [::]:9000 to listen on every"]),

@@ -1,4 +1,4 @@
-//! From where `udp-send` sends, how fast, and how large.
+//! Tests the `udp-send` options for the source address, the bit rate and fragmentation.
 
 use std::net::UdpSocket;
 
@@ -7,10 +7,10 @@ use crate::common::net::Net;
 use crate::common::{Server, run, udp_listen, udp_send};
 
 #[test]
-fn the_source_is_the_one_that_was_asked_for() {
+fn source_option_sets_sender_address() {
     let receiver = client("127.0.0.1:0");
     let to = receiver.local_addr().unwrap().to_string();
-    let free = UdpSocket::bind("127.0.0.2:0").unwrap().local_addr().unwrap(); // free again at once
+    let free = UdpSocket::bind("127.0.0.2:0").unwrap().local_addr().unwrap(); // the socket is dropped here, which frees the port
     send(&[&to, "--source", &free.to_string(), "hello"]).expect(0);
     let (_, from) = receiver.recv_from(&mut [0; 9]).unwrap();
     assert_eq!(from, free);
@@ -20,7 +20,7 @@ fn the_source_is_the_one_that_was_asked_for() {
 }
 
 #[test]
-fn a_source_that_cannot_be_had_is_named_with_what_to_do() {
+fn unusable_source_address_is_reported_with_hint() {
     let taken = client("127.0.0.1:0");
     let addr = taken.local_addr().unwrap().to_string();
     send(&["127.0.0.1:9", "--source", &addr, "x"]).expect(6).says(&["cannot send from", &addr, "Choose another"]);
@@ -29,10 +29,10 @@ fn a_source_that_cannot_be_had_is_named_with_what_to_do() {
 }
 
 #[test]
-fn a_rate_in_bits_counts_what_is_sent() {
+fn bit_rate_is_calculated_from_payload_size() {
     let receiver = client("127.0.0.1:0");
     let addr = receiver.local_addr().unwrap().to_string();
-    // 1000 bits each: 100 a second.
+    // Each datagram has 1000 bits, so 100 kbit/s is 100 datagrams per second.
     let sent = send(&["--json", &addr, "--size", "125", "--count", "21", "--rate", "100kbit"]).expect(0).json();
     assert!(sent["seconds"].as_f64().is_some_and(|seconds| seconds >= 0.2), "{sent}");
     assert!(sent["mbit_per_s"].as_f64().is_some_and(|rate| 0.0 < rate && rate <= 0.101), "{sent}");
@@ -42,7 +42,7 @@ fn a_rate_in_bits_counts_what_is_sent() {
 }
 
 #[test]
-fn what_is_too_large_for_the_way_is_refused_only_if_it_may_not_be_cut() {
+fn datagram_above_mtu_is_rejected_only_with_df_option() {
     let Some(net) = Net::of(2, &[]) else { return };
     for (to, longest) in [("10.99.0.2:9000", 1472), ("[fd00:99::2]:9000", 1452)] {
         let mut command = udp_listen();
