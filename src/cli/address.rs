@@ -1,12 +1,12 @@
-//! Addresses on the command line: what is one, and what to write in place of what is none.
+//! Validates addresses on the command line, and suggests corrections for invalid ones.
 
 use std::net::Ipv6Addr;
 
-/// `HOST:PORT`: a name, an IPv4 address, or an IPv6 address in brackets, which may name its interface
-/// (`[fe80::1%eth0]:7000`). Blanks around it are left out.
+/// Validates `HOST:PORT` and trims surrounding whitespace. The host is a name, an IPv4 address, or an IPv6 address in brackets with an
+/// optional interface (`[fe80::1%eth0]:7000`).
 ///
 /// # Errors
-/// Says what is missing, and what to write.
+/// Returns a message that names the mistake and shows a valid address.
 pub fn address(text: &str) -> Result<String, String> {
     let text = text.trim();
     let explain = |what: &str, write: &str| Err(format!("'{text}' {what}: write HOST:PORT, such as {write}"));
@@ -50,10 +50,10 @@ pub fn address(text: &str) -> Result<String, String> {
     }
 }
 
-/// The address of a node, which may be written as a URL: `HOST:PORT` or `http://HOST:PORT`.
+/// Validates the address of a node, written as `HOST:PORT` or `http://HOST:PORT`. Returns `HOST:PORT`.
 ///
 /// # Errors
-/// As [`address`].
+/// Fails like [`address`], and also if the URL has another scheme or a path.
 pub fn node_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     let rest = match text.split_once("://") {
@@ -79,7 +79,7 @@ fn is_ipv6(host: &str) -> bool {
 
 fn checked_port(text: &str, port: &str) -> Result<String, String> {
     match port.parse::<u16>() {
-        // What str::parse takes beside digits would not be understood elsewhere.
+        // `str::parse` also accepts a leading `+`, which other parsers would reject.
         Ok(_) if port.bytes().all(|byte| byte.is_ascii_digit()) => Ok(text.to_owned()),
         Ok(_) | Err(_) => Err(format!(
             "'{text}' has no valid port: write HOST:PORT, such as 127.0.0.1:7001; a port is a number from 0 to 65535"
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_needs_a_host_and_a_port() {
+    fn address_requires_host_and_port() {
         for good in ["127.0.0.1:0", "localhost:7001", "[::1]:7001", "[fe80::1%eth0]:7001", "n2.example:65535"] {
             assert_eq!(address(good).as_deref(), Ok(good));
             assert_eq!(address(&format!(" {good} ")).as_deref(), Ok(good));
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_told_what_to_write() {
+    fn invalid_address_error_suggests_correction() {
         for (bad, what, write) in [
             ("localhost", "no port", "localhost:7001, in one word"),
             ("9000", "no host", "127.0.0.1:9000"),
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_may_be_written_as_a_url() {
+    fn node_address_accepts_http_url() {
         for good in ["n1:7001", "http://n1:7001", "HTTP://n1:7001/", " http://n1:7001 "] {
             assert_eq!(node_address(good).as_deref(), Ok("n1:7001"));
         }

@@ -1,14 +1,14 @@
-//! Argument types.
+//! Parsers for the values of command-line arguments.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 pub use super::address::{address, node_address};
 
-/// `150ms..300ms`: a range of durations.
+/// Parses a range of durations, such as `150ms..300ms`.
 ///
 /// # Errors
-/// Says what a range looks like.
+/// Fails if the text is not a range, or if the longer duration comes first.
 pub fn duration_range(text: &str) -> Result<RangeInclusive<Duration>, String> {
     let explain = || format!("'{text}' is not a range of durations such as 150ms..300ms");
     let (from, to) = text.split_once("..").ok_or_else(explain)?;
@@ -17,37 +17,38 @@ pub fn duration_range(text: &str) -> Result<RangeInclusive<Duration>, String> {
     if from <= to { Ok(from..=to) } else { Err(format!("'{text}' is not a range: the shorter duration comes first")) }
 }
 
-/// `500ms`, `5s`, `2m`: a duration above zero.
+/// Parses a duration above zero, such as `500ms`, `5s` or `2m`.
 ///
 /// # Errors
-/// Says what a duration looks like.
+/// Fails if the text is not a duration, or if the duration is zero.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let duration = duration_or_zero(text)?;
     if duration.is_zero() { Err("must be above zero".to_owned()) } else { Ok(duration) }
 }
 
-/// `0s`, `500ms`, `5s`, `2m`: a duration.
+/// Parses a duration, such as `0s`, `500ms`, `5s` or `2m`.
 ///
 /// # Errors
-/// Says what a duration looks like.
+/// Fails if the text is not a duration.
 pub fn duration_or_zero(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text).map_err(|_| format!("'{text}' is not a duration such as 500ms, 5s or 2m"))
 }
 
-/// `64`, `64KiB`, `1MiB`, `1.5MB`: a number of bytes that this machine can address.
+/// Parses a number of bytes, such as `64`, `64KiB`, `1MiB` or `1.5MB`.
 ///
 /// # Errors
-/// Says what a size looks like.
+/// Fails if the text is not a size, or if the size does not fit into `usize`.
 pub fn size(text: &str) -> Result<usize, String> {
     let size =
         parse_size::parse_size(text).map_err(|_| format!("'{text}' is not a size such as 512, 64KiB or 1MiB"))?;
     usize::try_from(size).map_err(|_| format!("'{text}' is more than this machine can address"))
 }
 
-/// A switch that a variable may set, too: `1`, `yes`, `true`, `on`, or `0`, `no`, `false`, `off` and nothing.
+/// Parses a flag that an environment variable can set. `1`, `yes`, `true` and `on` mean true. `0`, `no`, `false`, `off` and an empty text
+/// mean false.
 ///
 /// # Errors
-/// Says what turns it on and off.
+/// Fails for any other text.
 pub fn switch(text: &str) -> Result<bool, String> {
     match text.trim().to_ascii_lowercase().as_str() {
         "1" | "yes" | "true" | "on" => Ok(true),
@@ -56,18 +57,18 @@ pub fn switch(text: &str) -> Result<bool, String> {
     }
 }
 
-/// The number of a port.
+/// Parses a port number.
 ///
 /// # Errors
-/// Says which there are.
+/// Fails if the text is not a number from 0 to 65535.
 pub fn port(text: &str) -> Result<u16, String> {
     text.trim().parse().map_err(|_| "a port is a number from 0 to 65535".to_owned())
 }
 
-/// A number of things of which there must be one.
+/// Parses a count that must be at least 1.
 ///
 /// # Errors
-/// Says which numbers there may be.
+/// Fails if the text is not a positive integer.
 pub fn at_least_one(text: &str) -> Result<usize, String> {
     text.parse().ok().filter(|number| *number > 0).ok_or_else(|| format!("'{text}' is not a number of at least 1"))
 }
@@ -77,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_and_durations_are_read_as_people_write_them() {
+    fn durations_and_ranges_are_parsed_with_units() {
         let ms = Duration::from_millis;
         assert_eq!(duration_range("150ms..300ms"), Ok(ms(150)..=ms(300)));
         assert_eq!(duration_range("1s..2s"), Ok(ms(1000)..=ms(2000)));
@@ -87,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_read_as_people_write_them() {
+    fn sizes_are_parsed_with_optional_units() {
         for (text, bytes) in [("64", 64), ("64KiB", 65536), ("1MiB", 1 << 20), ("2kB", 2000), ("0", 0)] {
             assert_eq!(size(text), Ok(bytes));
         }

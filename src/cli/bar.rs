@@ -1,4 +1,4 @@
-//! A progress bar makes room for what is logged.
+//! Hides the progress bar while a log line is written.
 
 use std::io::{self, Write};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,7 +9,7 @@ use super::stdio;
 
 static SHOWN: Mutex<Option<ProgressBar>> = Mutex::new(None);
 
-/// From now on this bar is shown on stderr; or none.
+/// Registers the progress bar that is shown on stderr. `None` means that there is no bar.
 pub fn show(bar: Option<ProgressBar>) {
     *shown() = bar;
 }
@@ -18,7 +18,7 @@ fn shown() -> MutexGuard<'static, Option<ProgressBar>> {
     SHOWN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Stderr, with the bar out of the way.
+/// Writer for stderr that hides the progress bar during each write.
 pub(super) struct Log;
 
 impl Write for Log {

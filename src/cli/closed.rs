@@ -1,11 +1,11 @@
-//! Whether anybody still reads stdout: a tool that has nothing to print for hours finds out by no write.
+//! Detects that the reader of stdout has closed the pipe. A tool that prints nothing for hours cannot rely on a failed write for this.
 
 use std::io::Stdout;
 
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// Waits until stdout is a pipe whose reader has gone; for ever, when it is something else.
+/// Waits until the reader of stdout closes the pipe. Never returns if stdout is not a pipe.
 pub async fn stdout() {
     let gone = async |stdout: &AsyncFd<Stdout>| -> std::io::Result<()> {
         loop {
@@ -16,7 +16,7 @@ pub async fn stdout() {
             ready.clear_ready();
         }
     };
-    // A file or a terminal cannot be waited for, or never has errors.
+    // A file or a terminal either cannot be polled or never reports an error.
     #[expect(deprecated, reason = "sound for a descriptor that stays open; its successor is unsafe for all")]
     let watched = AsyncFd::with_interest(std::io::stdout(), Interest::ERROR);
     let Ok(stdout) = watched else {

@@ -1,14 +1,14 @@
-//! Text from elsewhere on its way to a person: it must not move a terminal's cursor, nor end its line.
+//! Escapes untrusted text for display, so that it cannot move the terminal's cursor or start a new line.
 
 use std::borrow::Cow;
 use std::fmt::Write;
 
-/// Whether a character does something instead of being seen.
+/// Returns true for control characters, Unicode line and paragraph separators, and bidirectional overrides.
 fn is_hidden(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Appends text in one line. The backslash is escaped, too, so that nothing can pass for an escape.
+/// Appends `text` with all control characters escaped. Backslashes are escaped too, so that the output is unambiguous.
 pub fn push_escaped(text: &str, out: &mut String) {
     for character in text.chars() {
         match character {
@@ -22,7 +22,7 @@ pub fn push_escaped(text: &str, out: &mut String) {
     }
 }
 
-/// Text in one line, as [`push_escaped`] writes it.
+/// Returns `text` escaped as by [`push_escaped`].
 pub fn escaped(text: &str) -> Cow<'_, str> {
     if !text.chars().any(|character| character == '\\' || is_hidden(character)) {
         return Cow::Borrowed(text);
@@ -32,7 +32,7 @@ pub fn escaped(text: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// Text as it is, lines and all, but for what would move the cursor elsewhere.
+/// Escapes the control characters in `text`, except for newlines and tabs.
 pub fn harmless(text: &str) -> Cow<'_, str> {
     let moves = |character: char| is_hidden(character) && !matches!(character, '\n' | '\t');
     if !text.chars().any(moves) {
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_would_be_obeyed_is_shown() {
+    fn control_characters_are_escaped() {
         let text = "a\nb\t\x1b[31m\0\\n\u{85}\u{202e}é\r";
         assert_eq!(escaped(text), "a\\nb\\t\\x1b[31m\\x00\\\\n\\u{85}\\u{202e}é\\r");
         assert_eq!(harmless(text), "a\nb\t\\x1b[31m\\x00\\n\\u{85}\\u{202e}é\\x0d");

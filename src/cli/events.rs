@@ -1,5 +1,5 @@
-//! Events of a server on their way to stdout, written by a thread of their own: a reader that stalls must not stall the
-//! server. What finds the queue full is lost, and counted.
+//! Writes the events of a server to stdout on a dedicated thread, so that a stalled reader does not stall the server. If the queue is full,
+//! events are dropped and counted.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -14,14 +14,14 @@ use super::output::Stream;
 use super::stdio;
 use crate::threads;
 
-/// Events that may wait for a slow reader.
+/// Maximum number of events that are queued for a slow reader.
 const QUEUE: usize = 64 << 10;
-/// The number of events that share one write. Together they usually fit into the 4,096 bytes that a pipe does not mix with other writers.
+/// Number of events per write. A batch usually fits into 4,096 bytes, which a pipe writes atomically.
 const TOGETHER: usize = 16;
-/// The longest time that an event waits for the next ones.
+/// Maximum time that an event is delayed in order to batch it with later events.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// Where events go. Cloned for each who has some.
+/// Handle for queuing events. Each producer has its own clone.
 #[derive(Clone, Debug)]
 pub struct Events {
     queue: SyncSender<Item>,
@@ -31,28 +31,29 @@ pub struct Events {
 #[derive(Debug)]
 enum Item {
     Line(String),
-    /// All before it is written.
+    /// The writer thread triggers this notification after it has written all earlier items.
     Mark(Arc<Notify>),
 }
 
 impl Events {
-    /// Starts the thread; `closed` is cancelled when stdout takes no more.
+    /// Starts the writer thread. The thread cancels `closed` if a write to stdout fails.
     ///
     /// # Errors
-    /// When there is no thread.
+    /// Fails if the thread cannot be started.
     pub fn start(closed: CancellationToken) -> io::Result<Self> {
         Self::start_on(Stream::Stdout, closed)
     }
 
-    /// The same, to that stream.
+    /// Like `start`, but writes to `stream`.
     ///
     /// # Errors
-    /// As for [`Events::start`].
+    /// Fails like [`Events::start`].
     pub fn start_on(stream: Stream, closed: CancellationToken) -> io::Result<Self> {
         let (queue, items) = sync_channel(QUEUE);
         threads::spawn("events", move || {
             let mut text = String::new();
-            // After a write, the thread pauses before it waits, because a wake-up for each event would cost more than the event.
+            // If the queue is empty, the thread sleeps briefly before it blocks. A wake-up for each event would cost more than writing the
+            // event.
             let next = || {
                 items.try_recv().or_else(|_| {
                     std::thread::park_timeout(PAUSE);
@@ -79,23 +80,23 @@ impl Events {
         Ok(Self { queue, lost: Arc::default() })
     }
 
-    /// Queues a line. Does not wait.
+    /// Queues a line without blocking. Drops the line if the queue is full.
     pub fn put(&self, line: String) {
         if let Err(TrySendError::Full(_)) = self.queue.try_send(Item::Line(line)) {
             self.lost.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// Lines that found the queue full.
+    /// Returns the number of lines that were dropped because the queue was full.
     pub fn lost(&self) -> u64 {
         self.lost.load(Ordering::Relaxed)
     }
 
-    /// Waits until all that was queued is written; false when nobody took it in that time.
+    /// Waits up to `time` until all queued lines are written. Returns false after a timeout or a failed write.
     pub async fn written_within(&self, time: Duration) -> bool {
         let written = Arc::new(Notify::new());
         let all = async {
-            // A reader that is only slow makes room.
+            // Retry while the queue is full, because a slow reader frees space eventually.
             loop {
                 match self.queue.try_send(Item::Mark(Arc::clone(&written))) {
                     Ok(()) => break written.notified().await,

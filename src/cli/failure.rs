@@ -1,44 +1,38 @@
-//! How a tool ends when it does not end well.
+//! Failures of a tool and their exit codes.
 
-/// Why a tool failed; decides the exit code.
+/// The cause of a failure, which determines the exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// It ran, and the answer is no.
+    /// The tool ran correctly, but the result is negative, such as a failed check.
     No,
     /// The command line is wrong.
     Usage,
-    /// Nobody answers there: no route, say.
+    /// The peer is unreachable, for example because there is no route.
     Unreachable,
-    /// The port there is closed.
+    /// The connection was refused, because the peer's port is closed.
     Refused,
-    /// The name has no address.
+    /// The host name has no address.
     NameNotFound,
-    /// No leader was there in time.
+    /// No leader was found before the deadline.
     NoLeader,
-    /// The peer broke the protocol, or refused.
+    /// The peer violated the protocol or rejected the request.
     Peer,
-    /// The peer hung up before it had answered.
+    /// The peer closed the connection before it responded.
     Closed,
-    /// The disk, the port or a permission of this machine.
+    /// A problem on this machine, such as a full disk, a port in use or a missing permission.
     Local,
-    /// Time is up.
+    /// A timeout expired.
     Deadline,
-    /// A signal ended a one-shot command.
-    Interrupted {
-        /// The signal's number.
-        signal: u8,
-    },
-    /// A command that it ran ended by itself, and not well.
-    Command {
-        /// The command's exit code.
-        code: u8,
-    },
-    /// Stdout was closed: whoever read it has enough.
+    /// A signal interrupted a one-shot command.
+    Interrupted { signal: u8 },
+    /// A child process exited with an error.
+    Command { code: u8 },
+    /// The reader of stdout has closed the pipe.
     ClosedPipe,
 }
 
 impl Kind {
-    /// The exit code.
+    /// Returns the exit code.
     pub const fn code(self) -> u8 {
         match self {
             Self::ClosedPipe => 0,
@@ -53,7 +47,7 @@ impl Kind {
         }
     }
 
-    /// The name in JSON.
+    /// Returns the name of this kind in JSON output.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::No => "no",
@@ -73,28 +67,26 @@ impl Kind {
     }
 }
 
-/// A failure: its kind, and what happened, to what, and what to do about it.
+/// An error that ends a tool.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
-    /// The kind.
     pub kind: Kind,
-    /// The message; empty when all has been said.
+    /// States what failed and what the user can do. Empty if there is nothing more to report.
     pub message: String,
 }
 
 impl Failure {
-    /// A failure of this kind.
     pub fn new(kind: Kind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into() }
     }
 
-    /// The command line is wrong.
+    /// Creates a failure for an invalid command line.
     pub fn usage(message: impl Into<String>) -> Self {
         Self::new(Kind::Usage, message)
     }
 
-    /// Trouble on this machine.
+    /// Creates a failure for a problem on this machine.
     pub fn local(message: impl Into<String>) -> Self {
         Self::new(Kind::Local, message)
     }

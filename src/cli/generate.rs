@@ -1,4 +1,4 @@
-//! Completions and man pages, made from the arguments themselves.
+//! Generates shell completions and man pages from the argument definitions.
 
 use std::fs;
 use std::io;
@@ -10,7 +10,7 @@ use clap_complete::Shell;
 
 use super::{Failure, manual};
 
-/// Writes the completions and man pages of a tool where shells and man look for them below `share`.
+/// Writes the completions and man pages of a tool to their standard directories below `share`.
 pub(super) fn run(command: Command, share: &Path) -> Result<(), Failure> {
     let name = command.get_name().to_owned();
     let shells = [
@@ -24,13 +24,13 @@ pub(super) fn run(command: Command, share: &Path) -> Result<(), Failure> {
     write_into(&share.join("man/man1"), |dir| manual::write(command, dir))
 }
 
-/// Creates `dir` and lets `write` create its files.
+/// Creates `dir` and calls `write` to create the files in it.
 fn write_into(dir: &Path, write: impl FnOnce(&Path) -> io::Result<()>) -> Result<(), Failure> {
     let written = fs::create_dir_all(dir).and_then(|()| write(dir));
     written.map_err(|error| Failure::local(format!("cannot write {}: {error}", dir.display())))
 }
 
-/// The text of a completion script.
+/// Returns the completion script for `shell`.
 fn completion(shell: Shell, command: Command) -> Vec<u8> {
     let name = command.get_name().to_owned();
     let mut command = with_each_arg(command, with_hint);
@@ -44,10 +44,10 @@ fn completion(shell: Shell, command: Command) -> Vec<u8> {
     if shell == Shell::Bash { corrected(&name, &script) } else { script }
 }
 
-/// Corrects two faults of the script that clap_complete writes for bash.
+/// Works around two bugs in the script that clap_complete generates for bash.
 fn corrected(name: &str, script: &[u8]) -> Vec<u8> {
     String::from_utf8_lossy(script)
-        // It sets `cmd` to `tcp__echo__subcmd__serve` and compares it with `tcp__subcmd__echo__subcmd__serve`, so that nothing is
+        // The script sets `cmd` to `tcp__echo__subcmd__serve` but compares it with `tcp__subcmd__echo__subcmd__serve`, so nothing is
         // completed after a subcommand: https://github.com/clap-rs/clap/issues/6421
         .replace(&name.replace('-', "__subcmd__"), &name.replace('-', "__"))
         // Bash splits `--option=value` into three words, so the word before the value is not the option.
@@ -55,21 +55,22 @@ fn corrected(name: &str, script: &[u8]) -> Vec<u8> {
         .into_bytes()
 }
 
-/// The line of the script that finds the option before a value.
+/// The line of the bash script that stores the previous word in `prev`.
 const PREVIOUS: &str = "    prev=\"$3\"\n";
 
-/// Changes each argument of a command and of its subcommands.
+/// Applies `change` to each argument of a command and of its subcommands.
 fn with_each_arg(command: Command, change: fn(Arg) -> Arg) -> Command {
     command.mut_args(change).mut_subcommands(|subcommand| with_each_arg(subcommand, change))
 }
 
-/// The name of a value in the help; empty if it has none. clap takes only static texts, and the process ends soon.
+/// Returns the value name that `--help` shows, or an empty string. The string is leaked, because clap accepts only static strings and the
+/// process exits soon.
 fn value_name(arg: &Arg) -> &'static str {
     arg.get_value_names().and_then(<[_]>::first).map(ToString::to_string).unwrap_or_default().leak()
 }
 
-/// Tells the shells what to complete a value with. The name of the value says it: a FILE, a DIR, a HOST:PORT, a CMD, or the
-/// words themselves, such as `lowest|highest`. The parser of the tool does not change.
+/// Adds a completion hint that depends on the value name: FILE, DIR, HOST:PORT, CMD, or a list of words such as `lowest|highest`. The hint
+/// does not affect how the tool parses its arguments.
 fn with_hint(arg: Arg) -> Arg {
     let name = value_name(&arg);
     if !arg.get_action().takes_values() || arg.get_value_parser().possible_values().is_some() {
@@ -89,10 +90,10 @@ fn with_hint(arg: Arg) -> Arg {
     })
 }
 
-/// Replaces the hints that clap_complete ignores for bash by words that bash itself expands.
+/// Replaces the hints that clap_complete ignores for bash with `compgen` calls, which bash expands during completion.
 fn with_bash_words(arg: Arg) -> Arg {
     match arg.get_value_hint() {
-        // A port follows: `Other` adds no space.
+        // `ValueHint::Other` appends no space, so the user can type the port directly after the host.
         ValueHint::Hostname if !arg.is_positional() => {
             arg.default_value(None).value_parser(["$(compgen -A hostname -S :)"]).value_hint(ValueHint::Other)
         }
@@ -101,7 +102,7 @@ fn with_bash_words(arg: Arg) -> Arg {
     }
 }
 
-/// Escapes the colons in the name of a value, because zsh reads what follows a colon as a command.
+/// Escapes colons in the value name, because zsh interprets the text after a colon as a command.
 fn with_zsh_name(arg: Arg) -> Arg {
     let name = value_name(&arg);
     if name.contains(':') { arg.value_name(&*name.replace(':', r"\:").leak()) } else { arg }

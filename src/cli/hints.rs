@@ -1,11 +1,11 @@
-//! Tips for addresses that are written as in other tools: `serve 7000`, `-p 7000`, `--listen HOST PORT`.
+//! Suggests the correct syntax if an address is written in the style of other tools: `serve 7000`, `-p 7000`, `--listen HOST PORT`.
 
 use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use super::address::address;
 
-/// Replaces the tip of an error about an unexpected argument, if the argument is a part of an address.
+/// Replaces clap's tip in an "unexpected argument" error, if the argument is a part of an address.
 pub(super) fn amend(error: &mut clap::Error, mut command: Command) {
     let (ErrorKind::UnknownArgument, Some(ContextValue::String(blamed))) =
         (error.kind(), error.get(ContextKind::InvalidArg))
@@ -44,13 +44,13 @@ fn tip(command: &Command, words: &[String], blamed: &str) -> Option<String> {
     (option? == "--listen ").then(|| format!("to listen there, write --listen {written}"))
 }
 
-/// Returns the text in front of the command's address: an option and a blank, or nothing for a positional argument.
+/// Returns the option that takes the command's address, followed by a space. Returns an empty string if the address is positional.
 fn address_option(command: &Command) -> Option<&'static str> {
     let has = |long| command.get_arguments().any(|argument| argument.get_long() == Some(long));
     if command.get_positionals().any(takes_address) {
         return Some("");
     }
-    // The server's own address comes first. A command with subcommands shows the option of its server.
+    // Prefer `--listen` to `--nodes`. If the command has neither option, search its subcommands.
     let own = ["--listen ", "--nodes "].into_iter().find(|option| has(option.trim_matches(['-', ' '])));
     own.or_else(|| command.get_subcommands().find_map(address_option))
 }
@@ -59,7 +59,7 @@ fn takes_address(argument: &clap::Arg) -> bool {
     argument.get_value_names().into_iter().flatten().any(|name| name.contains("HOST:PORT"))
 }
 
-/// Returns true if `word` stands where the command expects an address. `option` is the word in front of it.
+/// Returns true if the command expects an address at the position of `word`. `option` is the preceding word.
 fn is_host(command: &Command, word: &str, option: Option<&String>) -> bool {
     let is_named = |argument: &&clap::Arg| {
         let (long, short) = (argument.get_long(), argument.get_short());

@@ -1,4 +1,4 @@
-//! Man pages, made from the arguments themselves.
+//! Generates man pages from the argument definitions.
 
 use std::path::Path;
 use std::{fs, io};
@@ -7,7 +7,7 @@ use clap::{Arg, Command};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
 
-/// Variables that every tool reads, though no option is named after them.
+/// Environment variables that every tool reads and that belong to no option.
 const COMMON_VARIABLES: [(&str, &str); 2] = [
     ("NO_COLOR", "If it is set and not empty, the output has no colours without --color always."),
     ("RUST_LOG", "Filter for the log on stderr, such as debug or netbelt=trace. It overrides -v and -q."),
@@ -25,7 +25,7 @@ fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
     for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
         write_pages(subcommand, dir)?;
     }
-    // clap_mangen joins the lines of the text after the options, and prints no text for an option that the short help hides.
+    // Work around clap_mangen, which joins the lines of `after_help` and omits the description of options with `hide_short_help`.
     let described = command.clone().mut_args(|arg| arg.hide_short_help(false)).after_help(None).after_long_help(None);
     let page = Man::new(described).source(concat!("netbelt ", env!("CARGO_PKG_VERSION")));
     let mut text = Vec::new();
@@ -41,7 +41,7 @@ fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
     fs::write(dir.join(page.get_filename()), text)
 }
 
-/// The section in which a paragraph of the help stands, and the paragraph without the words that the heading replaces.
+/// Returns the man page section for a paragraph of the help, and the paragraph without its prefix, such as "Examples:".
 fn section(paragraph: &str) -> (&'static str, &str) {
     if let Some(examples) = paragraph.strip_prefix("Examples:\n") {
         ("EXAMPLES", examples)
@@ -52,7 +52,7 @@ fn section(paragraph: &str) -> (&'static str, &str) {
     }
 }
 
-/// Adds the paragraphs of the help that belong into a section. Indented lines keep their line breaks and spaces.
+/// Adds the section `heading` with the paragraphs of `notes` that belong to it. Indented lines keep their line breaks and spaces.
 fn add_section(page: &mut Roff, heading: &str, notes: &str) {
     let paragraphs = notes.split("\n\n").filter(|paragraph| !paragraph.is_empty()).map(section);
     let paragraphs: Vec<_> = paragraphs.filter(|(of, _)| *of == heading).collect();
@@ -89,7 +89,7 @@ fn add_environment(page: &mut Roff, command: &Command) {
     }
 }
 
-/// What the variable of an argument does. The page describes visible options elsewhere.
+/// Returns the description of an argument's environment variable. For a visible option, the description only refers to the option.
 fn meaning(arg: &Arg) -> String {
     match arg.get_help() {
         Some(help) if arg.is_hide_set() => format!("{help}."),

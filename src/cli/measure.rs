@@ -1,4 +1,4 @@
-//! A measurement: a warm-up, then the measured time, with a live line on a terminal, and an early end on a signal.
+//! Runs a benchmark's warm-up and measurement, shows its progress on a terminal, and formats latencies. A signal ends the run early.
 
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
@@ -22,36 +22,38 @@ pub struct Period {
     pub warm_up: Duration,
 }
 
-/// So many a second; nothing, where no time was measured.
+/// Returns the rate per second, or `None` if no time was measured.
 pub fn per_second(count: f64, seconds: f64) -> Option<f64> {
     (seconds > 0.0).then(|| count / seconds)
 }
 
-/// Seconds as they are told: to the millisecond.
+/// Rounds seconds to three decimal places for output.
 pub fn rounded_seconds(seconds: f64) -> f64 {
     (seconds * 1000.0).round() / 1000.0
 }
 
-/// Nanoseconds as they are told: in microseconds, to a tenth.
+/// Converts nanoseconds to microseconds, rounded to one decimal place.
 pub fn microseconds(nanoseconds: u64) -> f64 {
     (nanoseconds as f64 / 100.0).round() / 10.0
 }
 
-/// A measurement that is over.
+/// The outcome of a finished measurement.
 #[derive(Clone, Copy, Debug)]
 pub struct Measured {
-    /// Seconds measured.
+    /// Length of the measurement, without the warm-up.
     pub seconds: f64,
-    /// The signal that ended it early.
+    /// Number of the signal that interrupted the run, if any.
     pub signal: Option<u8>,
 }
 
 impl Period {
-    /// Waits for the warm-up, calls `start`, and waits for the measured time. On a terminal a line tells, each second, how
-    /// many `unit` a second there were, by the count that `done` gives; SIGUSR1 prints the same as an interval.
+    /// Waits for the warm-up, calls `start`, and waits for the duration of the measurement.
+    ///
+    /// `done` returns the number of completed operations, and `unit` is their name. On a terminal, a status line shows the current rate
+    /// every second. SIGUSR1 prints the count and the rate as an `interval` result.
     ///
     /// # Errors
-    /// When a signal cannot be handled or an interval cannot be printed.
+    /// Fails if the signal handlers cannot be installed or an interval cannot be printed.
     pub async fn measure(
         &self,
         unit: &str,
@@ -62,11 +64,11 @@ impl Period {
         self.measure_in_rows(unit, output, start, done, None, |_| Ok(())).await
     }
 
-    /// The same, and calls `row` each time that `every` has passed, with the seconds since the start. What is left at the end
-    /// is the caller's.
+    /// Like `measure`, but also calls `row` at the interval `every`, with the seconds since the start. The caller must report the last
+    /// interval itself.
     ///
     /// # Errors
-    /// As for [`Period::measure`], and those of `row`.
+    /// Fails like [`Period::measure`], or with the error of `row`.
     pub async fn measure_in_rows(
         &self,
         unit: &str,
@@ -92,10 +94,10 @@ impl Period {
         }
         start();
         let started = Instant::now();
-        let end = tokio::time::sleep(self.duration); // however long: it does not overflow
+        let end = tokio::time::sleep(self.duration); // `sleep` does not overflow for any duration
         tokio::pin!(end);
         let mut tick = tokio::time::interval_at(started + Duration::from_secs(1), Duration::from_secs(1));
-        let year = Duration::from_secs(365 * 24 * 60 * 60); // more would overflow
+        let year = Duration::from_secs(365 * 24 * 60 * 60); // a longer interval could overflow
         let distance = every.unwrap_or(year).min(year);
         let mut rows = tokio::time::interval_at(started + distance, distance);
         rows.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -105,7 +107,7 @@ impl Period {
                 () = &mut end => break None,
                 _ = rows.tick(), if every.is_some() => {
                     let elapsed = started.elapsed();
-                    if elapsed + distance / 10 < self.duration { // else no more than a moment would be left
+                    if elapsed + distance / 10 < self.duration { // avoids a very short last row
                         live.show("");
                         row(elapsed.as_secs_f64())?;
                     }
@@ -134,23 +136,23 @@ impl Period {
     }
 }
 
-/// A line on a terminal that is written over and over.
+/// A status line on the terminal that each update overwrites. The field is true if the line is enabled.
 struct Live(bool);
 
 impl Live {
     fn show(&self, text: &str) {
         if self.0 {
-            let _ = write!(stdio::stderr(), "\r\x1b[K{text}"); // a terminal that went away is no failure
+            let _ = write!(stdio::stderr(), "\r\x1b[K{text}"); // a closed terminal is not a failure
         }
     }
 }
 
 const QUANTILES: [(&str, f64); 4] = [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p999", 0.999)];
 
-/// Adds `{prefix}p50_us` to `{prefix}p999_us` and `{prefix}max_us` to a JSON object: the quantiles of latencies counted in
-/// nanoseconds, in microseconds to a tenth; null when there are none.
+/// Adds the keys `{prefix}p50_us` to `{prefix}p999_us` and `{prefix}max_us` to a JSON object. `latency` is in nanoseconds. The values are
+/// in microseconds with one decimal place, or null if the histogram is empty.
 pub fn quantiles(into: &mut Value, prefix: &str, latency: &Histogram<u64>) {
-    // Nothing measured is no latency of zero.
+    // An empty histogram gives null, because 0 would look like a measured latency.
     let micros = |nanoseconds: u64| match latency.len() {
         0 => Value::Null,
         _ => json!(microseconds(nanoseconds)),
@@ -161,7 +163,7 @@ pub fn quantiles(into: &mut Value, prefix: &str, latency: &Histogram<u64>) {
     into[format!("{prefix}max_us")] = micros(latency.max());
 }
 
-/// The quantiles for people: `p50 25.1 us  p90 ...  max 1.20 ms`.
+/// Formats the quantiles as text: `p50 25.1 us  p90 ...  max 1.20 ms`.
 pub fn quantiles_text(latency: &Histogram<u64>) -> String {
     if latency.is_empty() {
         return "no latency was measured".to_owned();
@@ -171,7 +173,7 @@ pub fn quantiles_text(latency: &Histogram<u64>) -> String {
     each.map(|(name, value)| format!("{name} {}", time(value))).collect::<Vec<_>>().join("  ")
 }
 
-/// A time as people read it: three digits and a unit.
+/// Formats a duration with three digits and a unit.
 pub fn time(nanoseconds: u64) -> String {
     let (value, unit) = match nanoseconds as f64 {
         few if few < 1e6 => (few / 1e3, "us"),
@@ -182,13 +184,13 @@ pub fn time(nanoseconds: u64) -> String {
     format!("{value:.digits$} {unit}")
 }
 
-/// Columns that the longest bar of a drawing has.
+/// Width of the longest histogram bar, in columns.
 const WIDTH: usize = 50;
 
-/// Draws latencies (in nanoseconds) as bars, one a range; each range is up to a half longer than the one before. Ranges
-/// before the first and after the last latency are left out.
+/// Draws latencies (in nanoseconds) as a bar chart with one bar per range. The range limits grow roughly exponentially. Empty ranges at
+/// both ends are omitted.
 pub fn draw(latency: &Histogram<u64>) -> Vec<String> {
-    const EDGES: [u64; 4] = [10, 15, 20, 30]; // and so on, times ten, times a hundred ...
+    const EDGES: [u64; 4] = [10, 15, 20, 30]; // with `LAST`, the range limits within each power of ten
     const LAST: [u64; 2] = [50, 70];
     let edges: Vec<u64> =
         (0..9).flat_map(|power| EDGES.iter().chain(&LAST).map(move |edge| edge * 10u64.pow(power + 2))).collect();
@@ -237,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn every_latency_is_in_one_bar_and_the_bars_tell_how_many() {
+    fn bar_chart_counts_every_latency_once() {
         let latency = histogram(&[12_000, 12_500, 18_000, 45_000]);
         let rows = draw(&latency);
         assert_eq!(rows.len(), 4, "{rows:#?}");
@@ -260,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_measured_is_not_zero() {
+    fn empty_measurement_is_not_reported_as_zero() {
         assert!(!quantiles_text(&histogram(&[])).contains('0'));
         assert_eq!((per_second(0.0, 0.0), per_second(0.0, 2.0), per_second(3.0, 2.0)), (None, Some(0.0), Some(1.5)));
     }

@@ -1,17 +1,17 @@
-//! What all tools share at the command line: exit codes, output, logs, the ready line, signals.
+//! Command-line code that all tools share: exit codes, output, logs, the ready line and signals.
 //!
-//! - [`failure`]: how a tool ends;
+//! - [`failure`]: failures and their exit codes;
 //! - [`output`]: results on stdout, as text or JSON lines;
 //! - [`stdio`]: the standard streams;
-//! - [`closed`]: whether anybody still reads them;
-//! - [`events`]: the same from a server, which must not wait for who reads them;
+//! - [`closed`]: detection of a closed stdout pipe;
+//! - [`events`]: output of a server, which must not block on a slow reader;
 //! - [`ready`]: the ready line of a server;
-//! - [`signals`]: the first signal asks, the second one insists;
-//! - [`escape`]: text from elsewhere, made harmless;
-//! - [`measure`]: a measurement with a live line, and its latencies;
-//! - [`args`]: argument types;
-//! - [`address`]: addresses among them;
-//! - [`origin`]: whether a value came from an option or a variable.
+//! - [`signals`]: graceful shutdown at the first signal, immediate exit at the second;
+//! - [`escape`]: escaping of untrusted text for terminals;
+//! - [`measure`]: timing of benchmarks, and formatting of latencies;
+//! - [`args`]: parsers for argument values;
+//! - [`address`]: parsers for addresses;
+//! - [`origin`]: whether a value came from an option or from an environment variable.
 
 use std::ffi::OsString;
 use std::io::{IsTerminal, Write};
@@ -45,7 +45,7 @@ pub use output::Output;
 
 use crate::threads;
 
-/// The section of `--help` with the options that are not a command's own.
+/// Heading of the `--help` section that lists the options common to all commands.
 pub const COMMON_OPTIONS: &str = "Common options";
 
 /// Options that every tool has.
@@ -68,13 +68,13 @@ pub struct Common {
     pub generate: Option<String>,
 }
 
-/// The option that stands alone was handled before; here it stands beside others.
+/// Rejects `--generate` in combination with other arguments. If it is the only option, `main` handles it before parsing.
 fn alone(_: &str) -> Result<String, String> {
     Err("it cannot be combined with other arguments".to_owned())
 }
 
 impl Common {
-    /// Whether to use colours on `stream`.
+    /// Returns true if output to `stream` should be coloured.
     pub fn colours(&self, stream: &impl IsTerminal) -> bool {
         match self.color {
             ColorChoice::Always => true,
@@ -84,38 +84,37 @@ impl Common {
     }
 }
 
-/// A tool: its arguments know how to run.
+/// A command-line tool. The type that implements this trait holds the parsed arguments.
 pub trait Tool: Parser {
-    /// The name in messages.
+    /// The name of the tool in messages.
     const NAME: &'static str;
 
-    /// Whether it takes as many file descriptors as the system allows. Its children would inherit that.
+    /// Whether the tool raises its limit of open files to the maximum. Child processes inherit the raised limit.
     const TAKES_ALL_FILES: bool = true;
 
-    /// What to do in place of an option that there is not, where that is known better than by spelling.
+    /// Returns a tip for an unknown option, if the tool has better advice than clap's spelling suggestion.
     fn tip(_option: &str) -> Option<&'static str> {
         None
     }
 
-    /// Completes the command line before it is parsed.
+    /// Lets the tool add or change arguments before they are parsed.
     fn complete(arguments: Vec<OsString>) -> Vec<OsString> {
         arguments
     }
 
-    /// The options that every tool has.
+    /// Returns the options that every tool has.
     fn common(&self) -> &Common;
 
-    /// Does what the tool does.
     fn run(self, output: &Output) -> impl Future<Output = Result<(), Failure>>;
 }
 
-/// Parses the arguments, runs the tool on a single-threaded runtime, reports how it ended.
+/// Parses the arguments, runs the tool on a single-threaded runtime, and returns the exit code. Prints the failure, if any.
 pub fn main<T: Tool + 'static>() -> ExitCode {
     let mut arguments = std::env::args_os().skip(1);
     if arguments.next().is_some_and(|first| first == "--generate")
         && let (Some(share), None) = (arguments.next(), arguments.next())
     {
-        // Before anything is parsed: what a tool needs for its work is not needed for this.
+        // Handled before parsing, because `--generate` must work without the tool's required arguments.
         return match generate::run(T::command(), Path::new(&share)) {
             Ok(()) => ExitCode::SUCCESS,
             Err(failure) => Output::new(false).failure(T::NAME, &failure),
@@ -139,9 +138,9 @@ pub fn main<T: Tool + 'static>() -> ExitCode {
     let result = threads::local_runtime().map_err(|error| Failure::local(format!("cannot start: {error}"))).and_then(
         |runtime| {
             let output = output.clone();
-            // The tool is a task, because tokio asks the system for events before each step of the future that `block_on` gets.
+            // The tool runs as a spawned task, because tokio polls the OS for events before each poll of the future in `block_on`.
             let result = runtime.block_on(runtime.spawn_local(async move { tool.run(&output).await }));
-            runtime.shutdown_background(); // a name server that does not answer is not waited for
+            runtime.shutdown_background(); // does not wait for a pending DNS lookup
             result.unwrap_or_else(|error| resume_unwind(error.into_panic()))
         },
     );
@@ -151,7 +150,7 @@ pub fn main<T: Tool + 'static>() -> ExitCode {
     }
 }
 
-/// The arguments. A variable that is set and empty, as compose files leave them, counts as none.
+/// Parses the arguments. Empty environment variables count as unset, because compose files often leave them empty.
 fn parse<T: Tool>() -> Result<T, clap::Error> {
     let is_empty =
         |argument: &clap::Arg| argument.get_env().and_then(std::env::var_os).is_some_and(|set| set.is_empty());
@@ -160,8 +159,8 @@ fn parse<T: Tool>() -> Result<T, clap::Error> {
     T::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 
-/// Takes as many file descriptors as the system allows: the usual soft limit of 1024 is there for programs that use
-/// `select`, and would let a thousand idle clients keep a server's peers out.
+/// Raises the limit of open files to the maximum. The usual soft limit of 1024 exists for programs that use `select`. With that limit, a
+/// thousand idle clients could prevent the peers of a server from connecting.
 fn raise_file_limit() {
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);
@@ -171,7 +170,7 @@ fn raise_file_limit() {
     }
 }
 
-/// Puts the tool's own tip in the place of clap's, which is to pass the option as a value.
+/// Adds the tool's own tip for an unknown option. It replaces clap's tip, which suggests passing the option as a value.
 fn with_tip<T: Tool>(mut error: clap::Error) -> clap::Error {
     use clap::error::{ContextKind, ContextValue, ErrorKind};
     if let (ErrorKind::UnknownArgument, Some(ContextValue::String(option))) =
@@ -183,12 +182,13 @@ fn with_tip<T: Tool>(mut error: clap::Error) -> clap::Error {
     error
 }
 
-/// Help and version go to stdout and are no failure; a mistake goes to stderr, and for programs to stdout.
+/// Prints a clap error and returns the exit code. Help and version go to stdout and count as success. Usage errors go to stderr, and with
+/// `--json` also to stdout.
 fn usage(error: &clap::Error) -> ExitCode {
-    drop(print_usage(error)); // a closed pipe ends quietly
+    drop(print_usage(error)); // a closed pipe is not reported
     if error.use_stderr() && std::env::args_os().any(|argument| argument == "--json") {
         let message = error.render().to_string();
-        // What comes before the usage, in one line: a missing argument is named in the second.
+        // Join all text before "Usage:" into one line, because clap names a missing argument only in the second line.
         let what = message.split("\n\nUsage:").next().unwrap_or_default().trim_start_matches("error: ");
         let words: Vec<_> = what.split_whitespace().collect();
         Output::new(true).error(Kind::Usage, &words.join(" "));
@@ -196,7 +196,7 @@ fn usage(error: &clap::Error) -> ExitCode {
     ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
 }
 
-/// clap chooses the colours, but does not wait for a non-blocking pipe.
+/// Prints through clap, which chooses the colours. A non-blocking pipe is written directly, because clap would not wait for it.
 fn print_usage(error: &clap::Error) -> std::io::Result<()> {
     fn print<T: AsFd + Write>(error: &clap::Error, mut to: stdio::Blocking<T>) -> std::io::Result<()> {
         if to.0.as_fd().is_terminal() || !fcntl_getfl(&to.0)?.contains(OFlags::NONBLOCK) {
@@ -207,7 +207,7 @@ fn print_usage(error: &clap::Error) -> std::io::Result<()> {
     if error.use_stderr() { print(error, stdio::stderr()) } else { print(error, stdio::stdout()) }
 }
 
-/// Logs go to stderr. RUST_LOG rules over -v and -q.
+/// Sends the log to stderr. `RUST_LOG` overrides `-v` and `-q`.
 fn start_logging(common: &Common) {
     let level = match (common.quiet, common.verbose) {
         (true, _) => "error",
@@ -221,6 +221,6 @@ fn start_logging(common: &Common) {
         .with_writer(|| bar::Log)
         .with_ansi(common.colours(&std::io::stderr()))
         .with_target(false)
-        .log_internal_errors(false) // it would panic on a stderr that takes nothing
+        .log_internal_errors(false) // reporting an error would panic if stderr is not writable
         .init();
 }

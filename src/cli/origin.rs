@@ -1,18 +1,18 @@
-//! Where a value came from: who set a variable must not be told of an option that is nowhere to be seen.
+//! Finds out whether a value came from an option or from an environment variable, so that error messages name the right source.
 
 use std::ffi::OsStr;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, Command};
 
-/// What messages call the value that `option` (such as `--peer`) or, without it, `variable` gives.
+/// Returns `variable` if the value came from this environment variable, and otherwise `option` (such as `--peer`).
 pub fn name<'a>(option: &'a str, variable: &'a str) -> &'a str {
     if std::env::var_os(variable).is_some() && !is_on_command_line(option) { variable } else { option }
 }
 
-/// Makes a mistake in a variable name that one.
+/// Names the environment variable instead of the option in `error`, if the invalid value came from the variable.
 pub(super) fn amend(error: &mut clap::Error, mut command: Command) {
-    command.build(); // only then do arguments know what they are called
+    command.build(); // arguments can be formatted only after `build`
     let Some(ContextValue::String(blamed)) = error.get(ContextKind::InvalidArg) else { return };
     let Some(argument) = find(&command, blamed) else { return };
     let (Some(option), Some(variable)) = (argument.get_long(), argument.get_env()) else { return };

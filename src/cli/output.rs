@@ -1,4 +1,4 @@
-//! Results on stdout: text for people, JSON lines for programs. Every line is flushed.
+//! Prints results to stdout, as text or as JSON lines. Every line is flushed.
 
 use std::io::{self, ErrorKind, StdoutLock, Write};
 use std::process::ExitCode;
@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::stdio;
 use super::{Failure, Kind, escape};
 
-/// So many bytes of results are printed at a time, where there are many.
+/// Number of bytes that `Output::results` collects before it writes them.
 const TOGETHER: usize = 64 << 10;
 
 /// Prints results.
@@ -18,25 +18,24 @@ pub struct Output {
     stream: Stream,
 }
 
-/// Where results go.
+/// Destination of the result lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stream {
-    /// To whoever reads results.
     Stdout,
-    /// To people, where stdout is somebody else's.
+    /// For text results while stdout is reserved for a child process.
     Stderr,
-    /// To nobody.
+    /// The results are discarded.
     Nowhere,
 }
 
 impl Output {
-    /// JSON lines, or text.
+    /// Creates an output to stdout that prints JSON lines if `json` is true, and text otherwise.
     pub const fn new(json: bool) -> Self {
         Self { json, stream: Stream::Stdout }
     }
 
-    /// The same for a tool that gives its stdout to a command: people read on stderr, unless they want to read nothing there, and
-    /// programs, which asked for events, on stdout.
+    /// Returns an output for a tool whose child process uses stdout. Text goes to stderr, or is discarded if `quiet` is true. JSON lines
+    /// still go to stdout.
     #[must_use]
     pub const fn beside(&self, quiet: bool) -> Self {
         let stream = match (self.json, quiet) {
@@ -47,20 +46,18 @@ impl Output {
         Self { json: self.json, stream }
     }
 
-    /// Where its lines go.
     pub const fn stream(&self) -> Stream {
         self.stream
     }
 
-    /// Whether it prints JSON lines.
     pub const fn is_json(&self) -> bool {
         self.json
     }
 
-    /// Prints one result in the form that was asked for.
+    /// Prints one result, as JSON or as text.
     ///
     /// # Errors
-    /// When stdout is closed or cannot be written.
+    /// Fails if stdout is closed or cannot be written.
     pub fn result(&self, json: &impl Serialize, text: impl FnOnce() -> String) -> Result<(), Failure> {
         if self.json {
             self.line(&serde_json::to_string(json).expect("results have string keys"))
@@ -69,10 +66,10 @@ impl Output {
         }
     }
 
-    /// Prints many results that are there already, many lines at a time.
+    /// Prints a collection of results, with many lines per write.
     ///
     /// # Errors
-    /// When stdout is closed or cannot be written.
+    /// Fails if stdout is closed or cannot be written.
     pub fn results<R>(
         &self,
         results: impl IntoIterator<Item = R>,
@@ -91,33 +88,33 @@ impl Output {
         self.bytes(lines.as_bytes())
     }
 
-    /// Prints a line as it is.
+    /// Prints `line` unchanged, followed by a newline.
     ///
     /// # Errors
-    /// When stdout is closed or cannot be written.
+    /// Fails if stdout is closed or cannot be written.
     pub fn line(&self, line: &str) -> Result<(), Failure> {
         match self.stream {
             Stream::Stdout => self.bytes(format!("{line}\n").as_bytes()),
             Stream::Stderr => {
-                let _ = stdio::stderr().write_all(format!("{line}\n").as_bytes()); // there is nobody to tell
+                let _ = stdio::stderr().write_all(format!("{line}\n").as_bytes()); // a failure of stderr cannot be reported
                 Ok(())
             }
             Stream::Nowhere => Ok(()),
         }
     }
 
-    /// Prints bytes as they are.
+    /// Writes `bytes` to stdout unchanged.
     ///
     /// # Errors
-    /// When stdout is closed or cannot be written.
+    /// Fails if stdout is closed or cannot be written.
     pub fn bytes(&self, bytes: &[u8]) -> Result<(), Failure> {
         self.write_with(|stdout| stdout.write_all(bytes))
     }
 
-    /// Prints what `write` writes, in one piece, as it is.
+    /// Locks stdout, calls `write` with it, and flushes it.
     ///
     /// # Errors
-    /// When stdout is closed or cannot be written.
+    /// Fails if stdout is closed or cannot be written.
     pub fn write_with(
         &self,
         write: impl FnOnce(&mut stdio::Blocking<StdoutLock<'_>>) -> io::Result<()>,
@@ -130,30 +127,30 @@ impl Output {
         })
     }
 
-    /// The same with a stdout that does not wait.
+    /// Like `write_with`, but does not wait if stdout is non-blocking and full.
     ///
     /// # Errors
-    /// When stdout is closed or cannot be written, or is non-blocking and full.
+    /// Fails if stdout is closed, cannot be written, or is non-blocking and full.
     #[deprecated = "use `write_with`, which also waits for a non-blocking stdout"]
     pub fn raw(&self, write: impl FnOnce(&mut StdoutLock<'_>) -> io::Result<()>) -> Result<(), Failure> {
         self.write_with(|stdout| write(&mut stdout.0))
     }
 
-    /// Says on stderr, and to programs on stdout, what `tool` failed in; gives the exit code.
+    /// Prints the failure to stderr, and in JSON mode also to stdout. Returns the exit code.
     pub(super) fn failure(&self, tool: &str, Failure { kind, message }: &Failure) -> ExitCode {
         if *kind != Kind::ClosedPipe && !message.is_empty() {
-            // With stderr closed there is nobody to tell.
+            // A failure to write to stderr cannot be reported.
             let _ = writeln!(stdio::stderr(), "{tool}: {}", escape::harmless(message));
             self.error(*kind, message);
         }
         ExitCode::from(kind.code())
     }
 
-    /// Tells programs about a failure.
+    /// Prints an `error` event in JSON mode, and nothing in text mode.
     pub(super) fn error(&self, kind: Kind, message: &str) {
         if self.json {
             let event = serde_json::json!({ "event": "error", "kind": kind.as_str(), "message": message });
-            let _ = self.line(&event.to_string()); // the failure itself is what counts
+            let _ = self.line(&event.to_string()); // a write error must not hide the original failure
         }
     }
 }

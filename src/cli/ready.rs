@@ -1,4 +1,4 @@
-//! The ready line: what a server prints, in one write, as soon as it serves; and what systemd hears of it.
+//! Reports that a server is ready: prints the ready line in a single write, writes the ready file, and notifies systemd.
 
 use std::cell::Cell;
 use std::fmt::Display;
@@ -30,15 +30,15 @@ struct Ready<'a, I, A> {
     pid: u32,
 }
 
-/// Removes the file of an earlier life. What is wrong with it shows when the new one is written.
+/// Removes the ready file of an earlier run. Errors are ignored, because writing the new file reports them.
 pub fn forget(ready_file: Option<&Path>) {
     let _ = ready_file.map(fs::remove_file);
 }
 
-/// Says that `tool` serves at `addr`, as `id` if it has a name: on stdout, in `ready_file` if there is one, and to systemd.
+/// Reports on stdout, in `ready_file` and to systemd that `tool` listens on `addr`. `id` is the name of the node, if it has one.
 ///
 /// # Errors
-/// When stdout or the file cannot be written.
+/// Fails if stdout or the file cannot be written.
 pub fn announce(
     output: &Output,
     tool: &str,
@@ -62,13 +62,13 @@ pub fn announce(
     Ok(())
 }
 
-/// Sets the number of parts of the tool. Each part has its own thread. The tool reports to systemd that it is ready when every part is ready
-/// or has failed, and at least one part is ready.
+/// Sets the number of parts of the tool that start independently, each on its own thread. systemd is notified when every part is ready or
+/// has failed, and at least one part is ready.
 pub fn expect(parts: usize) {
     lock_parts().0 = parts;
 }
 
-/// Records that the part of this thread has failed, so that the tool does not wait for it before it reports to systemd.
+/// Marks the current thread's part of the tool as failed, so that the notification of systemd does not wait for this part.
 pub fn fail() {
     end_wait(false);
 }
@@ -88,12 +88,12 @@ fn lock_parts() -> MutexGuard<'static, (usize, bool)> {
     PARTS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Says to systemd that it has begun to stop, and finishes what is in hand.
+/// Notifies systemd that the tool is shutting down.
 pub fn stopping() {
     notify("STOPPING=1");
 }
 
-/// Tells systemd, where it listens (sd_notify(3)).
+/// Sends `state` to systemd if `NOTIFY_SOCKET` is set (sd_notify(3)).
 fn notify(state: &str) {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return };
     let sent = UnixDatagram::unbound().and_then(|datagram| match socket.as_bytes().strip_prefix(b"@") {

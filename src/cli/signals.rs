@@ -1,4 +1,4 @@
-//! Signals: the first one asks to finish what is in hand, the second one insists.
+//! Signal handling. The first SIGINT or SIGTERM requests a graceful shutdown, and the second one ends the process at once.
 
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
@@ -8,35 +8,35 @@ use tokio_util::sync::CancellationToken;
 use super::{Failure, Kind};
 use crate::threads;
 
-/// What a signal asks for.
+/// The action that a signal requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signal {
-    /// SIGINT (2) or SIGTERM (15): to stop.
+    /// Stop the tool. Contains the signal number: 2 for SIGINT, 15 for SIGTERM.
     Stop(u8),
-    /// SIGUSR1: to print how far it is.
+    /// Print the results so far (SIGUSR1).
     Interval,
 }
 
-/// Signals that the process has not looked at. More requests to print are dropped.
+/// Maximum number of queued signals. SIGUSR1 is dropped if the queue is almost full.
 const QUEUE: usize = 16;
 
-/// The signals of this process, from now on.
+/// A queue of the signals that this process receives.
 #[derive(Debug)]
 pub struct Signals(mpsc::Receiver<Signal>);
 
 impl Signals {
-    /// Takes over from the system, which would end the process.
+    /// Installs the signal handlers. The second stop signal ends the process.
     ///
     /// # Errors
-    /// When the system takes no handler.
+    /// Fails if the handlers cannot be installed.
     pub fn new() -> Result<Self, Failure> {
         Self::ending_at(2)
     }
 
-    /// The same, for a tool that has something to do at the second signal, too: the third ends it.
+    /// Like `new`, but only the third stop signal ends the process. For tools that handle the second signal themselves.
     ///
     /// # Errors
-    /// As for [`Signals::new`].
+    /// Fails like [`Signals::new`].
     pub fn patient() -> Result<Self, Failure> {
         Self::ending_at(3)
     }
@@ -45,8 +45,8 @@ impl Signals {
         let failed = |error| Failure::local(format!("cannot start the thread that receives signals: {error}"));
         let (queue, signals) = mpsc::channel(QUEUE);
         let (registered, result) = std::sync::mpsc::channel();
-        // A thread of its own receives a signal even if the others are stuck, for example in writing to a pipe that nobody reads. It
-        // passes each signal on after it has counted it, so a signal that comes after the answer to the first is the second.
+        // A dedicated thread receives signals even if the other threads are blocked, for example on a full pipe. The thread counts each
+        // signal before it forwards the signal, so a signal sent after the tool's reaction to the first always counts as the second.
         let receive = move |runtime: &Runtime| {
             runtime.block_on(async {
                 let handlers = match Handlers::register() {
@@ -62,15 +62,15 @@ impl Signals {
         Ok(Self(signals))
     }
 
-    /// The next one. Cancelling it loses none.
+    /// Waits for the next signal. Cancelling the future loses no signal.
     pub async fn next(&mut self) -> Signal {
         match self.0.recv().await {
             Some(signal) => signal,
-            None => std::future::pending().await, // the thread ends with the process
+            None => std::future::pending().await, // the signal thread runs until the process exits
         }
     }
 
-    /// The number of the next one that asks to stop.
+    /// Waits for the next stop signal and returns its number.
     pub async fn stop(&mut self) -> u8 {
         loop {
             if let Signal::Stop(number) = self.next().await {
@@ -97,7 +97,7 @@ impl Handlers {
         })
     }
 
-    /// Ends the process at the signal to stop with the number `last`.
+    /// Forwards signals to `queue`, and ends the process after `last` stop signals.
     async fn pass_on(mut self, queue: &mpsc::Sender<Signal>, last: usize) {
         let mut stops = 0;
         loop {
@@ -112,7 +112,7 @@ impl Handlers {
                     end(number);
                 }
             }
-            // There is always room for the signals to stop.
+            // The last slots of the queue are reserved for stop signals.
             if signal != Signal::Interval || queue.capacity() > last {
                 let _ = queue.try_send(signal);
             }
@@ -120,10 +120,10 @@ impl Handlers {
     }
 }
 
-/// A token that SIGINT and SIGTERM cancel. A second signal ends the process at once.
+/// Returns a token that SIGINT and SIGTERM cancel. A second signal ends the process at once.
 ///
 /// # Errors
-/// When the system takes no handler.
+/// Fails if the signal handlers cannot be installed.
 pub fn stop_token() -> Result<CancellationToken, Failure> {
     let mut signals = Signals::new()?;
     let token = CancellationToken::new();
@@ -136,16 +136,16 @@ pub fn stop_token() -> Result<CancellationToken, Failure> {
     Ok(token)
 }
 
-/// Ends the process now, as after a second signal.
+/// Exits immediately with the code 128 + `signal`.
 pub fn end(signal: u8) -> ! {
     #[expect(clippy::disallowed_methods, reason = "the second signal asks for just this")]
     std::process::exit(i32::from(128 + signal))
 }
 
-/// Runs a one-shot command; a signal ends it.
+/// Runs a one-shot command until it completes or a stop signal arrives.
 ///
 /// # Errors
-/// The command's, or [`Kind::Interrupted`].
+/// Returns the command's error, or [`Kind::Interrupted`] after a stop signal.
 pub async fn interruptible<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let mut signals = Signals::new()?;
     tokio::select! {

@@ -1,7 +1,7 @@
-//! Standard streams that wait, even in non-blocking mode.
+//! Standard streams that block until they are ready, even if they are in non-blocking mode.
 //!
-//! Node.js and CI runners leave pipes in that mode. The mode belongs to all processes that share the pipe, so a tool must not change it,
-//! and another process can set it at any time.
+//! Node.js and CI runners leave pipes in non-blocking mode. All processes that use a pipe share its mode, so a tool must not change the
+//! mode, and another process can change it at any time.
 
 use std::io::{self, BufRead, ErrorKind, Read, StderrLock, StdinLock, StdoutLock, Write};
 use std::os::fd::AsFd;
@@ -61,7 +61,7 @@ impl<T: AsFd + Read> Read for Blocking<T> {
 
 impl<T: AsFd + BufRead> BufRead for Blocking<T> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        // At the end of the input, a second call would read from a terminal again.
+        // Skip the second `fill_buf` at the end of the input, because it would wait for more input from a terminal.
         let is_end = self.retry(PollFlags::IN, |stream| stream.fill_buf().map(<[u8]>::is_empty))?;
         if is_end { Ok(&[]) } else { self.0.fill_buf() }
     }
