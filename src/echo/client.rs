@@ -1,4 +1,4 @@
-//! A client: sends messages and gives what comes back.
+//! An echo client, which sends messages and returns the replies.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -16,34 +16,30 @@ use tokio::time::error::Elapsed;
 use crate::defaults::{ECHO_READ, LINGER};
 use crate::wire::frame::{FrameError, Framing, Scanner};
 
-/// Why less came back than was sent.
+/// The reason why the server did not echo all data.
 #[derive(Debug, Error)]
 pub enum EchoError {
-    /// The server closed.
+    /// The server closed the connection.
     #[error("the server echoed {received} of {sent} {unit}, then the connection was closed{}", because(.source.as_ref()))]
     Closed {
-        /// What has come back.
         received: u64,
-        /// What was sent.
         sent: u64,
-        /// Of what.
+        /// Unit of `received` and `sent`: "bytes", "lines" or "frames".
         unit: &'static str,
-        /// How it broke, if it did.
+        /// The I/O error, if the connection failed.
         source: Option<io::Error>,
     },
-    /// Nothing came for too long.
+    /// The server sent nothing within the timeout.
     #[error("the server echoed {received} of {sent} {unit}, then sent nothing for {}", humantime::format_duration(*.after))]
     TimedOut {
-        /// What has come back.
         received: u64,
-        /// What was sent.
         sent: u64,
-        /// Of what.
+        /// Unit of `received` and `sent`: "bytes", "lines" or "frames".
         unit: &'static str,
-        /// How long it waited.
+        /// The timeout that expired.
         after: Duration,
     },
-    /// What came back are no frames.
+    /// The reply is not a valid frame.
     #[error("invalid reply: {0}")]
     Frame(#[from] FrameError),
 }
@@ -62,7 +58,7 @@ pub struct Client {
     sent: Cell<Sum>,
 }
 
-/// The half that reads.
+/// The read half of the connection, with its buffer.
 #[derive(Debug)]
 struct Input {
     stream: OwnedReadHalf,
@@ -71,12 +67,12 @@ struct Input {
     received: Sum,
 }
 
-/// How much of a stream there was, and which.
+/// Size and checksum of the data in one direction of a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sum {
     /// Bytes on the wire.
     pub bytes: u64,
-    /// Frames; in a raw stream, reads.
+    /// Number of frames. In a raw stream, each read counts as a frame.
     pub frames: u64,
     /// CRC-32C of the bytes.
     pub crc: u32,
@@ -88,7 +84,7 @@ impl Sum {
         self.crc = crc32c::crc32c_append(self.crc, bytes);
     }
 
-    /// What a server owes: bytes of a raw stream, else frames.
+    /// Returns the count in the unit that the server must echo: bytes for a raw stream, otherwise frames.
     const fn owed(&self, framing: Framing) -> u64 {
         match framing {
             Framing::Raw => self.bytes,
@@ -98,8 +94,8 @@ impl Sum {
 }
 
 impl Input {
-    /// The payload of the next frame; nothing when the server has closed between two frames. A line without an end that
-    /// comes last is a frame.
+    /// Returns the payload of the next frame, or `None` if the server has closed the connection. A last line without a newline counts as a
+    /// frame.
     async fn next(&mut self, framing: Framing) -> Result<Option<Bytes>, ReadError> {
         loop {
             if let Some(len) = self.scanner.first(&self.arrived)? {
@@ -129,8 +125,7 @@ enum ReadError {
 }
 
 impl Client {
-    /// A client on this connection. Frames that come back may have up to `max_frame` bytes, and something must come back
-    /// within each `timeout` in which something is owed.
+    /// Creates a client that accepts replies of up to `max_frame` bytes. While a reply is pending, data must arrive within `timeout`.
     pub fn new(stream: TcpStream, framing: Framing, max_frame: usize, timeout: Duration) -> Self {
         let (input, output) = stream.into_split();
         let scanner = Scanner::new(framing, max_frame);
@@ -138,21 +133,21 @@ impl Client {
         Self { framing, timeout, input, output, sent: Cell::default() }
     }
 
-    /// What was sent.
+    /// Returns the totals of the data that was sent.
     pub const fn sent(&self) -> Sum {
         self.sent.get()
     }
 
-    /// What has come back.
+    /// Returns the totals of the data that was received.
     pub const fn received(&self) -> Sum {
         self.input.received
     }
 
-    /// Sends one message and gives what comes back until as much has come back as was sent. After the `last` one it closes
-    /// its half of the connection, so that a server which waits for the rest of a line knows that there is none.
+    /// Sends one message and returns its echo. If `last` is true, the write half is then closed, so that the server does not wait for the
+    /// rest of a line.
     ///
     /// # Errors
-    /// When less comes back.
+    /// Fails if the server does not echo the whole message.
     pub async fn ask(&mut self, message: &[u8], last: bool) -> Result<Bytes, EchoError> {
         let Self { framing, timeout, input, output, sent } = self;
         let mut frame = BytesMut::new();
@@ -163,7 +158,7 @@ impl Client {
         let before = input.received.owed(*framing);
         let owed = before + if *framing == Framing::Raw { frame.len() as u64 } else { 1 };
         let write = async {
-            // That the server has gone, reading tells as well.
+            // A write error is ignored, because the read also detects a closed connection.
             if output.write_all(&frame).await.is_ok() && last {
                 let _ = output.shutdown().await;
             }
@@ -171,7 +166,7 @@ impl Client {
         };
         let read = async {
             let mut reply = BytesMut::new();
-            // Counted from here: a greeting is no answer to what was not sent yet.
+            // The count starts at this request, so an earlier greeting does not count as its reply.
             while input.received.owed(*framing) < owed {
                 let came = tokio::time::timeout(*timeout, input.next(*framing)).await;
                 reply.extend_from_slice(&explain(came, *framing, *timeout, input.received, *sent)?);
@@ -182,11 +177,13 @@ impl Client {
         Ok(reply)
     }
 
-    /// Sends what comes through `messages` (whole frames, or any part of a stream of lines or raw bytes) and hands each
-    /// payload that comes back to `reply`, until `messages` has ended and the server closes.
+    /// Sends all data from `messages`, and calls `reply` for each payload that arrives. Returns when `messages` has ended and the server
+    /// has closed the connection.
+    ///
+    /// With length framing, each item of `messages` must be a whole frame. Lines and raw data can be split anywhere.
     ///
     /// # Errors
-    /// When less comes back than was sent, or with what `reply` fails by.
+    /// Fails if the server does not echo all data, or with the error of `reply`.
     pub async fn stream<E: From<EchoError>>(
         &mut self,
         mut messages: mpsc::Receiver<Bytes>,
@@ -206,7 +203,7 @@ impl Client {
                 sent.set(sum);
                 progress.notify_one();
                 if output.write_all(&bytes).await.is_err() {
-                    break; // that the server has gone, reading tells as well
+                    break; // the reader also detects the closed connection
                 }
             }
             ended.set(true);
@@ -219,10 +216,11 @@ impl Client {
                 let came = tokio::time::timeout(timeout, input.next(framing)).await;
                 let nothing_owed = input.received.owed(framing) >= sent.get().owed(framing);
                 match came {
-                    Err(_) if nothing_owed && ended.get() => return Ok(()), // a server that does not close
-                    Err(_) if nothing_owed => continue,                     // whoever types may take time
+                    Err(_) if nothing_owed && ended.get() => return Ok(()), // the server keeps the connection open
+                    Err(_) if nothing_owed => continue,                     // the user may be typing slowly
                     Ok(Ok(None) | Err(ReadError::Io(_))) if nothing_owed => {
-                        // What comes through `messages` now is owed, and will not come: that, or their end, may take time.
+                        // The server has closed the connection. Wait briefly for `messages`: its end means success, and more data is an
+                        // error because it gets no echo.
                         if ended.get() || tokio::time::timeout(LINGER, progress.notified()).await.is_err() {
                             return Ok(());
                         }
@@ -238,7 +236,7 @@ impl Client {
     }
 }
 
-/// What came, or why nothing did although it is owed.
+/// Returns the payload of a successful read, or converts a failed read into an `EchoError`.
 fn explain(
     came: Result<Result<Option<Bytes>, ReadError>, Elapsed>,
     framing: Framing,

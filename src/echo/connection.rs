@@ -1,4 +1,4 @@
-//! One connection of the server.
+//! Serves one connection of the echo server.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -18,7 +18,7 @@ use super::registry::Watched;
 use crate::defaults::{ECHO_READ, LINGER, MAX_HELD};
 use crate::wire::frame::{FrameError, Framing, Scanner};
 
-/// Why a connection ended before its client closed it.
+/// An error that ends a connection.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Broken {
     #[error("{0}")]
@@ -33,21 +33,21 @@ pub(super) enum Broken {
     Io(#[from] io::Error),
 }
 
-/// How a connection ended well.
+/// The reason why a connection ended without an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Done {
-    /// The client closed.
+    /// The client closed the connection.
     Closed,
-    /// The server stops.
+    /// The server is shutting down.
     Stopped,
 }
 
-/// Bytes that all connections of a server hold together: bounded, so that clients which send half a frame each, or do
-/// not read, cannot take all memory.
+/// Total number of bytes that all connections of a server buffer. The total is limited, so that clients cannot exhaust the memory by
+/// sending incomplete frames or by not reading.
 #[derive(Debug, Default)]
 pub(super) struct Held(AtomicUsize);
 
-/// What one connection holds of it, until this is dropped.
+/// One connection's share of `BufferedBytes`. Dropping the share releases it.
 #[derive(Debug)]
 pub(super) struct Share<'a> {
     held: &'a Held,
@@ -59,7 +59,7 @@ impl<'a> Share<'a> {
         Self { held, counted: 0 }
     }
 
-    /// It holds so many bytes now.
+    /// Sets the number of bytes that this connection buffers. Fails if an increase takes the total above `MAX_HELD`.
     pub(super) fn set(&mut self, bytes: usize) -> Result<(), Broken> {
         let before = std::mem::replace(&mut self.counted, bytes);
         if bytes == before {
@@ -78,22 +78,22 @@ impl Drop for Share<'_> {
 }
 
 thread_local! {
-    /// Where every connection of this thread reads to. Only what cannot leave at once is copied from here.
+    /// Read buffer that all connections of a thread share. Data is copied out only if it cannot be echoed immediately.
     static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; ECHO_READ]);
 }
 
-/// Echoes whole frames until the client closes; then what is left of a line without an end, too.
+/// Echoes complete frames. When the client closes the connection, a last line without a newline is echoed too.
 pub(super) struct Echo<'a> {
     input: &'a mut OwnedReadHalf,
     watched: &'a Watched,
     framing: Framing,
     scanner: Scanner,
-    /// What has come and could not leave yet: whole frames, then the start of the next one.
+    /// Received data that is not echoed yet: complete frames, followed by the start of the next frame.
     waiting: BytesMut,
-    /// So many bytes of it are whole frames.
+    /// Number of bytes at the start of `pending` that belong to complete frames.
     due: usize,
     share: Share<'a>,
-    /// Frames echoed.
+    /// Number of frames echoed.
     pub(super) frames: u64,
 }
 
@@ -117,11 +117,11 @@ impl<'a> Echo<'a> {
         }
     }
 
-    /// Runs until the client closes, or the server stops: then to the end of what has arrived by that time.
+    /// Echoes until the client closes the connection or the server stops. After a stop, the data that has already arrived is still echoed.
     pub(super) async fn run(&mut self) -> Result<Done, Broken> {
         let watched = self.watched;
         let mut stopping = pin!(watched.stopping());
-        let mut left = None::<u64>; // bytes to read yet, once the server stops
+        let mut left = None::<u64>; // bytes that remain to be read after the server stops
         while left != Some(0) {
             let turn = poll_fn(|cx| match self.poll_read(cx) {
                 Poll::Pending if left.is_none() => stopping.as_mut().poll(cx).map(|()| Ok(None)),
@@ -131,10 +131,10 @@ impl<'a> Echo<'a> {
             if read == Some(0) {
                 return self.finish().await.map(|()| Done::Closed);
             }
-            // A client that does not read is not read from.
+            // Backpressure: read no more until the client has accepted the pending replies.
             self.flush().await?;
             if !self.waiting.is_empty() {
-                self.scanner.first(&self.waiting)?; // what follows a whole frame may be too large
+                self.scanner.first(&self.waiting)?; // fails if the next frame is too large
             }
             left = match left {
                 Some(left) => Some(left.saturating_sub(read.unwrap_or_default() as u64)),
@@ -145,7 +145,7 @@ impl<'a> Echo<'a> {
         Ok(Done::Stopped)
     }
 
-    /// The client sends no more: a line without an end is a line.
+    /// Handles the end of the input. A last line without a newline is echoed, but an incomplete length-prefixed frame is an error.
     async fn finish(&mut self) -> Result<(), Broken> {
         match self.framing {
             Framing::Raw | Framing::Lines => {
@@ -158,7 +158,7 @@ impl<'a> Echo<'a> {
         }
     }
 
-    /// Reads what is there and writes, at once, as much as can be. Gives the number of bytes read.
+    /// Reads the available data and echoes as much as the socket accepts without blocking. Returns the number of bytes read.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, Broken>> {
         SCRATCH.with_borrow_mut(|scratch| {
             let mut buffer = ReadBuf::new(scratch);
@@ -187,7 +187,7 @@ impl<'a> Echo<'a> {
         self.settle()
     }
 
-    /// Waits until all that is due has been written.
+    /// Waits until all complete frames are written.
     async fn flush(&mut self) -> Result<(), Broken> {
         while self.due > 0 {
             self.watched.stream().writable().await?;
@@ -204,7 +204,7 @@ impl<'a> Echo<'a> {
         Ok(())
     }
 
-    /// Counts what this connection holds; with nothing waiting it gives its memory back.
+    /// Updates this connection's share of the buffered bytes, and frees the buffer if it is empty.
     fn settle(&mut self) -> Result<(), Broken> {
         if self.waiting.is_empty() && self.waiting.capacity() > 0 {
             self.waiting = BytesMut::new();
@@ -213,7 +213,7 @@ impl<'a> Echo<'a> {
     }
 }
 
-/// Reads once and discards the data. Returns the number of bytes, which is 0 after the other side has closed.
+/// Reads once and discards the data. Returns the number of bytes read, or 0 if the peer has closed the connection.
 pub(super) async fn discard(input: &mut OwnedReadHalf, watched: &Watched) -> io::Result<usize> {
     let read = poll_fn(|cx| {
         SCRATCH.with_borrow_mut(|scratch| {
@@ -224,7 +224,7 @@ pub(super) async fn discard(input: &mut OwnedReadHalf, watched: &Watched) -> io:
     read.await.inspect(|read| watched.count_read(*read))
 }
 
-/// Writes as much as the socket takes now.
+/// Writes as much as the socket accepts without blocking. Returns the number of bytes written.
 fn write(watched: &Watched, bytes: &[u8]) -> io::Result<usize> {
     if bytes.is_empty() {
         return Ok(0);
@@ -239,7 +239,7 @@ fn write(watched: &Watched, bytes: &[u8]) -> io::Result<usize> {
     }
 }
 
-/// Writes all of it.
+/// Writes all of `bytes`.
 pub(super) async fn send(watched: &Watched, mut bytes: &[u8]) -> io::Result<()> {
     while !bytes.is_empty() {
         watched.stream().writable().await?;
@@ -248,14 +248,15 @@ pub(super) async fn send(watched: &Watched, mut bytes: &[u8]) -> io::Result<()> 
     Ok(())
 }
 
-/// Says `last`, then hangs up so that the client gets to read it: to close with something unread would take it back.
+/// Sends `last`, shuts down the write half, and discards input until the client closes. Closing with unread input would reset the
+/// connection, and the client could lose `last`.
 pub(super) async fn hang_up(input: &mut OwnedReadHalf, watched: &Watched, last: &[u8]) {
     let gone = async {
         send(watched, last).await?;
         SockRef::from(watched.stream()).shutdown(Shutdown::Write)?;
-        let mut unread = vec![0; 4096]; // on the heap: a task is as large as the largest of its steps
+        let mut unread = vec![0; 4096]; // on the heap to keep the task of every connection small
         while input.read(&mut unread).await? > 0 {}
         io::Result::Ok(())
     };
-    let _ = tokio::time::timeout(LINGER, gone).await; // whoever does not close is closed
+    let _ = tokio::time::timeout(LINGER, gone).await; // stops waiting if the client does not close
 }

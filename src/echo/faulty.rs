@@ -1,6 +1,6 @@
-//! A connection that fails on request, to test clients against: answers that come late, or never, and resets.
+//! A connection with injected faults for testing clients: delayed replies, dropped replies and resets.
 //!
-//! It is a path of its own, so that a server without faults pays nothing for them.
+//! This code is separate from the normal echo path, so that it costs nothing in a server without faults.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -20,37 +20,37 @@ use super::registry::Watched;
 use crate::defaults::{ECHO_MAX_LATE, ECHO_READ};
 use crate::wire::frame::{Framing, Scanner};
 
-/// What goes wrong. The seed, the number of a connection and that of a message on it decide what becomes of the message.
+/// The faults to inject. The fate of a message depends only on the seed, the connection number and the message number.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Faults {
-    /// So long after a message has come, its answer leaves.
+    /// Time between the arrival of a message and its reply.
     pub delay: Duration,
-    /// The probability that a message gets no answer.
+    /// Probability that a message gets no reply.
     pub drop: f64,
-    /// The probability that a message gets its connection reset.
+    /// Probability that a message causes a reset of its connection.
     pub reset: f64,
-    /// Decides which.
+    /// Seed for the random choice of the affected messages.
     pub seed: u64,
 }
 
-/// Echoes what the faults leave of it.
+/// Echoes on one connection and injects the faults.
 pub(super) struct Faulty<'a> {
     watched: &'a Watched,
     framing: Framing,
     scanner: Scanner,
     faults: Faults,
     random: ChaCha8Rng,
-    /// What has come and is no whole frame yet.
+    /// Received data that does not form a complete frame yet.
     arrived: BytesMut,
-    /// In the order in which they leave.
+    /// Replies that wait for their delay, oldest first.
     late: VecDeque<Answer>,
     late_bytes: usize,
     share: Share<'a>,
-    /// Frames answered.
+    /// Number of frames echoed.
     pub(super) frames: u64,
 }
 
-/// What is left of the messages that came at once.
+/// The reply to the messages of one read, without the dropped messages.
 struct Answer {
     came: Instant,
     bytes: BytesMut,
@@ -58,7 +58,7 @@ struct Answer {
 }
 
 impl Answer {
-    /// The memory it takes: many small ones are more than their bytes.
+    /// Returns the memory usage including the struct itself, which matters if there are many small replies.
     fn size(&self) -> usize {
         size_of::<Self>() + self.bytes.capacity()
     }
@@ -79,13 +79,13 @@ impl<'a> Faulty<'a> {
         Self { watched, framing, scanner, faults, random, arrived, late, late_bytes: 0, share, frames: 0 }
     }
 
-    /// Runs until the client closes, or the server stops, and all answers have left.
+    /// Runs until the client closes the connection or the server stops, and then sends the remaining replies.
     pub(super) async fn run(&mut self, input: &mut OwnedReadHalf) -> Result<Done, Broken> {
         let watched = self.watched;
         let mut stopping = pin!(watched.stopping());
         let mut done = None;
         while done.is_none() || !self.late.is_empty() {
-            watched.set_waiting(self.late.is_empty()); // a client that waits for a late answer is not idle
+            watched.set_waiting(self.late.is_empty()); // a client that waits for a delayed reply is not idle
             let wait = self.late.front().map(|answer| self.faults.delay.saturating_sub(answer.came.elapsed()));
             let has_room = self.late_bytes < ECHO_MAX_LATE;
             self.arrived.reserve(ECHO_READ);
@@ -110,7 +110,8 @@ impl<'a> Faulty<'a> {
         Ok(done.unwrap_or(Done::Closed))
     }
 
-    /// Decides what becomes of each frame that has arrived; at the end of the stream, of the rest of a line, too.
+    /// Decides for each buffered frame whether to echo it, drop it or reset the connection. If `is_end` is true, a last line without a
+    /// newline counts as a frame.
     fn take_in(&mut self, is_end: bool) -> Result<(), Broken> {
         let mut answer = Answer { came: Instant::now(), bytes: BytesMut::new(), frames: 0 };
         while !self.arrived.is_empty() {
@@ -121,7 +122,7 @@ impl<'a> Faulty<'a> {
                 None => self.arrived.len(),
             };
             let frame = self.arrived.split_to(len);
-            // Both are drawn for each message, so that one fault does not change whom the other meets.
+            // Both random numbers are drawn for every message, so that enabling one fault does not change which messages the other hits.
             let [is_reset, is_dropped] = [self.faults.reset, self.faults.drop].map(|part| self.is_drawn(part));
             if is_reset {
                 return Err(Broken::Reset);
@@ -142,10 +143,10 @@ impl<'a> Faulty<'a> {
         ((self.random.next_u64() >> 11) as f64) < part * (1u64 << 53) as f64
     }
 
-    /// Sends the answer that is due.
+    /// Sends the oldest delayed reply.
     async fn answer(&mut self) -> Result<(), Broken> {
         let Some(answer) = self.late.pop_front() else { return Ok(()) };
-        self.watched.set_waiting(true); // now it is the client who has to move
+        self.watched.set_waiting(true); // the idle timeout applies if the client does not read the reply
         send(self.watched, &answer.bytes).await?;
         self.frames += answer.frames;
         self.late_bytes -= answer.size();
@@ -155,7 +156,7 @@ impl<'a> Faulty<'a> {
 
 async fn after(wait: Option<Duration>) {
     match wait {
-        Some(Duration::ZERO) => {} // the runtime would take a millisecond for it
+        Some(Duration::ZERO) => {} // tokio's timer would take a millisecond
         Some(wait) => tokio::time::sleep(wait).await,
         None => pending().await,
     }

@@ -1,19 +1,19 @@
-//! Echo over TCP, as plain async code: what comes in goes out.
+//! A TCP echo server, its client and a load generator, written as plain async code.
 //!
-//! - [`server`]: connections dealt to one single-threaded runtime a core, counted, watched, drained;
-//! - `connection`: one connection: read, find whole frames, write, and read no further while the other side does not;
-//! - [`faulty`]: one on which things go wrong, on request;
-//! - `one_way`: a connection whose data is discarded, or that sends data to a bench;
-//! - [`registry`]: the open connections, and the sweep that ends those on which nothing moves;
-//! - [`route`]: over which of the two kinds of sockets client and server meet;
-//! - [`workers`]: one single-threaded runtime a core;
-//! - [`client`]: sends messages and gives what comes back;
+//! - [`server`]: accepts connections, distributes them to the workers, and drains them at shutdown;
+//! - `connection`: echoes complete frames on one connection, and stops reading while the client does not read;
+//! - [`faulty`]: a connection with injected delays, drops and resets;
+//! - `one_way`: a connection whose data is discarded, or that sends data to a benchmark client;
+//! - [`registry`]: tracks the open connections, and closes idle ones;
+//! - [`route`]: the choice between TCP and Unix sockets;
+//! - [`workers`]: one single-threaded runtime per core;
+//! - [`client`]: sends messages and returns the replies;
 //! - [`mod@bench`]: the load generator.
 //!
-//! A connection has no timer and no buffer of its own while nothing waits on it: ten thousand idle ones are cheap, and a
-//! message costs one read and one write.
+//! A connection has no timer, and has a buffer only while data is pending. Ten thousand idle connections are therefore cheap, and a message
+//! costs one read and one write.
 
-/// What a server says in place of echoing begins with this.
+/// Prefix of the error messages that the server sends instead of an echo.
 pub const NOTICE: &str = "tcp-echo: ";
 
 pub mod bench;

@@ -1,8 +1,8 @@
-//! The server's side of measurements in one direction.
+//! The server side of one-way throughput measurements.
 //!
-//! The server discards all data (RFC 863), unless a connection begins with a request of `tcp-echo bench`. It confirms a request with
-//! [`ACCEPTED`]. After [`SEND`], it sends data until the client closes. After [`COUNT`], it discards the data and reports from time to
-//! time how many bytes it has read since the request, as a big-endian number of 8 bytes.
+//! The server discards all data (RFC 863), unless a connection begins with a request from `tcp-echo bench`. The server confirms a request
+//! with [`ACCEPTED`]. After [`SEND`], the server sends data until the client disconnects. After [`COUNT`], the server discards the data and
+//! periodically reports the number of bytes read since the request, as a big-endian `u64`.
 
 use std::io::{self, ErrorKind};
 use std::sync::LazyLock;
@@ -20,7 +20,7 @@ pub(super) const SEND: &[u8] = b"tcp-echo bench: send\n";
 pub(super) const COUNT: &[u8] = b"tcp-echo bench: sink\n";
 pub(super) const ACCEPTED: &[u8] = b"ok\n";
 
-/// Shortest time between two reports. It limits the error of the count that a client has at the end of its measurement.
+/// Minimum time between two reports. A short interval keeps the client's byte count accurate at the end of a measurement.
 const REPORT_PAUSE: Duration = Duration::from_millis(5);
 
 /// Serves one connection until the client closes it or the server stops.
@@ -46,7 +46,7 @@ pub(super) async fn serve(input: &mut OwnedReadHalf, watched: &Watched) -> Resul
     }
 }
 
-/// Reads until the data is a request, or cannot become one.
+/// Reads the first bytes of the connection, until they form a complete request or differ from both requests.
 async fn read_request(input: &mut OwnedReadHalf, watched: &Watched) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
     while start.len() < SEND.len() && (SEND.starts_with(&start) || COUNT.starts_with(&start)) {
@@ -64,7 +64,7 @@ async fn send(watched: &Watched) -> io::Result<()> {
     connection::send(watched, ACCEPTED).await?;
     loop {
         connection::send(watched, &DATA).await?;
-        tokio::task::coop::consume_budget().await; // a fast client must leave time for the others
+        tokio::task::coop::consume_budget().await; // yields, so that a fast client cannot starve other connections
     }
 }
 

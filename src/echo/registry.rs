@@ -1,8 +1,7 @@
-//! The open connections of a server or a load generator, watched from outside.
+//! Tracks the open connections of a server or a load generator, and enforces their idle timeout.
 //!
-//! Time-outs live here, not in the connections: one sweep now and then looks which of them have moved no byte for too
-//! long, and shuts those down, which their own reads and writes then find out. So a message touches no timer, and one
-//! rule covers the client that sends nothing, the one that sends half a frame and the one that does not read.
+//! A periodic sweep shuts down each connection that has transferred no data for too long, which ends its pending reads and writes. A
+//! message therefore needs no timer. The same rule covers a client that sends nothing, sends half a frame, or does not read.
 
 use std::collections::BTreeMap;
 use std::net::Shutdown;
@@ -16,7 +15,7 @@ use tokio::net::tcp::OwnedWriteHalf;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// A connection that is watched.
+/// The state of a connection that its task shares with the registry.
 #[derive(Debug)]
 pub struct Watched {
     number: u64,
@@ -29,7 +28,7 @@ pub struct Watched {
     quiet: Mutex<Quiet>,
 }
 
-/// Since when nothing has moved.
+/// The idle state of a connection, as of the last sweep.
 #[derive(Debug)]
 struct Quiet {
     moved: u64,
@@ -38,7 +37,7 @@ struct Quiet {
 }
 
 impl Watched {
-    /// A connection that nobody watches.
+    /// Wraps a connection that belongs to no registry.
     pub fn alone(writer: OwnedWriteHalf) -> Self {
         Self::new(0, writer)
     }
@@ -56,54 +55,52 @@ impl Watched {
         }
     }
 
-    /// The socket, to write to; its owner reads.
+    /// Returns the socket for writing. The connection's task owns the read half.
     pub fn stream(&self) -> &TcpStream {
         self.writer.as_ref()
     }
 
-    /// Its number: connections are counted from 1.
+    /// Returns the number of the connection, starting at 1.
     pub const fn number(&self) -> u64 {
         self.number
     }
 
-    /// Counts bytes read.
     pub fn count_read(&self, bytes: usize) {
         add(&self.read, bytes);
     }
 
-    /// Counts bytes written.
     pub fn count_written(&self, bytes: usize) {
         add(&self.written, bytes);
     }
 
-    /// Bytes written so far.
+    /// Returns the number of bytes written so far.
     pub fn written(&self) -> u64 {
         self.written.load(Ordering::Relaxed)
     }
 
-    /// Bytes read so far.
+    /// Returns the number of bytes read so far.
     pub fn read(&self) -> u64 {
         self.read.load(Ordering::Relaxed)
     }
 
-    /// Whether its owner waits for the other side at all. While not, it may be quiet for as long as it likes.
+    /// Sets whether the connection is waiting for its peer. The idle timeout applies only while it is waiting.
     pub fn set_waiting(&self, waits: bool) {
         self.waits.store(waits, Ordering::Relaxed);
     }
 
-    /// Whether its owner is to finish what has arrived, and end.
+    /// Returns true if the connection's task should process the data that has arrived and then exit.
     pub fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    /// Waits until it is.
+    /// Waits until the connection is asked to stop.
     pub async fn stopping(&self) {
         self.stop.notified().await;
     }
 
-    /// Ends the connection with a reset, as a server that crashes does. A Unix socket knows none, and is closed as always.
+    /// Resets the connection, as a crashed server would. Unix sockets have no reset and are closed normally.
     pub fn reset(&self) {
-        let _ = rustix::net::connect_unspec(self.stream()); // the client may have gone already
+        let _ = rustix::net::connect_unspec(self.stream()); // the client may have disconnected already
     }
 
     fn ask_to_stop(&self) {
@@ -111,7 +108,7 @@ impl Watched {
         self.stop.notify_one();
     }
 
-    /// Whether the sweep has ended it.
+    /// Returns true if the sweep has closed the connection because it was idle.
     pub fn timed_out(&self) -> bool {
         lock(&self.quiet).ended
     }
@@ -121,12 +118,12 @@ impl Watched {
     }
 
     fn shut(&self, how: Shutdown) {
-        // It may have ended by itself: just what was wanted.
+        // An error is harmless, because it means that the connection is already closed.
         let _ = SockRef::from(self.stream()).shutdown(how);
     }
 }
 
-/// The connections that are open.
+/// The set of open connections.
 #[derive(Debug, Default)]
 pub struct Registry {
     open: Mutex<BTreeMap<u64, Arc<Watched>>>,
@@ -137,7 +134,7 @@ pub struct Registry {
 }
 
 impl Registry {
-    /// Takes a connection in.
+    /// Registers a connection and assigns its number.
     pub fn add(&self, writer: OwnedWriteHalf) -> Arc<Watched> {
         let mut open = lock(&self.open);
         let number = self.last.fetch_add(1, Ordering::SeqCst) + 1;
@@ -145,12 +142,12 @@ impl Registry {
         open.insert(number, Arc::clone(&watched));
         drop(open);
         if self.closing.load(Ordering::SeqCst) {
-            watched.ask_to_stop(); // it came too late to be found among the open ones
+            watched.ask_to_stop(); // `stop` may have run before this connection was inserted
         }
         watched
     }
 
-    /// Forgets a connection that its owner is done with.
+    /// Removes a connection whose task has finished.
     pub fn remove(&self, watched: &Watched) {
         let mut open = lock(&self.open);
         open.remove(&watched.number);
@@ -159,22 +156,21 @@ impl Registry {
         }
     }
 
-    /// How many are open.
+    /// Returns the number of open connections.
     pub fn len(&self) -> usize {
         lock(&self.open).len()
     }
 
-    /// Those that are open now.
+    /// Returns the open connections.
     pub fn open(&self) -> Vec<Arc<Watched>> {
         lock(&self.open).values().cloned().collect()
     }
 
-    /// Whether none is open.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Ends, for ever, connections on which no byte has moved for `limit`, up to an eighth of it later.
+    /// Periodically closes the connections that have been idle for `limit`, with a delay of up to `limit / 8`. Never returns.
     pub async fn sweep(&self, limit: Duration) {
         let pause = (limit / 8).clamp(Duration::from_millis(5), Duration::from_secs(1));
         loop {
@@ -193,24 +189,24 @@ impl Registry {
         }
     }
 
-    /// Asks the owner of each connection to finish what has arrived, and to end.
+    /// Asks the task of each connection to process the data that has arrived and then exit.
     pub fn stop(&self) {
         self.closing.store(true, Ordering::SeqCst);
         lock(&self.open).values().for_each(|watched| watched.ask_to_stop());
     }
 
-    /// Ends them all, whatever is on its way.
+    /// Shuts down all connections, even if data is still in flight.
     pub fn close_all(&self) {
         self.cut.store(true, Ordering::SeqCst);
         lock(&self.open).values().for_each(|watched| watched.shut(Shutdown::Both));
     }
 
-    /// Whether [`Registry::close_all`] has ended them.
+    /// Returns true if [`Registry::close_all`] has been called.
     pub fn is_cut(&self) -> bool {
         self.cut.load(Ordering::SeqCst)
     }
 
-    /// Waits until `count` connections have been taken in since the start, and none of them is open.
+    /// Waits until `count` connections have been registered in total, and no connection is open.
     pub async fn wait_ended(&self, count: u64) {
         loop {
             let emptied = self.emptied.notified();
@@ -222,7 +218,7 @@ impl Registry {
     }
 }
 
-/// Only the owner of a connection counts; others read.
+/// Adds to a counter. A load and a store are enough, because only the connection's own task writes the counter.
 fn add(counter: &AtomicU64, bytes: usize) {
     counter.store(counter.load(Ordering::Relaxed) + bytes as u64, Ordering::Relaxed);
 }

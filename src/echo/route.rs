@@ -1,4 +1,4 @@
-//! The two ways between a client and its server: TCP, and the Unix sockets of one machine.
+//! Connects and listens over TCP or over a Unix socket.
 
 use std::fmt;
 use std::io;
@@ -11,27 +11,26 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::net::tcp::{self, Listen};
 use crate::net::unix;
 
-/// How a client gets to its server.
+/// The address and socket options with which a client connects to its server.
 #[derive(Clone, Debug)]
 pub enum Route {
-    /// Over TCP.
     Tcp {
         /// The server's addresses, in the order in which they are tried.
         to: Vec<SocketAddr>,
-        /// The client's own; without, the system chooses.
+        /// The local address to bind. If `None`, the system chooses it.
         from: Option<SocketAddr>,
-        /// After how long a silence the server is asked whether it is still there.
+        /// Idle time after which a TCP keepalive probe is sent.
         keep_alive: Option<Duration>,
     },
-    /// Through a socket with this path.
+    /// The path of a Unix socket.
     Unix(PathBuf),
 }
 
 impl Route {
-    /// Goes there.
+    /// Connects to the server.
     ///
     /// # Errors
-    /// What the system said.
+    /// Returns the error of the operating system.
     pub async fn connect(&self) -> io::Result<TcpStream> {
         let (stream, keep_alive) = match self {
             Self::Unix(path) => return unix::connect(path).await,
@@ -45,21 +44,19 @@ impl Route {
     }
 }
 
-/// Where a server takes its clients.
+/// A listening socket of the server.
 #[derive(Debug)]
 pub enum Listener {
-    /// A port.
     Tcp(TcpListener),
-    /// A socket with a path.
     Unix(unix::Listener),
 }
 
-/// Who a client is.
+/// The identity of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Peer {
-    /// Somebody at this address.
+    /// The address of a TCP client.
     Address(SocketAddr),
-    /// A process of this machine; its number is unknown where it runs in a container.
+    /// The process id of a Unix socket client. It is unknown if the client runs in another container.
     Process(Option<i32>),
 }
 

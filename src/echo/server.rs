@@ -1,4 +1,4 @@
-//! The server: takes connections, deals them to one single-threaded runtime a core, and drains them when it stops.
+//! The echo server. It accepts connections, distributes them to one runtime per core, and drains them at shutdown.
 
 use std::fmt;
 use std::io;
@@ -23,70 +23,58 @@ use crate::defaults::{BACKLOG, DRAIN, LINGER, MAX_REFUSALS};
 use crate::net::tcp::{self, Acceptor};
 use crate::wire::frame::Framing;
 
-/// How to serve.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// What is echoed at once: bytes, lines, or frames with a length.
+    /// The unit that the server echoes: raw bytes, lines or length-prefixed frames.
     pub framing: Framing,
-    /// Most bytes of a frame's payload.
+    /// Maximum payload of a frame, in bytes.
     pub max_frame: usize,
-    /// Most connections at a time; further ones are told so and closed.
+    /// Maximum number of open connections. Further clients receive an error message and are disconnected.
     pub max_connections: usize,
-    /// Connections on which no byte has moved for so long are closed.
+    /// Time without traffic after which a connection is closed.
     pub idle_timeout: Duration,
-    /// After how long a silence a client is asked whether it is still there, over TCP.
+    /// Idle time after which a TCP keepalive probe is sent.
     pub keep_alive: Option<Duration>,
-    /// What each client gets first, as a frame of its own.
+    /// A frame that is sent to each client when it connects.
     pub greeting: Option<Bytes>,
-    /// Close after the greeting, in place of echoing.
+    /// Whether to close each connection after the greeting instead of echoing.
     pub hang_up: bool,
-    /// What clients get for what they send.
     pub answers: Answers,
 }
 
-/// What clients get for what they send.
+/// How the server responds to the data of a client.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Answers {
-    /// The same.
     Echo,
-    /// The same, unless it goes wrong.
+    /// Echo with injected delays, drops and resets.
     Faulty(Faults),
-    /// Nothing (RFC 863), unless the client is a bench that requests data or a count.
+    /// Discard the data (RFC 863). Only `tcp-echo bench` can request data or byte counts.
     Nothing,
 }
 
-/// What happens to connections. They are numbered from 1.
+/// An event in the life of a connection. Connections are numbered from 1.
 #[derive(Debug)]
 pub enum Event {
-    /// A client is served.
     Connected {
-        /// Its connection's number.
         connection: u64,
-        /// Who it is.
         peer: Peer,
     },
-    /// A connection has ended.
     Disconnected {
-        /// Its number.
         connection: u64,
-        /// The client.
         peer: Peer,
-        /// Bytes sent to it.
+        /// Number of bytes sent to the client.
         bytes: u64,
-        /// Bytes that came from it.
+        /// Number of bytes received from the client.
         received: u64,
-        /// Frames echoed.
+        /// Number of frames echoed.
         frames: u64,
-        /// How long it was open.
+        /// How long the connection was open.
         open: Duration,
-        /// Why it ended.
         why: End,
     },
-    /// A client was turned away: all connections are taken.
+    /// A client was rejected because the connection limit is reached.
     Rejected {
-        /// Who it is.
         peer: Peer,
-        /// How many there may be.
         max_connections: usize,
     },
 }
@@ -94,21 +82,21 @@ pub enum Event {
 /// Why a connection ended.
 #[derive(Debug)]
 pub enum End {
-    /// The client closed, and has got all it is to get.
+    /// The client closed the connection, and all replies were sent.
     Closed,
-    /// The server greeted and closed, as told.
+    /// The server closed the connection after the greeting (`Options::hang_up`).
     HungUp,
-    /// The server stopped; what had arrived was echoed.
+    /// The server stopped after it had echoed all data that had arrived.
     Stopped,
-    /// Nothing moved for too long.
+    /// The idle timeout expired.
     Idle,
-    /// The client broke the protocol, and was told so.
+    /// The client violated the protocol. The server sent this error message to the client.
     Protocol(String),
-    /// It was reset, as asked for.
+    /// The server reset the connection as an injected fault.
     Reset,
-    /// The server stopped, and what was on its way did not get there in time.
+    /// The server stopped, and the pending data could not be sent in time.
     Cut,
-    /// The connection broke.
+    /// An I/O error occurred.
     Broken(io::Error),
 }
 
@@ -127,18 +115,18 @@ impl fmt::Display for End {
     }
 }
 
-/// What a server has done.
+/// Counters of a server since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// Clients served.
+    /// Number of accepted connections.
     pub connections: u64,
-    /// Clients turned away.
+    /// Number of rejected connections.
     pub rejected: u64,
-    /// Bytes sent.
+    /// Number of bytes sent.
     pub bytes: u64,
-    /// Bytes that came.
+    /// Number of bytes received.
     pub received: u64,
-    /// Connections that are open.
+    /// Number of open connections.
     pub open: usize,
 }
 
@@ -162,7 +150,7 @@ impl fmt::Debug for Server {
 }
 
 impl Server {
-    /// A server that tells `on_event`, on whichever thread it happens, what happens.
+    /// Creates a server that reports events to `on_event`. Any worker thread can call `on_event`.
     pub fn new(options: Options, on_event: impl Fn(Event) + Send + Sync + 'static) -> Arc<Self> {
         Arc::new(Self {
             options,
@@ -177,7 +165,7 @@ impl Server {
         })
     }
 
-    /// What it has done so far.
+    /// Returns the current counters, including the bytes of open connections.
     pub fn totals(&self) -> Totals {
         let open = self.registry.open();
         let sum = |ended: &AtomicU64, of: fn(&Watched) -> u64| {
@@ -192,8 +180,8 @@ impl Server {
         }
     }
 
-    /// Serves on `workers` until `stop`; then takes no more, echoes what has arrived, and returns when all connections have ended or
-    /// [`DRAIN`] is over. Gives the number of connections that were cut off then.
+    /// Serves clients on `workers` until `stop` is cancelled. Then stops accepting, echoes the data that has arrived, and waits up to
+    /// [`DRAIN`] for the connections to end. Returns the number of connections that had to be closed by force.
     pub async fn serve(self: Arc<Self>, listener: Listener, workers: Workers, stop: CancellationToken) -> usize {
         let mut acceptor = Acceptor::new(listener);
         let accept = async {
@@ -211,23 +199,23 @@ impl Server {
             () = accept => {}
             () = self.registry.sweep(self.options.idle_timeout) => {}
         }
-        // Whoever has connected before the stop, and may have sent something, is served, too.
+        // Also serve the clients in the accept backlog, because they connected before the stop and may have sent data.
         for _ in 0..BACKLOG {
-            tokio::task::yield_now().await; // the runtime hears who is there
+            tokio::task::yield_now().await; // lets the runtime poll the listener
             let Ok((stream, peer)) = tokio::time::timeout(Duration::ZERO, acceptor.next()).await else { break };
             self.deal(&workers, stream, peer);
         }
         drop(acceptor);
         let dealt = self.connections.load(Ordering::Relaxed);
-        let _ = tokio::time::timeout(DRAIN, self.registry.wait_ended(dealt)).await; // then they are cut off
+        let _ = tokio::time::timeout(DRAIN, self.registry.wait_ended(dealt)).await; // after a timeout, `close_all` ends the rest
         let cut = self.registry.len();
         self.registry.close_all();
-        let _ = tokio::time::timeout(LINGER, self.registry.wait_ended(dealt)).await; // each tells that it has ended
+        let _ = tokio::time::timeout(LINGER, self.registry.wait_ended(dealt)).await; // lets each task report `Disconnected`
         workers.end();
         cut
     }
 
-    /// Hands a connection to the worker that has fewest.
+    /// Passes a connection to the least loaded worker, or rejects it if the connection limit is reached.
     fn deal(self: &Arc<Self>, workers: &Workers, stream: TcpStream, peer: Peer) {
         let max_connections = self.options.max_connections;
         if workers.load() >= max_connections {
@@ -259,7 +247,7 @@ impl Server {
         if let Peer::Address(addr) = peer
             && let Err(error) = self.set_up(&stream)
         {
-            tracing::debug!("{addr}: {error}"); // it has gone already, as its first read will tell
+            tracing::debug!("{addr}: {error}"); // the client has disconnected, which the first read will report
         }
         let (mut input, output) = stream.into_split();
         let watched = self.registry.add(output);
@@ -283,7 +271,7 @@ impl Server {
                 }
                 Answers::Faulty(faults) => {
                     let mut faulty = Faulty::new(&watched, framing, max_frame, faults, Share::of(&self.held));
-                    let result = Box::pin(faulty.run(&mut input)).await; // a task is as large as the largest of its steps
+                    let result = Box::pin(faulty.run(&mut input)).await; // boxed to keep the task of every connection small
                     frames = faulty.frames;
                     result
                 }
@@ -315,7 +303,7 @@ impl Server {
         self.registry.remove(&watched);
     }
 
-    /// All connections are taken: says so and hangs up.
+    /// Sends a "too many connections" message to the client and closes the connection.
     async fn refuse(self: Arc<Self>, stream: TcpStream) {
         if let Ok(_slot) = self.refusals.try_acquire() {
             let (mut input, output) = stream.into_split();

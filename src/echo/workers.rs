@@ -1,5 +1,5 @@
-//! One single-threaded runtime a core: a connection lives on one of them, so that its bytes cross no thread and nothing is
-//! locked for them.
+//! Runs one single-threaded runtime per core. Each connection stays on one runtime, so its data needs no locks and never moves between
+//! threads.
 
 use std::io;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::threads;
 
-/// Threads with a runtime each; the first is the one that started the others.
+/// A set of threads with one runtime each. The first worker is the thread that started the others.
 #[derive(Debug)]
 pub struct Workers(Vec<Worker>);
 
@@ -30,10 +30,10 @@ struct Remote {
 }
 
 impl Workers {
-    /// The current runtime, and threads called `name` for the others.
+    /// Creates `count` workers. The first worker uses the current runtime, and the others get new threads named after `name`.
     ///
     /// # Errors
-    /// When a thread or its runtime cannot be made.
+    /// Fails if a thread or its runtime cannot be created.
     pub fn start(name: &str, count: usize) -> io::Result<Self> {
         let mut workers = vec![Worker { load: Arc::default(), remote: None }];
         for number in 1..count {
@@ -46,7 +46,7 @@ impl Workers {
         Ok(Self(workers))
     }
 
-    /// Tasks that run.
+    /// Returns the number of running tasks on all workers.
     pub fn load(&self) -> usize {
         self.0.iter().map(|worker| worker.load.load(Ordering::Relaxed)).sum()
     }
@@ -55,7 +55,7 @@ impl Workers {
         self.0.iter().min_by_key(|worker| worker.load.load(Ordering::Relaxed)).expect("there is one")
     }
 
-    /// Runs a task on the worker that has fewest.
+    /// Runs a task on the worker with the fewest tasks.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let worker = self.least();
         let busy = Busy::on(&worker.load);
@@ -69,8 +69,7 @@ impl Workers {
         });
     }
 
-    /// Runs what `serve` makes of a connection on the worker that has fewest. It is given an error when the connection
-    /// cannot move there.
+    /// Moves `stream` to the worker with the fewest tasks and runs `serve` on that worker. `serve` receives an error if the move fails.
     pub fn give<F: Future<Output = ()> + Send + 'static>(
         &self,
         stream: TcpStream,
@@ -79,21 +78,21 @@ impl Workers {
         if self.least().remote.is_none() {
             return self.spawn(serve(Ok(stream)));
         }
-        // A socket is registered with the runtime it was made in: it leaves that one, and the other takes it.
+        // A tokio socket is registered with one runtime. Deregister it here, and register it again on the worker's runtime.
         let stream = stream.into_std();
         self.spawn(async move { serve(stream.and_then(TcpStream::from_std)).await });
     }
 
-    /// Ends the threads, and with them the tasks that still run there.
+    /// Stops the worker threads and cancels their remaining tasks.
     pub fn end(self) {
         for remote in self.0.into_iter().filter_map(|worker| worker.remote) {
             remote.stop.cancel();
-            drop(remote.thread.join()); // a panic in it has been reported
+            drop(remote.thread.join()); // the panic hook has already reported any panic
         }
     }
 }
 
-/// A task counts while this lives.
+/// Counts one task in the load of a worker until this guard is dropped.
 struct Busy(Arc<AtomicUsize>);
 
 impl Busy {

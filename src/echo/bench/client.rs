@@ -1,4 +1,4 @@
-//! The clients of a load: each has one connection after the other.
+//! The clients of a benchmark. Each client has one connection at a time, and reconnects after a failure.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -28,20 +28,20 @@ use crate::echo::{connection, one_way};
 use crate::net::tcp;
 use crate::net::tcp_info::TcpInfo;
 
-/// What all clients of a load have in common.
+/// State that all clients of a benchmark share.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) load: Load,
     pub(super) message: Bytes,
-    /// A whole window of messages.
+    /// The message, repeated to fill one window.
     pub(super) block: Vec<u8>,
-    /// One a worker, so that nobody waits for it.
+    /// One tally per worker, to avoid lock contention.
     pub(super) tallies: Vec<Mutex<Tally>>,
     pub(super) started: Instant,
-    /// For each client, when the message that it has waited for longest was due, in nanoseconds after the start; 0 for none.
+    /// For each client, the due time of its oldest unanswered message, in nanoseconds since the start. 0 if no message is pending.
     pub(super) waiting: Vec<AtomicU64>,
     pub(super) measuring: AtomicBool,
-    /// Segments sent once more on connections that have ended.
+    /// Number of retransmitted segments on connections that are already closed.
     pub(super) retransmits: AtomicU64,
     /// Bytes that the server has reported as read during the measurement.
     pub(super) reported: AtomicU64,
@@ -49,7 +49,7 @@ pub(super) struct Shared {
     pub(super) connecting: Semaphore,
 }
 
-/// Why a connection of the load ended.
+/// The reason why a connection of the benchmark failed.
 #[derive(Debug, Error)]
 enum Trouble {
     #[error("cannot connect: {0}")]
@@ -82,7 +82,7 @@ pub(super) fn lock(tally: &Mutex<Tally>) -> MutexGuard<'_, Tally> {
     tally.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// One client: one connection after the other.
+/// A client of the benchmark, with one connection at a time.
 pub(super) struct Client {
     pub(super) number: usize,
     pub(super) shared: Arc<Shared>,
@@ -128,13 +128,13 @@ impl Client {
         }
     }
 
-    /// Notes since when it waits.
+    /// Records the due time of this client's oldest unanswered message.
     fn waits_since(&self, due: Option<Instant>) {
         let since = due.map_or(0, |due| nanoseconds(due.duration_since(self.shared.started)).max(1));
         self.shared.waiting[self.number].store(since, Ordering::Relaxed);
     }
 
-    /// The same, unless it waits already: for an answer that a broken connection did not bring.
+    /// Like `set_oldest_pending`, but keeps an existing time, so that a reply lost with a failed connection still counts as pending.
     fn still_waits_since(&self, due: Instant) {
         if self.shared.waiting[self.number].load(Ordering::Relaxed) == 0 {
             self.waits_since(Some(due));
@@ -148,14 +148,14 @@ impl Client {
         connected.map_err(|_| Trouble::TimedOut(*timeout))?.map_err(Trouble::Connect)
     }
 
-    /// Forgets a connection, but for what counts.
+    /// Adds the retransmits of a connection to the total, and removes the connection from the registry.
     fn ended(&self, watched: &Watched) {
         let retransmits = TcpInfo::of(watched.stream()).map_or(0, |info| info.retransmits);
         self.shared.retransmits.fetch_add(retransmits, Ordering::Relaxed);
         self.shared.registry.remove(watched);
     }
 
-    /// Connects, and sends a request that the server must accept.
+    /// Connects, sends `request`, and waits until the server confirms it.
     async fn connect_with(&self, request: &[u8]) -> Result<TcpStream, Trouble> {
         let mut stream = self.connect().await?;
         stream.write_all(request).await?;
@@ -168,7 +168,7 @@ impl Client {
         }
     }
 
-    /// Counts messages that have no reply.
+    /// Counts one-way messages, if the measurement is running.
     fn count(&self, messages: u64) {
         if self.shared.measuring.load(Ordering::Relaxed) {
             let mut tally = self.tally();
@@ -229,7 +229,7 @@ impl Client {
                 }
                 connection::send(&watched, message).await?;
                 self.count(1);
-                tokio::task::coop::consume_budget().await; // a server that keeps up would leave the others no time
+                tokio::task::coop::consume_budget().await; // yields, so that this loop cannot starve other clients
             }
         };
         let read = async {
@@ -242,7 +242,7 @@ impl Client {
             }
         };
         let ended = tokio::select! {
-            biased; // why it closed is rather in what it says
+            biased; // the read side gives the better reason for a failure
             ended = read => ended,
             ended = write => ended,
         };
@@ -250,7 +250,7 @@ impl Client {
         if watched.timed_out() { Err(Trouble::Stuck(load.timeout)) } else { ended }
     }
 
-    /// Loads one connection until it fails.
+    /// Sends messages and checks their echoes on one connection, until the connection fails.
     async fn load(&self, schedule: Option<&mut Schedule>) -> Result<(), Trouble> {
         let Shared { load, message, block, registry, .. } = &*self.shared;
         let (mut input, output) = self.connect().await?.into_split();
@@ -268,11 +268,11 @@ impl Client {
         };
         let ended = poll_fn(|cx| flow.poll(&mut input, cx)).await;
         self.ended(&watched);
-        self.still_waits_since(Instant::now()); // what it waited for did not come, and the next is due
+        self.still_waits_since(Instant::now()); // the wait for a reply continues during the reconnect
         if watched.timed_out() { Err(Trouble::TimedOut(load.timeout)) } else { ended }
     }
 
-    /// A message on a connection of its own.
+    /// Opens a new connection, exchanges one message, and closes the connection.
     async fn connect_ask_close(&self, schedule: Option<&mut Schedule>) -> Result<(), Trouble> {
         let Shared { load, message, .. } = &*self.shared;
         let due = match schedule {
@@ -300,8 +300,8 @@ impl Client {
         Ok(())
     }
 
-    /// Connects once more. A port that was used must rest for a second, which leaves one address some 14,000 connections a
-    /// second to the same server; on the loopback, where there are plenty, each client has an address of its own.
+    /// Opens a connection for a single message. A local port cannot be reused for a second, which limits one source address to about 14,000
+    /// connections per second to one server. On loopback, each client therefore uses its own source address.
     async fn connect_anew(&self) -> io::Result<TcpStream> {
         let route = &self.shared.load.route;
         let Route::Tcp { to, from: None, keep_alive: None } = route else { return route.connect().await };
@@ -320,20 +320,21 @@ fn different(came: &[u8]) -> Trouble {
     Trouble::Different(String::from_utf8_lossy(start).trim_end().to_owned())
 }
 
-/// Messages on one connection.
+/// The state of the messages in flight on one connection.
 struct Flow<'a> {
     client: &'a Client,
     watched: &'a Watched,
-    /// A whole window of messages.
+    /// The message, repeated to fill one window.
     block: &'a [u8],
-    /// Bytes of one.
+    /// Size of one message in bytes, including its framing.
     message: usize,
-    /// When each message that is not answered yet was due.
+    /// Due times of the unanswered messages, oldest first.
     due: VecDeque<Instant>,
-    /// Bytes of them that are not written yet.
+    /// Number of bytes of the due messages that are not written yet.
     unsent: usize,
-    /// Where in the block the next byte to write, and to come, stands.
+    /// Offset in `block` of the next byte to write.
     sent: usize,
+    /// Offset in `block` of the next byte that the server must echo.
     received: usize,
     schedule: Option<&'a mut Schedule>,
 }
@@ -343,7 +344,7 @@ thread_local! {
 }
 
 impl Flow<'_> {
-    /// Sends what is due and takes what comes, until there is nothing of either: the socket and the schedule wake it up.
+    /// Sends the due messages and reads the replies until both would block. The socket or the schedule then wakes the task.
     fn poll(&mut self, input: &mut OwnedReadHalf, cx: &mut Context<'_>) -> Poll<Result<(), Trouble>> {
         loop {
             self.fill_window(cx)?;
@@ -364,7 +365,7 @@ impl Flow<'_> {
         }
     }
 
-    /// What is due now, as far as the window has room.
+    /// Adds the messages that are due to the window, until the window is full.
     fn fill_window(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         let room = self.client.shared.load.window - self.due.len();
         let before = self.due.len();
@@ -387,7 +388,7 @@ impl Flow<'_> {
         Ok(())
     }
 
-    /// Writes what is not written yet, as much as the socket takes.
+    /// Writes as many of the unsent bytes as the socket accepts.
     fn write(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         while self.unsent > 0 {
             let end = (self.sent + self.unsent).min(self.block.len());
@@ -409,7 +410,7 @@ impl Flow<'_> {
         Ok(())
     }
 
-    /// What came must be what was sent; whole messages are measured.
+    /// Checks that the received bytes match the sent bytes, and records the latency of each complete reply.
     fn take(&mut self, mut came: &[u8]) -> Result<(), Trouble> {
         if came.is_empty() {
             return Err(Trouble::Closed);

@@ -1,4 +1,4 @@
-//! What is asked of a load, and what came of it.
+//! The parameters and the results of a benchmark.
 
 use std::time::Duration;
 
@@ -9,46 +9,42 @@ use tokio::time::Instant;
 use crate::echo::route::Route;
 use crate::wire::frame::Framing;
 
-/// The load.
+/// The parameters of a benchmark.
 #[derive(Clone, Debug)]
 pub struct Load {
-    /// Where the server is.
     pub route: Route,
-    /// What its messages look like.
     pub framing: Framing,
-    /// Connections.
     pub connections: usize,
-    /// Bytes of a message, without prefix or line end.
+    /// Size of a message in bytes, without the length prefix or newline.
     pub size: usize,
-    /// Most messages on their way on one connection.
+    /// Maximum number of messages in flight on one connection.
     pub window: usize,
-    /// Messages a second, all connections together; none is as many as it takes.
+    /// Messages per second on all connections together. `None` means as fast as possible.
     pub rate: Option<f64>,
-    /// What becomes of a message.
     pub exchange: Exchange,
-    /// How long a reply may take, or nothing be taken.
+    /// Maximum time to wait for a connection, for a reply, or for the server to read data.
     pub timeout: Duration,
-    /// Threads.
+    /// Number of threads.
     pub workers: usize,
 }
 
-/// What becomes of a message.
+/// The traffic pattern of a benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exchange {
-    /// It comes back, on the connection that its client keeps.
+    /// The server echoes each message on a persistent connection.
     Echo,
-    /// It comes back, on a connection of its own.
+    /// The server echoes each message, and the client opens a new connection for each message.
     Reconnect,
-    /// Nobody answers it.
+    /// The client sends, and the server does not reply.
     OneWay,
-    /// The server does not answer it, but reports how many bytes it has read.
+    /// The client sends, and the server only reports how many bytes it has read.
     Counted,
-    /// The server sends it, and the client does not answer.
+    /// The server sends, and the client does not reply.
     Reverse,
 }
 
 impl Load {
-    /// A message as it goes over the wire.
+    /// Returns one message, including its framing.
     pub(super) fn message(&self) -> Bytes {
         let payload: Vec<u8> = (b'a'..=b'z').cycle().take(self.size).collect();
         let mut frame = BytesMut::new();
@@ -57,32 +53,32 @@ impl Load {
     }
 }
 
-/// What was measured.
+/// The results of a benchmark.
 #[derive(Clone, Debug)]
 pub struct Tally {
     /// Latencies in nanoseconds.
     pub latency: Histogram<u64>,
-    /// Messages in one direction, which have no reply.
+    /// Number of one-way messages, which have no reply and no latency.
     pub sent: u64,
-    /// What went wrong while measuring.
+    /// Number of errors during the measurement.
     pub errors: u64,
-    /// The first thing that went wrong, while measuring or before.
+    /// The first error, including errors during the warm-up.
     pub first_error: Option<String>,
-    /// When the latest message was measured.
+    /// Time when the last message was recorded.
     pub last: Option<Instant>,
-    /// How long the message that was due first of those not answered at the end had waited: a stall that did not end in
-    /// time shows in no latency.
+    /// Age of the oldest unanswered message at the end of the run. This reveals a stall that lasts until the end, which the latencies do
+    /// not show.
     pub unanswered: Duration,
 }
 
 impl Tally {
     pub(super) fn new() -> Self {
-        // A tenth of a microsecond up to two minutes, three digits.
+        // The range is 100 ns to 2 minutes, with three significant digits.
         let latency = Histogram::new_with_bounds(100, 120_000_000_000, 3).expect("the bounds are valid");
         Self { latency, sent: 0, errors: 0, first_error: None, last: None, unanswered: Duration::ZERO }
     }
 
-    /// Messages that were answered, or that nobody answers.
+    /// Returns the number of echoed messages plus the number of one-way messages.
     pub fn messages(&self) -> u64 {
         self.latency.len() + self.sent
     }

@@ -1,14 +1,14 @@
-//! A load generator whose clock is honest: a message's latency counts from the moment it was due, not from the moment it
-//! could be sent.
+//! A load generator. It measures the latency of a message from the time when the message was due, not from the time when it was sent.
 //!
-//! With a rate, messages are due at fixed times, whatever became of those before (an open loop): when the server stalls,
-//! every message that should have been sent meanwhile counts the wait. Without one, a message is due as soon as the window
-//! has room, that is, when the reply before it has come (a closed loop): that tells what so many clients get that each wait
-//! for their answer, and a stall shows once a client.
+//! With a rate, messages are due at fixed times, regardless of earlier replies (open loop). If the server stalls, the stall counts in the
+//! latency of every message that was due meanwhile.
 //!
-//! - `load`: what is asked, and what came of it;
-//! - `client`: the clients, each with its connection;
-//! - `schedule`: when a message is due.
+//! Without a rate, a message is due as soon as a reply frees a slot in the window (closed loop). This models clients that each wait for
+//! their reply, so a stall counts only once per client.
+//!
+//! - `load`: the parameters and the results of a benchmark;
+//! - `client`: the clients, each with one connection;
+//! - `schedule`: the times when messages are due.
 
 mod client;
 mod load;
@@ -30,7 +30,7 @@ use super::workers::Workers;
 use crate::defaults::BENCH_CONNECTING;
 use crate::net::tcp_info::TcpInfo;
 
-/// A load that runs. Dropping it without [`Bench::stop`] leaves its threads running.
+/// A running benchmark. Dropping it without [`Bench::stop`] leaves its threads running.
 #[derive(Debug)]
 pub struct Bench {
     shared: Arc<Shared>,
@@ -39,10 +39,10 @@ pub struct Bench {
 }
 
 impl Bench {
-    /// Starts to load; measures nothing yet.
+    /// Starts the clients. Nothing is measured until `measure(true)` is called.
     ///
     /// # Errors
-    /// When a thread cannot be started.
+    /// Fails if a thread cannot be started.
     pub fn start(load: Load) -> io::Result<Self> {
         let message = load.message();
         let shared = Arc::new(Shared {
@@ -63,7 +63,7 @@ impl Bench {
         for number in 0..shared.load.connections {
             let client = Client { number, shared: Arc::clone(&shared) };
             let stop = stop.clone();
-            // Tasks are dealt in turn: so is the place where they count.
+            // Clients are spread round-robin over the workers and over the tallies, so the clients of one worker share a tally.
             workers.spawn(async move {
                 stop.run_until_cancelled_owned(client.run()).await;
             });
@@ -76,27 +76,27 @@ impl Bench {
         Ok(Self { shared, workers, stop })
     }
 
-    /// Measures from now on, or no more.
+    /// Starts or stops recording results.
     pub fn measure(&self, measuring: bool) {
         self.shared.measuring.store(measuring, Ordering::Relaxed);
     }
 
-    /// Messages measured so far.
+    /// Returns the number of messages measured so far.
     pub fn messages(&self) -> u64 {
         self.shared.tallies.iter().map(|tally| lock(tally).messages()).sum()
     }
 
-    /// Bytes that the server has reported as read during the measurement, with [`Exchange::Counted`].
+    /// Returns the number of bytes that the server has reported as read during the measurement. Requires [`Exchange::Counted`].
     pub fn reported(&self) -> u64 {
         self.shared.reported.load(Ordering::Relaxed)
     }
 
-    /// Connections that are open.
+    /// Returns the number of open connections.
     pub fn open(&self) -> usize {
         self.shared.registry.len()
     }
 
-    /// What was measured so far.
+    /// Returns the combined results of all workers so far.
     pub fn tally(&self) -> Tally {
         let mut all = Tally::new();
         for tally in &self.shared.tallies {
@@ -112,7 +112,8 @@ impl Bench {
         all
     }
 
-    /// How the connections fare: all retransmits so far, and the mean of the rest. Nothing over Unix sockets.
+    /// Returns the total number of retransmits, and the mean RTT and congestion window of the open connections. Returns `None` if no TCP
+    /// connection is open.
     pub fn tcp_info(&self) -> Option<TcpInfo> {
         let open = self.shared.registry.open();
         let infos: Vec<_> = open.iter().filter_map(|watched| TcpInfo::of(watched.stream())).collect();
@@ -125,7 +126,7 @@ impl Bench {
         })
     }
 
-    /// Ends the load and gives what was measured.
+    /// Stops the clients and returns the results.
     pub fn stop(self) -> Tally {
         self.measure(false);
         let now = nanoseconds(self.shared.started.elapsed());

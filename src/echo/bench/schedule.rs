@@ -1,4 +1,4 @@
-//! When messages are due.
+//! Schedules the messages of a benchmark with a fixed rate.
 
 use std::future::poll_fn;
 use std::io;
@@ -11,8 +11,8 @@ use rustix::time::{
 use tokio::io::unix::AsyncFd;
 use tokio::time::Instant;
 
-/// When the messages of one connection are due: at equal distances, each connection at times of its own. Its timer counts in
-/// nanoseconds, where the runtime's counts in milliseconds.
+/// The send times of one connection. They are evenly spaced, and each connection has a different offset. A timerfd is used because it has
+/// nanosecond resolution, while tokio's timers have millisecond resolution.
 #[derive(Debug)]
 pub(super) struct Schedule {
     next: Instant,
@@ -34,7 +34,7 @@ impl Schedule {
         poll_fn(|cx| self.poll_next(cx)).await
     }
 
-    /// When the next message was due, once it is.
+    /// Waits until the next message is due, and returns its scheduled time.
     pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Instant>> {
         loop {
             let wait = self.next.saturating_duration_since(Instant::now());
