@@ -1,7 +1,7 @@
-//! Datagrams as packets in a file that tcpdump, tshark and Wireshark read (pcap, with nanoseconds).
+//! Writes datagrams to a pcap file with nanosecond timestamps, which tcpdump, tshark and Wireshark can read.
 //!
-//! A socket gets no headers, so they are made anew from what the kernel tells: both addresses and ports, hops left, traffic
-//! class. What it does not tell is missing: the link's header, fragments, options.
+//! A UDP socket does not receive the packet headers. They are rebuilt from the addresses, ports, hop limit and traffic class that the
+//! kernel reports. The link-layer header, fragments and IP options are missing.
 
 use std::io::{self, BufReader, Read, Seek};
 use std::net::{IpAddr, Ipv6Addr};
@@ -11,7 +11,7 @@ use crate::net::receiver::Datagram;
 const UDP: u8 = 17;
 const UDP_HEADER_BYTES: usize = 8;
 
-/// How the file begins.
+/// Returns the header of a pcap file.
 pub fn file_header() -> Vec<u8> {
     const NANOSECONDS: u32 = 0xa1b2_3c4d;
     const VERSION: [u16; 2] = [2, 4];
@@ -24,12 +24,12 @@ pub fn file_header() -> Vec<u8> {
     header
 }
 
-/// Returns how many of the `length` bytes of a capture are its header and complete packets.
+/// Returns the length of the valid part of a capture file: the header and all complete packets. `length` is the size of the file.
 ///
 /// # Errors
-/// If the file cannot be read, was not written by this module, or is damaged before its last packet.
+/// Fails if the file cannot be read, was not written by this module, or is damaged before its last packet.
 pub fn whole_length(mut file: BufReader<impl Read + Seek>, length: u64) -> io::Result<u64> {
-    /// The sizes of packets that [`append`] writes: from the headers of IPv4 and UDP to an IPv6 packet with the longest datagram.
+    /// The packet sizes that [`append`] can write, from an empty IPv4 datagram to the largest IPv6 datagram.
     const SIZES: std::ops::RangeInclusive<u32> = 28..=40 + 65_535;
     let invalid = |why: String| Err(io::Error::new(io::ErrorKind::InvalidData, format!("{why} (choose another file)")));
     let (header, mut found) = (file_header(), Vec::new());
@@ -55,7 +55,8 @@ pub fn whole_length(mut file: BufReader<impl Read + Seek>, length: u64) -> io::R
     Ok(whole)
 }
 
-/// Appends a datagram, which is whole, that came to `port`. Only so many bytes of its content are `kept` in the file.
+/// Appends `datagram`, received on `port`, as a pcap record with at most `kept` bytes of payload. The checksum requires that `datagram` is
+/// not truncated.
 pub fn append(datagram: &Datagram<'_>, port: u16, kept: usize, out: &mut Vec<u8>) {
     let from = datagram.from;
     let to = datagram.to.map_or(IpAddr::V6(Ipv6Addr::UNSPECIFIED), |to| to.ip);
@@ -70,7 +71,7 @@ pub fn append(datagram: &Datagram<'_>, port: u16, kept: usize, out: &mut Vec<u8>
     };
     let addresses = if ip[0] >> 4 == 4 { &ip[12..20] } else { &ip[8..40] };
     let sums = [addresses, &[0, UDP], &udp_bytes.to_be_bytes(), &udp, datagram.bytes].map(sum);
-    // 0 says that there is no sum; a sum that is 0 is written as its other form (RFC 768).
+    // A checksum of 0 means "no checksum", so a computed 0 is written as 0xffff (RFC 768).
     let checksum = match complement(sums.iter().sum()) {
         0 => u16::MAX,
         checksum => checksum,
@@ -89,11 +90,11 @@ pub fn append(datagram: &Datagram<'_>, port: u16, kept: usize, out: &mut Vec<u8>
     }
 }
 
-/// RFC 791, 3.1.
+/// Builds an IPv4 header (RFC 791, 3.1).
 fn ipv4(datagram: &Datagram<'_>, udp_bytes: u16, from: [u8; 4], to: [u8; 4]) -> Vec<u8> {
     let mut header = vec![0x45, datagram.class.unwrap_or(0)];
     header.extend((udp_bytes + 20).to_be_bytes());
-    header.extend([0; 4]); // no number, no fragment
+    header.extend([0; 4]); // identification, flags and fragment offset
     header.extend([datagram.hops.unwrap_or(64), UDP, 0, 0]);
     header.extend(from);
     header.extend(to);
@@ -102,7 +103,7 @@ fn ipv4(datagram: &Datagram<'_>, udp_bytes: u16, from: [u8; 4], to: [u8; 4]) -> 
     header
 }
 
-/// RFC 8200, 3.
+/// Builds an IPv6 header (RFC 8200, 3).
 fn ipv6(datagram: &Datagram<'_>, udp_bytes: u16, from: Ipv6Addr, to: Ipv6Addr) -> Vec<u8> {
     let mut header = (6 << 28 | u32::from(datagram.class.unwrap_or(0)) << 20).to_be_bytes().to_vec();
     header.extend(udp_bytes.to_be_bytes());
@@ -119,12 +120,12 @@ fn as_v6(ip: IpAddr) -> Ipv6Addr {
     }
 }
 
-/// The 16-bit words, added; the last byte stands for itself and a zero (RFC 1071). Part of a sum if `bytes` are not the last.
+/// Adds up big-endian 16-bit words, and pads an odd last byte with a zero (RFC 1071). The sums of several parts can be added.
 fn sum(bytes: &[u8]) -> u64 {
     bytes.chunks(2).map(|word| u64::from(word[0]) << 8 | u64::from(*word.get(1).unwrap_or(&0))).sum()
 }
 
-/// The one's complement of what is left when the carries are added.
+/// Folds the carries into 16 bits and returns the one's complement.
 fn complement(mut sum: u64) -> u16 {
     while sum > 0xffff {
         sum = (sum & 0xffff) + (sum >> 16);
@@ -156,10 +157,10 @@ mod tests {
     }
 
     #[test]
-    fn a_packet_has_true_headers_and_sums() {
+    fn ipv4_packet_has_correct_headers_and_checksums() {
         let packet = packet("192.0.2.1:40000", "192.0.2.2", b"hello", 100);
         let fields: Vec<_> = packet[..16].chunks(4).map(|field| field[0]).collect();
-        assert_eq!(fields, [5, 7, 33, 33]); // seconds, nanoseconds, bytes here, bytes of the packet
+        assert_eq!(fields, [5, 7, 33, 33]); // seconds, nanoseconds, captured length, original length
         let ip = &packet[16..36];
         assert_eq!(ip[..10], [0x45, 0xb8, 0, 33, 0, 0, 0, 0, 63, 17]);
         assert_eq!(ip[12..], [192, 0, 2, 1, 192, 0, 2, 2]);
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn ipv6_has_a_header_of_its_own_and_a_mapped_address_is_ipv4() {
+    fn ipv6_gets_ipv6_header_and_mapped_address_gets_ipv4() {
         let six = packet("[2001:db8::1]:40000", "2001:db8::2", b"hi", 100);
         assert_eq!(six[16..24], [0x6b, 0x80, 0, 0, 0, 10, 17, 63]);
         assert_eq!(complement(sum(&six[56..]) + sum(&six[24..56]) + 17 + 10), 0);
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn capture_cut_anywhere_keeps_its_complete_packets() {
+    fn truncated_capture_keeps_its_complete_packets() {
         let whole = |bytes: &[u8]| whole_length(BufReader::new(io::Cursor::new(bytes)), bytes.len() as u64);
         let (first, second) = (packet("192.0.2.1:1", "192.0.2.2", b"", 9), packet("[::1]:1", "::1", b"hello", 2));
         let file = [&file_header()[..], &first, &second].concat();
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_off_is_still_counted() {
+    fn truncated_packet_records_original_length() {
         let cut = packet("192.0.2.1:40000", "192.0.2.2", b"hello", 2);
         let whole = packet("192.0.2.1:40000", "192.0.2.2", b"hello", 5);
         assert_eq!((cut[8], cut[12], cut.len()), (30, 33, whole.len() - 3));

@@ -1,4 +1,4 @@
-//! What can go wrong before the first datagram.
+//! Errors in setting up a UDP socket.
 
 use std::io;
 use std::net::SocketAddr;
@@ -6,69 +6,42 @@ use std::net::SocketAddr;
 use super::group::Group;
 use crate::net::address::ResolveError;
 
-/// What can go wrong before the first datagram.
+/// An error in setting up a UDP socket.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// An address leads nowhere.
+    /// A host name cannot be resolved.
     #[error("{0}")]
     Resolve(#[from] ResolveError),
-    /// A socket cannot be bound.
     #[error("cannot listen on {addr}: {reason}")]
-    Bind {
-        /// The address.
-        addr: SocketAddr,
-        /// What the kernel said.
-        reason: io::Error,
-    },
-    /// Nothing can be sent from an address.
+    Bind { addr: SocketAddr, reason: io::Error },
+    /// The source address cannot be bound.
     #[error("cannot send from {addr}: {reason}")]
-    Source {
-        /// The address.
-        addr: SocketAddr,
-        /// What the kernel said.
-        reason: io::Error,
-    },
-    /// A socket cannot be had, or cannot be set up.
+    Source { addr: SocketAddr, reason: io::Error },
+    /// A socket cannot be created or configured.
     #[error("cannot {what}: {reason}")]
     Setup {
-        /// What was to be done.
+        /// The action that failed, such as "set the TTL".
         what: String,
-        /// What the kernel said.
         reason: io::Error,
     },
-    /// A multicast group cannot be joined.
     #[error("cannot join {group}: {reason}")]
-    Join {
-        /// The group.
-        group: Group,
-        /// What the kernel said.
-        reason: io::Error,
-    },
-    /// No interface has that name or address.
+    Join { group: Group, reason: io::Error },
+    /// No interface has the requested name or address.
     #[error("there is no network interface '{name}' (available: {known})")]
     NoInterface {
-        /// What was asked for.
         name: String,
-        /// The names of those there are.
+        /// Comma-separated names of the existing interfaces.
         known: String,
     },
-    /// The address is a broadcast address, and nobody said that this is meant.
+    /// The destination is a broadcast address, but broadcasts are not enabled.
     #[error("{addr} is a broadcast address")]
-    Broadcast {
-        /// The address.
-        addr: SocketAddr,
-    },
-    /// No route leads there.
+    Broadcast { addr: SocketAddr },
+    /// There is no route to the destination.
     #[error("cannot reach {addr}: {reason}")]
-    Unreachable {
-        /// The address.
-        addr: SocketAddr,
-        /// What the kernel said.
-        reason: io::Error,
-    },
+    Unreachable { addr: SocketAddr, reason: io::Error },
 }
 
-/// A closure that turns the kernel's reason into an [`Error::Setup`].
+/// Returns a closure that wraps an OS error in [`Error::Setup`].
 pub(super) fn setup<E: Into<io::Error>>(what: &str) -> impl FnOnce(E) -> Error + '_ {
     move |reason| Error::Setup { what: what.to_owned(), reason: reason.into() }
 }

@@ -7,9 +7,8 @@ use std::str::FromStr;
 /// A multicast group, and the interface on which to join it: `239.1.2.3`, `239.1.2.3%eth0`, `ff15::1%lo`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
-    /// The group's address, a multicast one.
     pub address: IpAddr,
-    /// The interface, by its name or one of its addresses; without it the routing table decides.
+    /// Name or address of the interface. If `None`, the routing table decides.
     pub interface: Option<String>,
 }
 
@@ -42,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_may_name_its_interface() {
+    fn group_is_parsed_with_optional_interface() {
         let group = |text: &str| text.parse::<Group>();
         assert_eq!(group("239.1.2.3"), Ok(Group { address: "239.1.2.3".parse().unwrap(), interface: None }));
         let on_lo = group("ff15::1%lo").unwrap();

@@ -1,15 +1,15 @@
-//! Datagrams: received in batches with the kernel's own time and drop counter, sent at a pace.
+//! Sends and receives UDP datagrams in batches, with kernel timestamps, drop counters and rate control.
 //!
-//! - [`socket`]: opening sockets: buffers, interfaces, a multicast [`group`];
-//! - [`receiver`]: many datagrams with one system call, each with its time and destination;
-//! - [`table`]: how many the kernel had to drop, and whether any has not left yet;
-//! - [`reply`]: whom to answer, and how often, so that nobody is harmed by it;
-//! - [`sender`]: many datagrams with one system call, at a pace;
-//! - [`stamp`]: datagrams that say which one they are; [`runs`]: which of them were lost, late, or came twice;
-//! - [`capture`]: datagrams as packets in a file.
+//! - [`socket`]: opens sockets, sets their buffers, and joins a multicast [`group`];
+//! - [`receiver`]: receives batches of datagrams, each with its arrival time and destination;
+//! - [`table`]: reads the kernel's counts of dropped datagrams and unsent bytes;
+//! - [`reply`]: rules and rate limits that prevent the abuse of replies;
+//! - [`sender`]: sends batches of datagrams at a fixed rate;
+//! - [`stamp`]: a header with a sequence number and the send time;
+//! - [`runs`]: counts lost, reordered and duplicate datagrams by their stamps;
+//! - [`capture`]: writes datagrams to a pcap file.
 //!
-//! UDP is RFC 768. A datagram arrives whole, or not at all, or twice; nobody says which. All that can be known is what
-//! the kernel counted, so everything here counts.
+//! UDP (RFC 768) can lose or duplicate a datagram without any notification. Only counters can reveal this, so these modules keep counts.
 
 pub mod capture;
 mod error;

@@ -1,8 +1,8 @@
-//! Whom to answer, and how often, so that nobody is harmed by it.
+//! Decides which datagrams get a reply, and limits the rate of replies.
 //!
-//! Anybody can send a datagram in another's name. A server that answers can therefore be made to bombard a third party
-//! (reflection), more so if its answer is longer than the question (amplification, RFC 5358), or to quarrel with another
-//! server for ever (CERT CA-1996-01, "UDP port denial-of-service attack"). The rules here take the fun out of that.
+//! The source address of a datagram can be forged. An attacker can therefore make a server flood a third party (reflection), especially if
+//! replies are longer than requests (amplification, RFC 5358). An attacker can also make two servers reply to each other for ever (CERT
+//! CA-1996-01, "UDP port denial-of-service attack"). The rules in this module limit these attacks.
 
 use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash, Hasher};
@@ -19,25 +19,24 @@ use crate::net::receiver::{Datagram, Destination};
 /// Why a datagram gets no reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Withheld {
-    /// The source port is below 1024: a service of the system, such as chargen, which would answer in turn.
+    /// The source port is below 1024, so the sender may be a system service such as chargen, which would reply in turn.
     #[error("its source port is below 1024, so the sender may be a service that replies in turn")]
     LowPort,
-    /// It claims to come from this very socket.
+    /// The source address is the address of this socket.
     #[error("its source address is the address of this socket")]
     OwnAddress,
-    /// It was sent to a group or to everybody: all of them would answer at once.
+    /// The destination is a multicast or broadcast address, so all receivers would reply at once.
     #[error("it was sent to a multicast or broadcast address, and all receivers would reply at once")]
     ManyDestinations,
-    /// Where it was sent is not known.
     #[error("its destination address is unknown")]
     UnknownDestination,
 }
 
-/// Whether a datagram may be answered, by its addresses alone: gives where it was sent, from where to answer. `own` are the
-/// addresses of this machine, `port` is the socket's.
+/// Checks whether the addresses of a datagram allow a reply. Returns the datagram's destination, from which the reply must be sent. `own`
+/// lists the addresses of this machine, and `port` is the local port.
 ///
 /// # Errors
-/// The reason why not.
+/// Returns the reason why no reply is allowed.
 pub fn may_answer(
     from: SocketAddr,
     to: Option<Destination>,
@@ -52,23 +51,23 @@ pub fn may_answer(
     } else if from.port() == port && (source == to.ip || source.is_loopback() || own.contains(&source)) {
         Err(Withheld::OwnAddress)
     } else if to.ip.is_multicast() || broadcast || to.ip != to.local {
-        // Only what was sent to one address has that address standing for it: this finds directed broadcasts, too.
+        // `to.ip` equals `to.local` only for unicast, so this check also detects directed broadcasts.
         Err(Withheld::ManyDestinations)
     } else {
         Ok(to)
     }
 }
 
-/// What to say: never more bytes than came.
+/// Returns the payload of the reply: `text`, or else the datagram's own payload. The reply is never longer than the datagram.
 pub fn answer<'a>(text: Option<&'a [u8]>, datagram: &Datagram<'a>) -> &'a [u8] {
     let text = text.unwrap_or(datagram.bytes);
     &text[..text.len().min(datagram.len)]
 }
 
-/// Lets each source have so many replies a second, and a second's worth at once.
+/// Limits the replies per second for each source with a token bucket. A burst can use the tokens of one second.
 ///
-/// Sources are counted in a table of fixed size, so that a flood from invented addresses takes no memory; those that fall
-/// into the same place share what it has. Which do is drawn at the start, so that nobody can choose to.
+/// Sources are hashed into a table of fixed size, so a flood from forged addresses needs no extra memory. Sources with the same hash share
+/// a bucket. The hash has a random seed, so that an attacker cannot choose collisions.
 #[derive(Debug)]
 pub struct RateLimit {
     per_second: f64,
@@ -83,17 +82,17 @@ struct Bucket {
 }
 
 impl RateLimit {
-    /// `per_second` replies for each of `buckets` places.
+    /// Creates a table with `buckets` buckets, each of which allows `per_second` replies per second.
     ///
     /// # Panics
-    /// If there is no place.
+    /// Panics if `buckets` is 0.
     pub fn new(per_second: u32, buckets: usize, seed: u64) -> Self {
         assert!(buckets > 0, "a source needs a place");
         let per_second = f64::from(per_second);
         Self { per_second, seed, buckets: vec![Bucket { tokens: per_second, at: Duration::ZERO }; buckets] }
     }
 
-    /// Whether this source may have one more at this time, counted from any fixed point.
+    /// Returns true and consumes a token if `source` may get another reply. `now` is measured from any fixed point in time.
     pub fn allows(&mut self, source: IpAddr, now: Duration) -> bool {
         let mut hasher = DefaultHasher::new();
         (self.seed, network(source)).hash(&mut hasher);
@@ -110,8 +109,7 @@ impl RateLimit {
     }
 }
 
-/// What one source can hardly have many of: an IPv4 address, or the first 64 bits of an IPv6 address, behind which a
-/// single machine has all the others.
+/// Returns the rate limit key of a source: the IPv4 address, or the /64 prefix of an IPv6 address, because one machine can own a whole /64.
 fn network(source: IpAddr) -> u128 {
     match source.to_canonical() {
         IpAddr::V4(v4) => u128::from(v4.to_bits()),
@@ -119,10 +117,11 @@ fn network(source: IpAddr) -> u128 {
     }
 }
 
-/// Sends a reply from the address that was asked, so that a client which only hears that one hears it. Does not wait.
+/// Sends a reply without blocking. Its source address is the request's destination `asked`, because a connected client accepts replies only
+/// from that address.
 ///
 /// # Errors
-/// The kernel's; [`io::ErrorKind::WouldBlock`] when its buffer is full.
+/// Returns the kernel's error, which is [`io::ErrorKind::WouldBlock`] if the send buffer is full.
 pub fn send(socket: &UdpSocket, bytes: &[u8], to: SocketAddr, asked: Destination) -> io::Result<()> {
     let (source, to) = (asked.as_source(), SockaddrStorage::from(to));
     sendmsg(
@@ -155,14 +154,14 @@ mod tests {
     }
 
     #[test]
-    fn a_client_is_answered() {
+    fn ordinary_client_gets_reply() {
         assert_eq!(judge("127.0.0.1:40000", unicast("127.0.0.1")), Ok(()));
         assert_eq!(judge("[2001:db8::7]:1024", unicast("2001:db8::1")), Ok(()));
         assert_eq!(judge("198.51.100.7:9000", unicast("192.0.2.1")), Ok(()), "another machine on the same port");
     }
 
     #[test]
-    fn services_this_socket_and_groups_are_not_answered() {
+    fn low_port_own_address_and_multicast_get_no_reply() {
         assert_eq!(judge("198.51.100.7:19", unicast("192.0.2.1")), Err(Withheld::LowPort));
         assert_eq!(judge("198.51.100.7:1023", unicast("192.0.2.1")), Err(Withheld::LowPort));
         for own in ["127.0.0.1:9000", "127.9.9.9:9000", "192.0.2.1:9000", "[::1]:9000", "[::ffff:192.0.2.1]:9000"] {
@@ -177,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_has_its_share_a_second_and_does_not_take_from_others() {
+    fn rate_limit_applies_to_each_source_separately() {
         let mut limit = RateLimit::new(10, 4096, 7);
         let [one, other] = ["192.0.2.1", "192.0.2.2"].map(|ip| ip.parse().unwrap());
         let at = |millis: u64| Duration::from_millis(5000 + millis);
@@ -189,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_with_many_ipv6_addresses_is_one_source() {
+    fn ipv6_addresses_with_same_prefix_share_rate_limit() {
         let mut limit = RateLimit::new(10, 4096, 7);
         let from = |number: u64| IpAddr::V6(Ipv6Addr::from_bits(0x2001_0db8 << 96 | u128::from(number)));
         assert_eq!((0..1000).filter(|number| limit.allows(from(*number), Duration::ZERO)).count(), 10);
@@ -197,7 +196,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_answer_is_longer_than_what_came(
+        fn reply_is_never_longer_than_request(
             text in proptest::option::of(proptest::collection::vec(any::<u8>(), 0..100)),
             bytes in proptest::collection::vec(any::<u8>(), 0..100),
             cut in 0..100_usize,
@@ -211,7 +210,7 @@ mod tests {
         }
 
         #[test]
-        fn no_answer_goes_to_a_service_to_itself_or_after_a_group(
+        fn reply_is_never_allowed_for_unsafe_addresses(
             source in any::<[u8; 4]>(), port in any::<u16>(), to in any::<[u8; 4]>(), own in any::<u16>(),
         ) {
             let from = SocketAddr::from((source, port));
@@ -224,7 +223,7 @@ mod tests {
         }
 
         #[test]
-        fn a_flood_from_any_sources_never_gets_more_than_the_table_gives(
+        fn replies_to_flood_are_limited_by_total_bucket_capacity(
             sources in proptest::collection::vec(any::<[u8; 4]>(), 1..500), seed in any::<u64>(),
         ) {
             let mut limit = RateLimit::new(3, 8, seed);

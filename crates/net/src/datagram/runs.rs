@@ -1,8 +1,7 @@
-//! What became of the datagrams of each run: lost, out of order, twice, how evenly and how soon.
+//! Computes loss, reordering, duplicates, jitter and latency for each run of stamped datagrams.
 //!
-//! A run is told from the others by its number, and begins with its first datagram, so that a loss at the beginning is seen,
-//! too. Where the listener came later than that, it begins with the first one that was heard. What was lost at the end is
-//! known once the run has said how many it had.
+//! Each run has a unique id. Counting starts at sequence number 1, so that losses at the start are detected. If the listener started after
+//! the run, counting starts at the first datagram received. Losses at the end are known only after the end marker has arrived.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,30 +11,30 @@ use hdrhistogram::Histogram;
 use super::stamp::{Machine, Stamp};
 use netbelt_machines::defaults::{UDP_LATE, UDP_RUNS};
 
-/// The runs that were heard last.
+/// Statistics of the most recently active runs.
 #[derive(Debug)]
 pub struct Runs {
-    /// Since when every run is known, since 1970.
+    /// Time since the Unix epoch. A run that started after this time is counted from its first datagram.
     since: Duration,
     machine: Machine,
-    /// In the order in which they were first heard.
+    /// Ordered by the arrival of each run's first datagram.
     runs: Vec<Run>,
 }
 
 impl Runs {
-    /// For a listener that has begun at this time since 1970.
+    /// Creates empty statistics. `since` is the start time of the listener, since the Unix epoch.
     pub fn new(since: Duration) -> Self {
         Self { since, machine: Machine::here(), runs: Vec::new() }
     }
 
-    /// A datagram came from there, at this time since 1970, if that is known.
+    /// Records a stamped datagram. `at` is its arrival time since the Unix epoch, if known.
     pub fn take(&mut self, stamp: &Stamp, from: SocketAddr, at: Option<Duration>) {
         let known = self.runs.iter().position(|run| run.id == stamp.run);
         if known.is_none() {
             let heard_for = at.unwrap_or(self.since).saturating_sub(self.since);
             let is_whole = stamp.since <= heard_for || (stamp.number == 1 && !stamp.is_end);
             if stamp.is_end && !is_whole {
-                return; // nothing is known of it
+                return; // ignore the end marker of a run that was not tracked
             }
             self.make_room();
             let is_here = stamp.machine.is_some() && self.machine.mark(stamp.run) == stamp.machine;
@@ -52,47 +51,45 @@ impl Runs {
         }
     }
 
-    /// Every run, in the order in which they were first heard.
+    /// Returns all runs, ordered by the arrival of their first datagram.
     pub fn all(&self) -> &[Run] {
         &self.runs
     }
 
-    /// Those that were heard since this was last asked.
+    /// Returns the runs that have received a datagram since the last call.
     pub fn news(&mut self) -> impl Iterator<Item = &Run> {
         self.runs.iter_mut().filter_map(|run| std::mem::take(&mut run.is_news).then_some(&*run))
     }
 
-    /// Forgets the run that has been silent for the longest time, if there are too many.
+    /// Evicts the least recently active run if the limit of runs is reached.
     fn make_room(&mut self) {
         if self.runs.len() < UDP_RUNS {
             return;
         }
         let oldest = self.runs.iter().enumerate().min_by_key(|(_, run)| run.heard).map(|(place, _)| place);
         if let Some(place) = oldest {
-            // If it goes on, it is not taken for one that has lost all until then.
+            // If the evicted run continues, its earlier datagrams must not count as lost.
             self.since = self.since.max(self.runs.remove(place).heard);
         }
     }
 }
 
-/// What became of one run so far.
+/// Statistics of one run.
 #[derive(Debug)]
 pub struct Run {
-    /// Tells it from all others.
     pub id: u64,
-    /// Who sent its first datagram that came.
+    /// Source address of the first datagram received.
     pub from: SocketAddr,
-    /// The first number that counts: not 1 if the listener came later than the run.
+    /// The first sequence number that is counted. Greater than 1 if the listener started after the run.
     pub first: u64,
-    /// How many it had, once it has said so.
+    /// Number of datagrams sent, known after the end marker has arrived.
     pub sent: Option<u64>,
-    /// Datagrams that came, each counted once.
+    /// Number of datagrams received, without duplicates.
     pub received: u64,
-    /// Those that came after one with a higher number (RFC 4737, 3.3).
+    /// Number of datagrams that arrived after a datagram with a higher sequence number (RFC 4737, 3.3).
     pub reordered: u64,
-    /// Datagrams that had come before.
     pub duplicates: u64,
-    /// How long each was on its way, in nanoseconds, if sender and listener have the same clock.
+    /// One-way latencies in nanoseconds. `None` unless sender and listener use the same clock.
     pub latency: Option<Histogram<u64>>,
     jitter: Jitter,
     seen: Seen,
@@ -119,17 +116,17 @@ impl Run {
         }
     }
 
-    /// Those that did not come, of all that are known to have been sent.
+    /// Returns the number of datagrams that are known to have been sent but have not arrived.
     pub fn lost(&self) -> u64 {
         self.expected() - self.received
     }
 
-    /// How many are known to have been sent.
+    /// Returns the number of datagrams that are known to have been sent, counted from `first`.
     pub fn expected(&self) -> u64 {
         self.seen.highest.max(self.sent.unwrap_or_default()) - (self.first - 1)
     }
 
-    /// How uneven the time on the way is, in nanoseconds; nothing before the second datagram.
+    /// Returns the interarrival jitter in nanoseconds, or `None` before the second datagram.
     pub fn jitter(&self) -> Option<f64> {
         self.jitter.estimate
     }
@@ -156,20 +153,19 @@ impl Run {
     }
 }
 
-/// How a datagram came.
+/// Classification of a received datagram by its sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Order {
-    /// With the highest number so far.
+    /// The datagram has the highest number so far.
     Next,
-    /// After one with a higher number.
+    /// The datagram arrived after a datagram with a higher number.
     Late,
-    /// Not for the first time.
     Again,
-    /// So late, or from before the first that counts, that nobody knows whether for the first time: it stays lost.
+    /// The number is older than the tracked window or below `first`. The datagram could be a duplicate, so it is not counted.
     TooLate,
 }
 
-/// Which of the last [`UDP_LATE`] numbers have come: a bit each, in a ring of words.
+/// A ring bitmap that records which of the last [`UDP_LATE`] sequence numbers have arrived.
 #[derive(Debug)]
 struct Seen {
     first: u64,
@@ -208,7 +204,7 @@ impl Seen {
 /// The interarrival jitter of RFC 3550, 6.4.1, computed as in A.8, in nanoseconds.
 #[derive(Debug, Default)]
 struct Jitter {
-    /// Arrival less departure of the datagram before. The clocks may differ: only its changes mean something.
+    /// Arrival time minus send time of the previous datagram. The two clocks may differ, so only changes of this value are meaningful.
     transit: Option<u64>,
     estimate: Option<f64>,
 }
@@ -235,7 +231,7 @@ mod tests {
     const START: Duration = Duration::from_secs(1_000_000);
     const FROM: ([u8; 4], u16) = ([192, 0, 2, 1], 5);
 
-    /// Sent as many milliseconds after the run's begin as its number says.
+    /// Returns a stamp that was sent `number` milliseconds after the start of the run.
     fn stamp(run: u64, number: u64) -> Stamp {
         let since = Duration::from_millis(number);
         Stamp { is_end: false, run, number, at: START + since, since, machine: Machine::here().mark(run) }
@@ -245,7 +241,7 @@ mod tests {
         Stamp { is_end: true, ..stamp(run, sent) }
     }
 
-    /// Takes what was sent by a run that began with the listener, each datagram so long after it was sent.
+    /// Delivers each stamp to `runs`, `delay` after its send time.
     fn heard(runs: &mut Runs, stamps: &[Stamp], on_the_way: Duration) {
         for stamp in stamps {
             runs.take(stamp, FROM.into(), Some(stamp.at + on_the_way));
@@ -262,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn each_fault_is_counted_as_what_it_is() {
+    fn loss_reordering_and_duplicates_are_counted_separately() {
         let mut runs = Runs::new(START);
         let numbers = [2, 3, 5, 4, 4, 3, 8]; // 1, 6 and 7 are missing
         heard(&mut runs, &numbers.map(|number| stamp(1, number)), Duration::from_millis(1));
@@ -270,19 +266,19 @@ mod tests {
         assert_eq!(only(&runs).sent, None);
         heard(&mut runs, &[end(1, 10), end(1, 10)], Duration::from_millis(1));
         assert_eq!((told(only(&runs)), only(&runs).sent), ((5, 5, 1, 2), Some(10)));
-        heard(&mut runs, &[stamp(1, 9)], Duration::from_millis(1)); // later than the end
+        heard(&mut runs, &[stamp(1, 9)], Duration::from_millis(1)); // arrives after the end marker
         assert_eq!(told(only(&runs)), (6, 4, 1, 2));
     }
 
     #[test]
-    fn a_run_of_which_only_the_end_came_has_lost_all() {
+    fn all_datagrams_are_lost_if_only_end_marker_arrives() {
         let mut runs = Runs::new(START);
         heard(&mut runs, &[end(1, 10)], Duration::ZERO);
         assert_eq!((told(only(&runs)), only(&runs).jitter()), ((0, 10, 0, 0), None));
     }
 
     #[test]
-    fn what_was_sent_before_anybody_listened_is_not_lost() {
+    fn datagrams_sent_before_listener_start_are_not_lost() {
         let mut runs = Runs::new(START + Duration::from_millis(500));
         heard(&mut runs, &[end(2, 3)], Duration::ZERO);
         assert!(runs.all().is_empty());
@@ -291,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_are_told_apart_and_the_most_silent_one_is_forgotten_first() {
+    fn least_recently_active_run_is_evicted_first() {
         let mut runs = Runs::new(START);
         for run in 0..=UDP_RUNS as u64 {
             heard(&mut runs, &[stamp(run, 1 + run), stamp(0, 1 + run)], Duration::ZERO);
@@ -300,16 +296,16 @@ mod tests {
         assert_eq!((known.len(), known[0], known[1]), (UDP_RUNS, 0, 2));
         let news = |runs: &mut Runs| runs.news().count();
         assert_eq!((news(&mut runs), news(&mut runs)), (UDP_RUNS, 0));
-        heard(&mut runs, &[stamp(1, 1000)], Duration::ZERO); // not new: what it had before is forgotten, not lost
+        heard(&mut runs, &[stamp(1, 1000)], Duration::ZERO); // an evicted run continues without counting losses
         assert_eq!(runs.all().last().unwrap().lost(), 0);
         assert_eq!(news(&mut runs), 1);
     }
 
     #[test]
-    fn jitter_is_that_of_rfc_3550() {
+    fn jitter_follows_rfc_3550() {
         let mut jitter = Jitter::default();
         let ms = Duration::from_millis;
-        // On the way for 10, 26, 10 and 10 ms: differences of 16, 16 and 0.
+        // Transit times of 10, 26, 10 and 10 ms give differences of 16, 16 and 0 ms.
         let mut expected = 0.0;
         for (arrived, left, difference) in [(10, 0, 0.0), (46, 20, 16e6), (50, 40, 16e6), (70, 60, 0.0)] {
             jitter.take(START + ms(arrived), ms(left));
@@ -320,10 +316,10 @@ mod tests {
     }
 
     #[test]
-    fn latency_is_known_where_the_clock_is_the_same_and_nowhere_else() {
+    fn latency_is_measured_only_with_same_clock() {
         let mut runs = Runs::new(START);
         heard(&mut runs, &[stamp(1, 1), stamp(1, 2)], Duration::from_micros(50));
-        heard(&mut runs, &[stamp(1, 2)], Duration::from_secs(1)); // a copy says nothing
+        heard(&mut runs, &[stamp(1, 2)], Duration::from_secs(1)); // a duplicate adds no latency sample
         let latency = only(&runs).latency.as_ref().unwrap();
         assert!(latency.len() == 2 && latency.max().abs_diff(50_000) < 50, "{}", latency.max());
         for machine in [None, Some(5)] {
@@ -334,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_from_nowhere_does_no_harm() {
+    fn huge_sequence_number_does_not_overflow() {
         let mut runs = Runs::new(START);
         heard(&mut runs, &[stamp(1, 1), Stamp { number: u64::MAX, ..stamp(1, 1) }, stamp(1, 2)], Duration::ZERO);
         assert_eq!(told(only(&runs)), (2, u64::MAX - 2, 0, 0));
@@ -342,7 +338,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn numbers_in_any_order_are_counted_right(
+        fn sequence_numbers_in_any_order_are_classified_correctly(
             steps in proptest::collection::vec((0..3 * UDP_LATE, 1..200_u64), 1..20),
         ) {
             let mut seen = Seen::new(1);

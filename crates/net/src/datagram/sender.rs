@@ -1,7 +1,7 @@
-//! Many datagrams with one system call, at a pace.
+//! Sends datagrams in batches, with one system call per batch, and computes the schedule for a fixed rate.
 //!
-//! Datagrams of one size go through the kernel as one, which cuts them apart only where they leave it, or where they are
-//! received on the same machine (UDP_SEGMENT, since Linux 4.18): several times as fast. Others take `sendmmsg`.
+//! Datagrams of equal size use segmentation offload (UDP_SEGMENT, since Linux 4.18), which is several times faster. The kernel handles them
+//! as one packet, and splits it only at the device or at a local receiver. Other datagrams use `sendmmsg`.
 
 use std::cell::Cell;
 use std::io::{self, IoSlice};
@@ -23,44 +23,44 @@ use super::error::{Error, setup};
 use super::socket;
 use netbelt_machines::defaults::UDP_SEND_BATCH;
 
-/// How to send.
+/// Socket options of a sender.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Whether a broadcast address is meant.
+    /// Whether sending to a broadcast address is allowed.
     pub broadcast: bool,
-    /// The interface through which to reach a group, by its name or one of its addresses.
+    /// Name or address of the outgoing interface for multicast.
     pub interface: Option<String>,
-    /// How many routers it may pass.
+    /// Maximum number of hops.
     pub ttl: Option<u8>,
-    /// The address and port from which to send; port 0 is any.
+    /// Local address to send from. Port 0 selects a free port.
     pub source: Option<SocketAddr>,
-    /// What routers that sort by it go by: six bits (RFC 2474).
+    /// Traffic class for routers: the six DSCP bits (RFC 2474).
     pub dscp: Option<u8>,
-    /// Never to be cut into fragments: what is too large for the way is an error.
+    /// Whether to forbid fragmentation. A datagram that exceeds the path MTU is then an error.
     pub whole: bool,
-    /// Whether each is a packet of its own from the start. Otherwise many pass this machine's queues as one, and one that is
-    /// dropped there is many.
+    /// Whether to disable segmentation offload. With offload, a batch passes the local queues as one packet, so one drop loses the whole
+    /// batch.
     pub apart: bool,
 }
 
-/// Sends to one address.
+/// A socket that sends datagrams to one address.
 #[derive(Debug)]
 pub struct Sender {
     socket: UdpSocket,
-    /// Where to send, unless the socket is connected.
+    /// The destination, or `None` if the socket is connected.
     to: Option<SockaddrStorage>,
     batch: usize,
-    /// Whether the kernel has cut datagrams apart so far; over some devices it cannot.
+    /// Whether to use segmentation offload. Cleared when an attempt fails, because some devices do not support it.
     segments: Cell<bool>,
-    /// Send the next one alone: see [`send`](Self::send).
+    /// Whether the next batch is limited to one datagram. [`send`](Self::send) gives the reason.
     careful: Cell<bool>,
 }
 
 impl Sender {
-    /// A socket that sends to `addr`, up to `batch` datagrams at a time.
+    /// Opens a socket that sends to `addr`, with up to `batch` datagrams per system call.
     ///
-    /// A single receiver is connected to: only then does the kernel tell that nothing listens there, and only then are
-    /// the answers that arrive known to be its.
+    /// The socket is connected if `addr` is a unicast address. The kernel then reports a closed port, and delivers only replies from this
+    /// address.
     ///
     /// # Errors
     /// [`Error::Source`], [`Error::Broadcast`], [`Error::Unreachable`], [`Error::NoInterface`], [`Error::Setup`].
@@ -95,8 +95,8 @@ impl Sender {
             };
             set.map_err(setup(&format!("send through {name}")))?;
         }
-        // That nobody on the link has the address, or that a router knows no way, comes late, and the kernel forgets it unless
-        // it is asked to keep errors (ip(7), IP_RECVERR): only that a port is closed it tells a connected socket by itself.
+        // Enable IP_RECVERR (ip(7)). Without it, the kernel reports only a closed port, and discards late errors such as "host unreachable"
+        // or "no route".
         let keep_errors = match addr {
             SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true),
             SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true),
@@ -109,7 +109,7 @@ impl Sender {
         if addr.ip().is_multicast() {
             to = Some(addr.into());
         } else if let Err(reason) = socket.connect(&addr.into()) {
-            // The kernel knows which addresses are for everybody: it lets nobody connect to them who has not asked to.
+            // The kernel recognises broadcast addresses: connecting to one fails with `PermissionDenied` unless SO_BROADCAST is set.
             match reason.kind() {
                 io::ErrorKind::PermissionDenied if options.broadcast => {
                     socket.set_broadcast(true).map_err(setup("turn on broadcasts"))?;
@@ -123,17 +123,17 @@ impl Sender {
         Ok(Self { socket, to, batch, segments: Cell::new(!options.apart), careful: Cell::new(false) })
     }
 
-    /// The socket, to receive answers.
+    /// Returns the socket, for receiving replies.
     pub const fn socket(&self) -> &UdpSocket {
         &self.socket
     }
 
-    /// Whether many may receive what is sent.
+    /// Returns true if the destination is a multicast or broadcast address.
     pub const fn is_to_many(&self) -> bool {
         self.to.is_some()
     }
 
-    /// The largest packet that can go there in one piece, with its headers, as far as the kernel knows by now.
+    /// Returns the kernel's current estimate of the path MTU, which includes the headers.
     pub fn path_mtu(&self) -> Option<usize> {
         let mtu = match self.socket.peer_addr().ok()? {
             SocketAddr::V4(_) => ip::ip_mtu(&self.socket),
@@ -142,21 +142,21 @@ impl Sender {
         mtu.ok().map(|mtu| mtu as usize)
     }
 
-    /// Waits until there is room for more.
+    /// Waits until the socket is writable.
     ///
     /// # Errors
-    /// When the runtime is gone.
+    /// Fails if the runtime has shut down.
     pub async fn ready(&self) -> io::Result<()> {
         self.socket.writable().await?;
-        consume_budget().await; // however fast it goes, others have their turn
+        consume_budget().await; // yields, so that a fast sender cannot starve other tasks
         Ok(())
     }
 
-    /// Sends these, in order, as far as a batch and the kernel's buffer reach; tells how many went. There may have been
-    /// no room for one: wait until it is [`ready`](Self::ready).
+    /// Sends up to one batch of `datagrams` in order, and returns how many were sent. Returns 0 if the send buffer is full; wait for
+    /// [`ready`](Self::ready) in that case.
     ///
     /// # Errors
-    /// The kernel's; "connection refused" for an earlier datagram.
+    /// Returns the kernel's error. "Connection refused" refers to an earlier datagram.
     pub fn send(&self, datagrams: &[&[u8]]) -> io::Result<usize> {
         let careful = self.careful.get();
         let batch = if careful { 1 } else { self.batch };
@@ -165,8 +165,8 @@ impl Sender {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(0),
             sent => sent?,
         };
-        // An error that meets the second or a later datagram of a batch is forgotten by the kernel. So after a short
-        // batch one goes alone, and what comes of it is asked for before the next.
+        // The kernel discards an error that occurs after the first datagram of a batch. After a partly sent batch, the next datagram is
+        // therefore sent alone, and the socket is checked for an error.
         if careful && let Some(error) = self.socket.take_error()? {
             return Err(error);
         }
@@ -174,15 +174,15 @@ impl Sender {
         Ok(sent)
     }
 
-    /// What has come back so far for what was sent: an error, if anything.
+    /// Checks whether the kernel has received an error for an earlier datagram.
     ///
     /// # Errors
-    /// That error.
+    /// Returns the pending error of the socket.
     pub fn check(&self) -> io::Result<()> {
         self.socket.take_error()?.map_or(Ok(()), Err)
     }
 
-    /// How many went, and how many were to go.
+    /// Sends one batch without blocking. Returns the number of datagrams sent and the number attempted.
     fn send_now(&self, datagrams: &[&[u8]]) -> io::Result<(usize, usize)> {
         let socket = self.socket.as_raw_fd();
         let flags = MsgFlags::MSG_DONTWAIT;
@@ -192,9 +192,9 @@ impl Sender {
                 let slices: Vec<_> = alike.iter().map(|bytes| IoSlice::new(bytes)).collect();
                 let cut = [ControlMessage::UdpGsoSegments(&size)];
                 match sendmsg(socket, &slices, &cut, flags, self.to.as_ref()) {
-                    // A queue of this machine that is full has dropped them: lost on the way, as at any router.
+                    // ENOBUFS means that a full local queue dropped the datagrams. They count as sent and lost, like a drop at a router.
                     Ok(_) | Err(Errno::ENOBUFS) => return Ok((alike.len(), alike.len())),
-                    // Larger than the device takes, or it cannot do the checksums: one at a time, then.
+                    // The datagrams are too large for the device, or it has no checksum offload. Fall back to `sendmmsg`.
                     Err(Errno::EINVAL | Errno::EIO | Errno::EMSGSIZE | Errno::EOPNOTSUPP) => self.segments.set(false),
                     Err(error) => return Err(error.into()),
                 }
@@ -206,14 +206,14 @@ impl Sender {
         let nothing_else: [ControlMessage<'_>; 0] = [];
         let sent = match sendmmsg(socket, &mut headers, &slices, addresses, nothing_else, flags) {
             Ok(sent) => sent.count(),
-            Err(Errno::ENOBUFS) => 1, // the first of them is lost, too
+            Err(Errno::ENOBUFS) => 1, // a full local queue dropped the first datagram, which counts as sent
             Err(error) => return Err(error.into()),
         };
         Ok((sent, datagrams.len()))
     }
 }
 
-/// The first of these that can go through the kernel as one: of the same size, and together no larger than one may be.
+/// Returns the longest prefix that can use segmentation offload: datagrams of equal size whose total size fits into one datagram.
 fn together<'a, 'b>(datagrams: &'a [&'b [u8]]) -> &'a [&'b [u8]] {
     let size = datagrams.first().map_or(0, |first| first.len());
     let most = longest(IpAddr::V4(Ipv4Addr::UNSPECIFIED)).checked_div(size).unwrap_or(1).clamp(1, UDP_SEND_BATCH);
@@ -221,7 +221,8 @@ fn together<'a, 'b>(datagrams: &'a [&'b [u8]]) -> &'a [&'b [u8]] {
     &datagrams[..alike]
 }
 
-/// The longest datagram to that address: 65,535 bytes less the headers of UDP and, with IPv4, of IP (RFC 768, 791, 8200).
+/// Returns the maximum payload of a datagram to this address: 65,535 bytes minus the UDP header and, for IPv4, the IP header (RFC 768, 791,
+/// 8200).
 pub const fn longest(to: IpAddr) -> usize {
     match to {
         IpAddr::V4(_) => 65_507,
@@ -229,25 +230,24 @@ pub const fn longest(to: IpAddr) -> usize {
     }
 }
 
-/// When each of many datagrams is due. What is late is due at once: the schedule does not shift, so the rate holds over
-/// any time.
+/// The schedule for sending at a fixed rate. Late datagrams are due immediately and do not shift the schedule, so the average rate is kept.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
     per_second: f64,
 }
 
 impl Pace {
-    /// So many a second, a number above zero.
+    /// Creates a schedule. `per_second` must be above zero.
     pub const fn new(per_second: f64) -> Self {
         Self { per_second }
     }
 
-    /// How many are due after that time, the first at once.
+    /// Returns the total number of datagrams that are due after `elapsed`. The first datagram is due at time zero.
     pub fn due(&self, elapsed: Duration) -> u64 {
         (elapsed.as_secs_f64() * self.per_second) as u64 + 1
     }
 
-    /// When a datagram is due, counted from 0; nothing when that is beyond all time.
+    /// Returns the time when datagram `number` (counted from 0) is due, or `None` if the time overflows.
     pub fn time_of(&self, number: u64) -> Option<Duration> {
         Duration::try_from_secs_f64(number as f64 / self.per_second).ok()
     }
@@ -260,7 +260,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_schedule_does_not_drift() {
+    fn schedule_does_not_drift() {
         let pace = Pace::new(500_000.0);
         assert_eq!(pace.due(Duration::ZERO), 1);
         assert_eq!(pace.due(Duration::from_secs(3600)), 1_800_000_001);
@@ -270,7 +270,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_datagram_is_due_at_its_time_and_not_a_millisecond_before(
+        fn datagram_becomes_due_within_1ms_of_its_time(
             rate in 0.1..1000.0_f64, number in 1..1_000_000_u64,
         ) {
             let pace = Pace::new(rate);
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn many_go_in_one_batch_and_in_order() {
+    async fn batch_is_sent_in_one_call_and_arrives_in_order() {
         let receiver = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let sender = Sender::open(receiver.local_addr().unwrap(), &Options::default(), 64).unwrap();
         let datagrams: Vec<_> = (0..50_u8).map(|number| [number]).collect();
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_alike_goes_together_as_far_as_it_may() {
+    fn gso_groups_equal_sizes_up_to_size_and_batch_limits() {
         let count = |sizes: &[usize]| {
             let datagrams: Vec<_> = sizes.iter().map(|size| vec![0; *size]).collect();
             together(&datagrams.iter().map(|bytes| &bytes[..]).collect::<Vec<_>>()).len()
@@ -308,8 +308,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_long_blast_at_nobody_is_told_so() {
-        // A socket that hears another one only keeps the port, and is not there for us.
+    async fn batches_to_closed_port_report_connection_refused() {
+        // This socket reserves the port. It is connected to another address, so the port appears closed to the sender.
         let nobody = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         nobody.connect("127.0.0.1:1").await.unwrap();
         let (alike, different) = ([&b"x"[..]; 64], std::array::from_fn::<_, 64, _>(|n| &b"xyz"[..n % 2]));

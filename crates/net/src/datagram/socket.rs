@@ -1,4 +1,4 @@
-//! Opening sockets: buffers, multicast groups, interfaces.
+//! Opens listening UDP sockets, joins multicast groups, and looks up network interfaces.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -13,18 +13,18 @@ use super::error::{Error, setup};
 use super::group::Group;
 use crate::net::receiver::{Details, ask_for_buffer, ask_for_destinations};
 
-/// How to listen.
+/// Options for a listening socket.
 #[derive(Clone, Debug)]
 pub struct Listen {
-    /// Bytes of payload that the kernel is asked to keep for a slow reader; what it grants is [`granted_buffer`].
+    /// Requested size of the kernel's receive buffer, in bytes of payload. [`granted_buffer`] returns the actual size.
     pub buffer: usize,
-    /// Groups to join. With any, other sockets may share the port, as they may join the same groups.
+    /// Multicast groups to join. If the list is not empty, other sockets may share the port, so that they can join the same groups.
     pub groups: Vec<Group>,
-    /// What each datagram comes with.
+    /// The metadata that the kernel reports with each datagram.
     pub details: Details,
 }
 
-/// A socket that listens on `addr`. `[::]` takes IPv4 as well.
+/// Opens a socket that listens on `addr`. The address `[::]` also receives IPv4.
 ///
 /// # Errors
 /// [`Error::Bind`], [`Error::Join`], [`Error::NoInterface`], [`Error::Setup`].
@@ -32,7 +32,7 @@ pub fn listen(addr: SocketAddr, options: &Listen) -> Result<UdpSocket, Error> {
     let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP));
     let socket = socket.map_err(setup("create a socket"))?;
     let wildcard_v6 = addr.ip() == IpAddr::V6(Ipv6Addr::UNSPECIFIED);
-    // Before binding, so that no datagram arrives to a socket half set up.
+    // Set the options before binding, so that they apply to the first datagram.
     let prepared = || -> io::Result<()> {
         if wildcard_v6 {
             socket.set_only_v6(false)?;
@@ -57,7 +57,7 @@ pub fn listen(addr: SocketAddr, options: &Listen) -> Result<UdpSocket, Error> {
         }
         if !options.groups.is_empty() {
             socket.set_reuse_address(true)?;
-            // Linux otherwise passes on what arrives for groups that any other process of this machine has joined.
+            // By default, Linux also delivers datagrams for groups that other processes on this machine have joined.
             if takes_v4 {
                 socket.set_multicast_all_v4(false)?;
             }
@@ -84,11 +84,11 @@ fn join(socket: &Socket, group: &Group) -> Result<(), Error> {
     joined.map_err(|reason| Error::Join { group: group.clone(), reason })
 }
 
-/// Bytes that the kernel keeps for a slow reader. It reserves as much again for its own book-keeping, and counts that,
-/// too: some 700 bytes for a small datagram.
+/// Returns the size of the kernel's receive buffer in bytes. The kernel reserves twice this size, because it also counts its own overhead
+/// of about 700 bytes per small datagram.
 ///
 /// # Errors
-/// The kernel's.
+/// Returns the kernel's error.
 pub fn granted_buffer(socket: &UdpSocket) -> io::Result<usize> {
     Ok(SockRef::from(socket).recv_buffer_size()? / 2)
 }
@@ -96,16 +96,15 @@ pub fn granted_buffer(socket: &UdpSocket) -> io::Result<usize> {
 /// A network interface of this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Interface {
-    /// Its number.
     pub index: u32,
-    /// Its first IPv4 address.
+    /// The first IPv4 address of the interface.
     pub v4: Option<Ipv4Addr>,
 }
 
-/// The interface of that name, or with that address.
+/// Returns the interface that has `name` as its name or as one of its addresses.
 ///
 /// # Errors
-/// [`Error::NoInterface`], which names those there are.
+/// Returns [`Error::NoInterface`], with a list of the existing interfaces, if none matches.
 pub fn interface(name: &str) -> Result<Interface, Error> {
     let all: Vec<_> = getifaddrs().map_err(setup("list the network interfaces"))?.collect();
     let wanted: Option<IpAddr> = name.parse().ok();
@@ -122,7 +121,7 @@ pub fn interface(name: &str) -> Result<Interface, Error> {
     Ok(Interface { index, v4 })
 }
 
-/// Every address of this machine, as of now.
+/// Returns all current IP addresses of this machine.
 ///
 /// # Errors
 /// [`Error::Setup`].
@@ -130,7 +129,7 @@ pub fn own_addresses() -> Result<Vec<IpAddr>, Error> {
     Ok(getifaddrs().map_err(setup("list the network interfaces"))?.filter_map(|entry| ip(&entry)).collect())
 }
 
-/// The network interfaces of this machine, by number.
+/// Returns the indices of all network interfaces of this machine.
 pub fn own_interfaces() -> Vec<u32> {
     if_nameindex().map(|all| all.iter().map(nix::net::if_::Interface::index).collect()).unwrap_or_default()
 }
@@ -146,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_interface_has_a_name_and_addresses() {
+    fn interface_is_found_by_name_or_address() {
         let lo = interface("lo").unwrap();
         assert_eq!(lo.v4, Some(Ipv4Addr::LOCALHOST));
         assert_eq!(interface("127.0.0.1").unwrap(), lo);

@@ -1,42 +1,42 @@
-//! Datagrams that say which one they are and when they left, so that a listener can tell what was lost on the way.
+//! The stamp: a header with a sequence number and the send time, from which a listener can detect lost datagrams.
 //!
-//! A header of 48 bytes, in front of any filler; numbers in network order:
+//! The header has 48 bytes and precedes any filler. Numbers are in network byte order:
 //!
-//! | bytes | what they say |
+//! | bytes | content |
 //! |---|---|
 //! | 0 to 6 | `NBSTAMP` |
-//! | 7 | 1: a datagram of a run; 2: its end |
-//! | 8 to 15 | the run, a random number |
-//! | 16 to 23 | the datagram's number, counted from 1; at the end, how many were sent |
-//! | 24 to 31 | when it was sent: nanoseconds since 1970 |
-//! | 32 to 39 | the same as nanoseconds since the run began, by a clock that is never set |
-//! | 40 to 47 | the [mark](Machine::mark) of the machine whose clocks these are; 0 when it has none |
+//! | 7 | 1 for a datagram of a run, 2 for the end marker |
+//! | 8 to 15 | random id of the run |
+//! | 16 to 23 | sequence number, starting at 1; in the end marker, the number of datagrams sent |
+//! | 24 to 31 | send time in nanoseconds since 1970 |
+//! | 32 to 39 | send time in nanoseconds since the start of the run, from a monotonic clock |
+//! | 40 to 47 | the [mark](Machine::mark) of the sending machine, or 0 if it has none |
 
 use std::time::Duration;
 
-/// Bytes of the header.
+/// Size of the header in bytes.
 pub const STAMP_BYTES: usize = 48;
 const MAGIC: &[u8; 7] = b"NBSTAMP";
 
-/// What the header says.
+/// The fields of the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// Whether nothing follows but copies of this.
+    /// Whether this is the end marker of the run. The sender repeats the end marker.
     pub is_end: bool,
-    /// The run.
+    /// Id of the run.
     pub run: u64,
-    /// The datagram's number, counted from 1; at the end, how many were sent.
+    /// Sequence number, starting at 1. In the end marker, the number of datagrams sent.
     pub number: u64,
-    /// When it was sent, since 1970.
+    /// Send time, since the Unix epoch.
     pub at: Duration,
-    /// When it was sent, since the run began.
+    /// Send time, since the start of the run.
     pub since: Duration,
-    /// The sending machine's mark.
+    /// Identifies the sending machine; see `Machine::mark`.
     pub machine: Option<u64>,
 }
 
 impl Stamp {
-    /// The header.
+    /// Encodes the header.
     pub fn bytes(&self) -> [u8; STAMP_BYTES] {
         let mut bytes = [0; STAMP_BYTES];
         bytes[..7].copy_from_slice(MAGIC);
@@ -49,7 +49,7 @@ impl Stamp {
         bytes
     }
 
-    /// The header that a datagram begins with, if it does.
+    /// Decodes the header at the start of `datagram`. Returns `None` if there is no valid header.
     pub fn read(datagram: &[u8]) -> Option<Self> {
         let header: &[u8; STAMP_BYTES] = datagram.first_chunk()?;
         let is_end = match header.strip_prefix(MAGIC)?[0] {
@@ -77,24 +77,24 @@ fn nanoseconds(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// This machine, as one that has one clock: only times of the same clock can be compared.
+/// The identity of this computer. A listener uses it to check that the sender has the same clock, so that their times are comparable.
 #[derive(Debug)]
 pub struct Machine {
-    /// What Linux draws when it boots. It is the same in every container.
+    /// The random id that Linux generates at boot. All containers on a computer see the same id.
     boot: Option<Vec<u8>>,
 }
 
 impl Machine {
-    /// The one on which this runs.
+    /// Reads the identity of the local computer.
     pub fn here() -> Self {
         Self { boot: std::fs::read("/proc/sys/kernel/random/boot_id").ok() }
     }
 
-    /// What datagrams of a run from here are marked with: nobody else can tell which machine it is.
+    /// Returns a hash of the boot id and `run`. The hash differs for each run, so it does not reveal the computer's identity to others.
     pub fn mark(&self, run: u64) -> Option<u64> {
         let hash = blake3::Hasher::new().update(self.boot.as_ref()?).update(&run.to_be_bytes()).finalize();
         let mark = u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"));
-        Some(mark.max(1)) // 0 is none
+        Some(mark.max(1)) // 0 means "no mark" in the header
     }
 }
 
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_header_is_the_documented_one() {
+    fn header_has_documented_layout() {
         let stamp = Stamp {
             is_end: false,
             run: 0x0102_0304_0506_0708,
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_else_is_taken_for_one() {
+    fn short_or_invalid_header_is_rejected() {
         let stamp =
             Stamp { is_end: false, run: 1, number: 1, at: Duration::ZERO, since: Duration::ZERO, machine: Some(1) };
         let whole = stamp.bytes();
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_knows_its_own_mark_and_shows_another_one_each_run() {
+    fn machine_mark_is_reproducible_and_differs_per_run() {
         let here = Machine::here();
         assert!(here.mark(1).is_some());
         assert_eq!(here.mark(1), Machine::here().mark(1));
@@ -148,7 +148,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read_back(is_end: bool, run: u64, number in 1..u64::MAX, at: u64, since: u64, mark: u64) {
+        fn stamp_round_trips(is_end: bool, run: u64, number in 1..u64::MAX, at: u64, since: u64, mark: u64) {
             let (at, since) = (Duration::from_nanos(at), Duration::from_nanos(since));
             let stamp = Stamp { is_end, run, number, at, since, machine: Some(mark).filter(|mark| *mark != 0) };
             prop_assert_eq!(Stamp::read(&stamp.bytes()), Some(stamp));

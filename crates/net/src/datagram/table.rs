@@ -1,20 +1,20 @@
-//! What the kernel's table of UDP sockets says of one: what it had to drop, and what has not left yet.
+//! Reads the dropped datagrams and the unsent bytes of a socket from the kernel's table of UDP sockets.
 //!
-//! The socket option SO_RXQ_OVFL tells how many were dropped, too, but only along with a datagram, so the last losses would
-//! never be known. `/proc/net/udp` tells it at any time.
+//! The socket option SO_RXQ_OVFL also reports drops, but only together with a received datagram, so it misses the last drops.
+//! `/proc/net/udp` can be read at any time.
 
 use std::fs;
 use std::net::SocketAddr;
 
 use tokio::net::UdpSocket;
 
-/// Datagrams for this socket that the kernel has dropped since it was opened; nothing where `/proc` does not say.
+/// Returns how many datagrams for this socket the kernel has dropped, or `None` if `/proc` does not have the number.
 pub fn dropped(socket: &UdpSocket) -> Option<u64> {
     drops(&row(&of(socket)?, inode(socket)?)?)
 }
 
-/// Whether something that was sent is still on this machine: most often because nobody on the link has said that the address
-/// is its own. Nothing where `/proc` does not say.
+/// Returns true if sent data is still queued on this machine, usually because no host on the link has responded to address resolution.
+/// Returns `None` if `/proc` does not have this information.
 pub fn is_unsent(socket: &UdpSocket) -> Option<bool> {
     unsent(&row(&of(socket)?, inode(socket)?)?).map(|bytes| bytes > 0)
 }
@@ -31,8 +31,8 @@ fn of(socket: &UdpSocket) -> Option<String> {
     fs::read_to_string(table).ok()
 }
 
-/// The columns of the line whose `inode` is that one (proc(5): column 10, with two of the header's names to one column at
-/// `tx_queue rx_queue` and at `tr tm->when`).
+/// Returns the columns of the socket's row. The inode is column 10 (proc(5)), because `tx_queue rx_queue` and `tr tm->when` are one column
+/// each.
 fn row(table: &str, inode: u64) -> Option<Vec<&str>> {
     let rows = table.lines().skip(1).map(|line| line.split_ascii_whitespace().collect::<Vec<_>>());
     rows.into_iter().find(|row| row.get(9).is_some_and(|column| column.parse() == Ok(inode)))
@@ -42,7 +42,7 @@ fn drops(row: &[&str]) -> Option<u64> {
     row.get(12)?.parse().ok()
 }
 
-/// Bytes, with the kernel's own book-keeping.
+/// Returns the bytes in the send queue, including the kernel's overhead.
 fn unsent(row: &[&str]) -> Option<u64> {
     u64::from_str_radix(row.get(4)?.split(':').next()?, 16).ok()
 }
@@ -57,7 +57,7 @@ mod tests {
 ";
 
     #[test]
-    fn a_row_is_that_of_the_inode() {
+    fn row_is_found_by_inode() {
         let of = |inode| row(TABLE, inode).map(|row| (drops(&row), unsent(&row)));
         assert_eq!(of(41523), Some((Some(17), Some(0x300))));
         assert_eq!(of(41524), Some((Some(0), Some(0))));
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_new_socket_has_dropped_nothing_and_nothing_waits_in_it() {
+    async fn new_socket_has_no_drops_and_no_unsent_data() {
         for addr in ["127.0.0.1:0", "[::1]:0"] {
             let socket = UdpSocket::bind(addr).await.unwrap();
             assert_eq!((dropped(&socket), is_unsent(&socket)), (Some(0), Some(false)), "{addr}");
