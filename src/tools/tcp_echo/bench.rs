@@ -87,13 +87,13 @@ fn interval(text: &str) -> Result<Duration, String> {
     if interval >= SHORTEST_INTERVAL { Ok(interval) } else { Err("it must be at least 10ms".to_owned()) }
 }
 
-/// Each row adds up the latencies of all threads, which takes a part of a millisecond.
+/// Minimum for `--interval`. Each row merges the histograms of all threads, which takes a fraction of a millisecond.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Most bytes on their way on one connection, so that what it keeps is bounded.
+/// Maximum number of bytes in flight on one connection. This limits the memory for a window of messages.
 const MOST_IN_FLIGHT: usize = 64 << 20;
 
-/// Most messages on their way on all connections: when each was due is kept.
+/// Maximum number of messages in flight on all connections. This limits the memory for their due times.
 const MOST_MESSAGES: usize = 16 << 20;
 
 fn size(text: &str) -> Result<usize, String> {
@@ -106,14 +106,14 @@ fn rate(text: &str) -> Result<f64, String> {
     rate.ok_or_else(|| "it must be a number of messages per second, such as 1000".to_owned())
 }
 
-/// Loads the server and prints what it took.
+/// Runs the benchmark and prints the results.
 pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Failure> {
     options.one_way |= options.reverse;
     options.check()?;
-    // Whoever cannot be reached at all is reported as such, not as a benchmark of nothing.
+    // Connect once first, so that an unreachable server gives a connection error instead of empty results.
     let probe = options.remote.connect(options.timeout).await.map_err(|error| unreachable(&error, "--timeout"))?;
     if options.remote.own_port().is_some() {
-        let _ = SockRef::from(&probe).set_linger(Some(Duration::ZERO)); // a port that said goodbye rests for a minute
+        let _ = SockRef::from(&probe).set_linger(Some(Duration::ZERO)); // a normal close would block the port for a minute (TIME_WAIT)
     }
     drop(probe);
     let route = options.remote.route().await.map_err(|error| unreachable(&error.into(), "--timeout"))?;
@@ -151,7 +151,7 @@ pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Fai
     let reported = options.server_result.then(|| bench.reported());
     let tally = bench.stop();
     if every.is_some() && measured.seconds > 0.0 {
-        rows.add(measured.seconds, tally.clone(), tcp_info)?; // what is left of the last interval
+        rows.add(measured.seconds, tally.clone(), tcp_info)?; // the last, possibly shorter interval
     }
     let report = Report { reported, ..Report::of(options, tally, tcp_info, measured, began) };
     output.result(&report.summary(), || report.text())?;
@@ -169,7 +169,7 @@ impl Options {
         }
     }
 
-    /// Whether what is kept of all that is on its way is bounded, and there are files for it.
+    /// Checks that the options are compatible and stay within the limits for memory and open files.
     fn check(&self) -> Result<(), Failure> {
         self.remote.check()?;
         if let Some(own) = self.remote.own_port()
@@ -187,7 +187,7 @@ impl Options {
                 "--conns times --window is more than {MOST_MESSAGES} messages: reduce one of them"
             )));
         }
-        // With a rate, each connection has a timer, which is a file, too.
+        // With `--rate`, each connection needs a second file descriptor for its timer.
         let most = tcp::most_connections(usize::MAX) / if self.rate.is_some() { 2 } else { 1 };
         if self.conns > most {
             return Err(Failure::usage(format!(
@@ -199,7 +199,7 @@ impl Options {
     }
 }
 
-/// What it took, and what is worth saying about it.
+/// The final results of a benchmark.
 struct Report {
     options: Options,
     tally: Tally,
@@ -332,7 +332,7 @@ impl Report {
         lines.join("\n")
     }
 
-    /// The exit code, and why.
+    /// Returns a failure if the benchmark was interrupted, transferred no message or had errors.
     fn conclude(&self) -> Result<(), Failure> {
         let Self { tally, .. } = self;
         let why = tally.first_error.as_deref();
@@ -363,10 +363,10 @@ impl Report {
     }
 }
 
-/// What a rate makes due.
+/// Compares the messages that were due under `--rate` with the messages that were answered.
 struct Due {
     messages: u64,
-    /// Whether as many were answered, but for a hundredth, and for those that are on their way at the end.
+    /// Whether the rate was reached. The tolerance is 1 %, plus the messages that may still be in flight at the end.
     is_kept: bool,
 }
 
@@ -379,11 +379,11 @@ impl Due {
     }
 }
 
-/// The end of the answers, long before that of the measurement: the mean of both parts says nothing of either.
+/// Describes a run in which the replies stopped long before the end. The mean rate of such a run would be misleading.
 struct Silence {
-    /// Seconds after which the last answer came.
+    /// Seconds from the start of the measurement to the last reply.
     after: f64,
-    /// Messages a second until then.
+    /// Messages per second until the last reply.
     per_s: f64,
 }
 
@@ -391,7 +391,7 @@ fn silence(tally: &Tally, began: Instant, measured: &Measured, rate: Option<f64>
     let after = tally.last?.duration_since(began).as_secs_f64();
     let gap = measured.seconds - after;
     let is_long = gap > 0.1 && gap > measured.seconds / 10.0 && gap > tally.latency.max() as f64 / 1e9;
-    // Where few messages are due, there is nothing to hear in between.
+    // At a low rate, a long gap between two replies is normal.
     let is_silence = is_long && rate.is_none_or(|rate| gap > 3.0 / rate);
     let per_s = measure::per_second(tally.messages() as f64, after)?;
     is_silence.then_some(Silence { after, per_s })

@@ -1,4 +1,4 @@
-//! What serving, sending and measuring have in common.
+//! Options and helpers that `serve`, `send` and `bench` share.
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
@@ -17,7 +17,7 @@ use crate::net::unix;
 use crate::tools::resolve_kind;
 use crate::wire::frame::Framing;
 
-/// The server, for a client.
+/// Options for connecting to the server.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Remote {
     /// Address of the server: HOST:PORT or unix:PATH
@@ -32,7 +32,7 @@ pub(super) struct Remote {
 }
 
 impl Remote {
-    /// Whether its options go together.
+    /// Rejects TCP options in combination with a Unix socket.
     pub(super) fn check(&self) -> Result<(), Failure> {
         if unix_path(&self.addr).is_some() && (self.bind.is_some() || self.keepalive_time.is_some()) {
             return Err(Failure::usage(
@@ -42,12 +42,12 @@ impl Remote {
         Ok(())
     }
 
-    /// Where it is to come from, if that is just one port.
+    /// Returns the `--bind` address if it has a fixed port.
     pub(super) fn own_port(&self) -> Option<SocketAddr> {
         self.bind.filter(|own| own.port() != 0)
     }
 
-    /// The way there.
+    /// Resolves the address of the server.
     pub(super) async fn route(&self) -> Result<Route, ResolveError> {
         if let Some(path) = unix_path(&self.addr) {
             return Ok(Route::Unix(path.to_owned()));
@@ -55,7 +55,7 @@ impl Remote {
         Ok(Route::Tcp { to: resolve(&self.addr).await?, from: self.bind, keep_alive: self.keepalive_time })
     }
 
-    /// Finds it and connects, all within `timeout`.
+    /// Resolves the address and connects. `timeout` covers both steps.
     pub(super) async fn connect(&self, timeout: Duration) -> Result<TcpStream, ConnectError> {
         let failed = |source| tcp::failed(&self.addr, timeout, source);
         let attempt = async { self.route().await?.connect().await.map_err(failed) };
@@ -63,7 +63,7 @@ impl Remote {
     }
 }
 
-/// `HOST:PORT`, or `unix:PATH`.
+/// Validates an address of the form `HOST:PORT` or `unix:PATH`.
 pub(super) fn place(text: &str) -> Result<String, String> {
     let explain = |what: &str| Err(format!("'{text}' {what}: write unix:PATH, such as unix:/run/echo.sock"));
     match unix_path(text).map(|path| path.as_os_str().len()) {
@@ -78,25 +78,25 @@ pub(super) fn place(text: &str) -> Result<String, String> {
     }
 }
 
-/// The path, where an address is that of a Unix socket. A port may be on a host that is called unix.
+/// Returns the path of a `unix:PATH` address. An address such as `unix:7000` means a port on the host "unix", and returns `None`.
 pub(super) fn unix_path(addr: &str) -> Option<&Path> {
     addr.strip_prefix("unix:").filter(|path| path.parse::<u16>().is_err()).map(Path::new)
 }
 
-/// `ADDR` or `ADDR:PORT`: port 0, any, where none is given.
+/// Parses `ADDR` or `ADDR:PORT`. The default port is 0, which selects a free port.
 fn own_address(text: &str) -> Result<SocketAddr, String> {
     let addr = text.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, 0)).or_else(|_| text.parse());
     addr.map_err(|_| "it must be an address such as 192.168.1.7, 192.168.1.7:7001, ::1 or [::1]:7001".to_owned())
 }
 
-/// What the kernel counts in seconds, up to 32767.
+/// Parses a keepalive time. The kernel accepts only whole seconds, up to 32767.
 pub(super) fn keep_alive(text: &str) -> Result<Duration, String> {
     let time = args::duration(text)?;
     let is_whole = time.subsec_nanos() == 0 && time.as_secs() <= 32767;
     if is_whole { Ok(time) } else { Err("it must be whole seconds, up to 32767s".to_owned()) }
 }
 
-/// Where one message ends and the next begins.
+/// How the stream is divided into messages.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(super) enum Frame {
     /// The stream is not divided into messages
@@ -117,13 +117,13 @@ impl Frame {
     }
 }
 
-/// The longest frame that a tool may be told to take: one that a server can hold beside another.
+/// Parses `--max-frame`. The limit is half of `MAX_HELD`, so that a server can buffer two frames of the maximum size.
 pub(super) fn max_frame(text: &str) -> Result<usize, String> {
     let size = args::size(text)?;
     if (1..=MAX_HELD / 2).contains(&size) { Ok(size) } else { Err("it must be a size from 1 to 128MiB".to_owned()) }
 }
 
-/// For the command line: the kind, and what to do. `time_limit` is the option that limits the time to connect.
+/// Converts a connection error into a failure with a hint for the user. `time_limit` is the name of the option for the connect timeout.
 pub(super) fn unreachable(error: &ConnectError, time_limit: &str) -> Failure {
     let wait_longer = format!(" (check the address, or increase {time_limit})");
     let (kind, hint) = match error {
@@ -139,7 +139,7 @@ pub(super) fn unreachable(error: &ConnectError, time_limit: &str) -> Failure {
     Failure::new(kind, format!("{error}{hint}"))
 }
 
-/// Threads unless told otherwise.
+/// Returns the number of cores, which is the default number of worker threads.
 pub(super) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }

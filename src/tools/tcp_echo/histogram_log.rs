@@ -1,7 +1,8 @@
-//! The file of `tcp-echo bench --export`: a log of latency histograms that HdrHistogram's own tools read and draw.
+//! Writes the file of `tcp-echo bench --export`: a log of latency histograms that the HdrHistogram tools can read and plot.
 //!
-//! The log has one line for each interval: its start, its length and its highest value, then the histogram in Base64. The histogram
-//! has HdrHistogram's encoding V2 in a zlib stream. The stream is not compressed: a histogram of 2 KB would become one of 1 KB.
+//! The log has one line per interval, with its start, its length, its highest value and the histogram in Base64. The histogram uses
+//! HdrHistogram's V2 encoding inside a zlib stream. The stream is not compressed, because compression would only shrink a histogram from 2
+//! KB to 1 KB.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -15,23 +16,23 @@ use hdrhistogram::Histogram;
 use crate::cli::Failure;
 use crate::tools::append;
 
-/// First bytes of a histogram in encoding V2: the version, and that a count takes as many bytes as it needs.
+/// Magic number of a histogram in the V2 encoding, which has variable-length counts.
 const COOKIE: u32 = 0x1c84_9313;
-/// The same for a histogram in a zlib stream.
+/// Magic number of a V2 histogram inside a zlib stream.
 const STREAM_COOKIE: u32 = 0x1c84_9314;
 /// The largest prime below 2^16, the modulus of Adler-32 (RFC 1950, 8.2).
 const ADLER: u32 = 65521;
 
-/// An open log. The latencies in it are in nanoseconds.
+/// An open histogram log, with latencies in nanoseconds.
 pub(super) struct Log {
     path: PathBuf,
     file: File,
 }
 
 impl Log {
-    /// Opens a log. A file that is not empty requires `append`.
+    /// Opens the log file. Fails if the file is not empty and `append` is false.
     pub(super) fn open(path: &Path, append: bool) -> Result<Self, Failure> {
-        // A line is a comment, or begins with seconds and continues with numbers and Base64.
+        // A valid line is either a comment, or a start time followed by numbers and Base64.
         let is_data = |line: &[u8]| {
             line[0].is_ascii_digit() && line.iter().all(|byte| byte.is_ascii_alphanumeric() || b".,+/=".contains(byte))
         };
@@ -40,7 +41,7 @@ impl Log {
         Ok(Self { path: path.to_owned(), file })
     }
 
-    /// Adds the latencies of one interval. The interval's limits are in seconds since the measurement began.
+    /// Appends the latencies of one interval. `since` and `until` are in seconds since the start of the measurement.
     pub(super) fn add(&mut self, since: f64, until: f64, latency: &Histogram<u64>) -> Result<(), Failure> {
         self.write(since, until, latency).map_err(|error| failed(&self.path, &error))
     }
@@ -67,13 +68,13 @@ fn failed(path: &Path, error: &io::Error) -> Failure {
     Failure::local(format!("cannot write --export {}: {error}", path.display()))
 }
 
-/// Returns the histogram in encoding V2 in a zlib stream.
+/// Returns the V2 encoding of the histogram, wrapped in a zlib stream.
 fn in_stream(latency: &Histogram<u64>) -> Vec<u8> {
     let stream = zlib_stream(&encoded(latency));
     [&STREAM_COOKIE.to_be_bytes(), &(stream.len() as u32).to_be_bytes(), &stream[..]].concat()
 }
 
-/// Returns the histogram in encoding V2: a header, then the counts up to the highest latency. A negative number stands for so many
+/// Returns the V2 encoding of the histogram: a header, then the counts up to the highest latency. A negative number `-n` stands for `n`
 /// counts of zero.
 fn encoded(latency: &Histogram<u64>) -> Vec<u8> {
     let counts: Vec<_> = latency.iter_all().map(|value| value.count_at_value()).collect();
@@ -92,12 +93,12 @@ fn encoded(latency: &Histogram<u64>) -> Vec<u8> {
     out.extend(u32::from(latency.sigfig()).to_be_bytes());
     out.extend(latency.low().to_be_bytes());
     out.extend(latency.high().to_be_bytes());
-    out.extend(1_f64.to_be_bytes()); // factor from the values to those of the user
+    out.extend(1_f64.to_be_bytes()); // conversion factor for the values
     out.extend(body);
     out
 }
 
-/// Appends a number in ZigZag and LEB128. The ninth byte has eight bits of the number, so a number has at most nine bytes.
+/// Appends a number in ZigZag and LEB128 encoding. The ninth byte holds eight bits, so a number needs at most nine bytes.
 fn push_number(number: i64, out: &mut Vec<u8>) {
     let mut rest = ((number << 1) ^ (number >> 63)) as u64;
     for _ in 0..8 {
@@ -134,9 +135,9 @@ fn zlib_stream(bytes: &[u8]) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    /// The bytes come from the serializer of the crate hdrhistogram.
+    /// The expected bytes come from the serializer of the hdrhistogram crate.
     #[test]
-    fn histogram_has_the_bytes_of_the_reference_encoder() {
+    fn encoding_matches_reference_encoder() {
         let mut latency = Histogram::new_with_bounds(100, 1_000_000, 1).unwrap();
         for value in [100, 100, 150, 30_000, 999_999] {
             latency.record(value).unwrap();

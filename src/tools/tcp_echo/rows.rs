@@ -1,4 +1,4 @@
-//! The measured time of a bench, part by part: rows on stdout, and a log of histograms in a file.
+//! Reports each interval of a benchmark as a row on stdout and as a line in the histogram log.
 
 use serde_json::{Value, json};
 
@@ -8,12 +8,12 @@ use crate::cli::{Failure, Output};
 use crate::echo::bench::Tally;
 use crate::net::tcp_info::TcpInfo;
 
-/// Makes rows of what was measured so far: each has what came since the one before.
+/// Turns cumulative results into one row per interval.
 pub(super) struct Rows<'a> {
     output: &'a Output,
-    /// Whether they are printed, too.
+    /// Whether to print the rows to stdout.
     are_printed: bool,
-    /// Bytes of a message.
+    /// Size of a message in bytes.
     size: usize,
     log: Option<&'a mut Log>,
     last: Option<(f64, Tally, u64)>,
@@ -24,7 +24,7 @@ impl<'a> Rows<'a> {
         Self { output, are_printed, size, log, last: None }
     }
 
-    /// A row: `tally` is all that was measured in so many seconds.
+    /// Reports the interval since the previous call. `tally` has the cumulative results after `seconds` seconds.
     pub(super) fn add(&mut self, seconds: f64, tally: Tally, tcp_info: Option<TcpInfo>) -> Result<(), Failure> {
         let mut latency = tally.latency.clone();
         let (mut since, mut messages, mut errors, mut resent) = (0.0, tally.messages(), tally.errors, 0);
@@ -67,14 +67,14 @@ impl<'a> Rows<'a> {
     }
 }
 
-/// Adds how TCP fares to a JSON object.
+/// Adds the TCP statistics to a JSON object.
 pub(super) fn add_tcp_info(into: &mut Value, info: &TcpInfo) {
     into["retransmits"] = json!(info.retransmits);
     into["rtt_us"] = json!(microseconds(info.rtt.as_nanos() as u64));
     into["cwnd"] = json!(info.cwnd);
 }
 
-/// The same for people.
+/// Formats the TCP statistics as text.
 pub(super) fn tcp_info_text(info: &TcpInfo) -> String {
     let TcpInfo { retransmits, rtt, cwnd } = info;
     format!("{retransmits} retransmits  rtt {}  cwnd {cwnd}", measure::time(rtt.as_nanos() as u64))

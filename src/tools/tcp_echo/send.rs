@@ -56,7 +56,7 @@ pub(super) struct Options {
     check: bool,
 }
 
-/// Sends, and prints what comes back.
+/// Sends the message or stdin, and prints the replies.
 pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
     options.remote.check()?;
     let message = message(&options)?;
@@ -110,7 +110,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     Ok(())
 }
 
-/// The words to send, if it is not stdin.
+/// Returns the message from the command line, or `None` if stdin is to be sent.
 fn message(options: &Options) -> Result<Option<String>, Failure> {
     if options.text.is_empty() {
         return Ok(None);
@@ -129,7 +129,7 @@ fn message(options: &Options) -> Result<Option<String>, Failure> {
     Ok(Some(message))
 }
 
-/// Sends a message as often as asked, each when the one before has come back, then prints what else comes.
+/// Sends `message` `--count` times and waits for each reply. Then prints any further data from the server.
 async fn ask(options: &Options, message: &str, client: &mut Client, printer: &mut Printer<'_>) -> Result<(), Failure> {
     for number in 1..=options.count {
         let asked = Instant::now();
@@ -147,14 +147,14 @@ async fn ask(options: &Options, message: &str, client: &mut Client, printer: &mu
     rest.map_err(|error| error.into_failure(&options.remote.addr))
 }
 
-/// Sends stdin and prints what comes back.
+/// Sends stdin and prints the replies.
 async fn pipe(options: &Options, client: &mut Client, printer: &mut Printer<'_>) -> Result<(), Failure> {
     let (messages, queue) = mpsc::channel(STDIN_QUEUE);
     let (trouble, stdin_trouble) = std::sync::mpsc::channel();
     let (framing, max_frame) = (options.frame.framing(), options.max_frame);
     let read = move || {
         if let Err(error) = read_stdin(framing, max_frame, &messages) {
-            let _ = trouble.send(error); // unless all has ended meanwhile
+            let _ = trouble.send(error); // fails only if `pipe` has already returned
         }
     };
     threads::spawn("stdin", read).map_err(|error| Failure::local(format!("cannot read stdin: {error}")))?;
@@ -188,7 +188,7 @@ async fn connect(options: &Options) -> Result<tokio::net::TcpStream, Failure> {
     }
 }
 
-/// Reads stdin to its end: whole chunks, or a frame a line.
+/// Reads stdin to its end and queues the data. With length framing, each line becomes a frame. Otherwise the data is queued unchanged.
 fn read_stdin(framing: Framing, max_frame: usize, messages: &mpsc::Sender<Bytes>) -> Result<(), Failure> {
     let failed = |error| Failure::local(format!("cannot read stdin: {error}"));
     let mut stdin = stdio::stdin();
@@ -222,7 +222,7 @@ fn read_stdin(framing: Framing, max_frame: usize, messages: &mpsc::Sender<Bytes>
             bytes.truncate(read);
         }
         if messages.blocking_send(bytes.freeze()).is_err() {
-            break; // nobody sends any more
+            break; // the client has stopped sending
         }
     }
     Ok(())
@@ -258,7 +258,7 @@ fn explain(addr: &str, error: &EchoError) -> Failure {
     Failure::new(kind, format!("{addr}: {error}{hint}"))
 }
 
-/// What a tcp-echo says in place of echoing.
+/// Returns true if `payload` looks like an error message from a tcp-echo server.
 fn is_notice(payload: &[u8]) -> bool {
     payload.starts_with(crate::echo::NOTICE.as_bytes())
 }
@@ -268,19 +268,19 @@ fn refused(addr: &str, notice: &[u8]) -> Failure {
     Failure::new(Kind::Peer, format!("{addr} rejected the request: {}", notice.trim_end()))
 }
 
-/// Prints what comes back.
+/// Prints the replies.
 struct Printer<'a> {
     output: &'a Output,
     framing: Framing,
     replies: u64,
-    /// What was printed last did not end its line.
+    /// Whether the last output ended without a newline.
     in_line: bool,
-    /// The last of it, if it reads like a notice of the server.
+    /// The last payload, if it looks like an error message from the server.
     notice: Option<Bytes>,
 }
 
 impl Printer<'_> {
-    /// A reply to a message: on a line of its own.
+    /// Prints a reply on its own line, as text or as JSON.
     fn reply(&mut self, payload: &Bytes, round_trip: Option<Duration>) -> Result<(), Failure> {
         self.replies += 1;
         if !self.output.is_json() {
@@ -295,7 +295,7 @@ impl Printer<'_> {
         self.output.line(&event.to_string())
     }
 
-    /// A part of a stream: as it is, or on a line if it is a frame.
+    /// Prints a part of the echoed stream. Raw data is printed unchanged in text mode, and everything else as one line per payload.
     fn part(&mut self, payload: &Bytes) -> Result<(), Failure> {
         self.notice = is_notice(payload).then(|| payload.clone());
         match self.framing {
@@ -308,13 +308,13 @@ impl Printer<'_> {
         }
     }
 
-    /// On a terminal the prompt gets a line of its own; a file gets nothing that did not come back.
+    /// Adds a missing final newline on a terminal, so that the shell prompt starts on a new line. Redirected output stays unchanged.
     fn end_line(&self) -> Result<(), Failure> {
         if self.in_line && std::io::stdout().is_terminal() { self.output.bytes(b"\n") } else { Ok(()) }
     }
 }
 
-/// For JSON: text as text, anything else in hexadecimal.
+/// Returns the JSON key and value for a payload: `text` for valid UTF-8, otherwise `hex`.
 fn text_or_hex(payload: &Bytes) -> (&'static str, String) {
     match std::str::from_utf8(payload) {
         Ok(text) => ("text", text.to_owned()),

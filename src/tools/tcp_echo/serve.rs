@@ -23,7 +23,7 @@ use crate::echo::workers::Workers;
 use crate::net::{tcp, unix};
 use crate::tools::{bind_failure, counted, entropy, resolve};
 
-/// Files that the runtime of a thread takes: epoll, its waker, its share of the signals.
+/// File descriptors that the runtime of one worker uses, for epoll, its waker and signal handling.
 const FILES_A_WORKER: usize = 4;
 
 /// Run a server that echoes everything it receives
@@ -73,10 +73,10 @@ pub(super) struct Options {
     #[arg(long, value_name = "FILE")]
     ready_file: Option<PathBuf>,
     #[command(flatten)]
-    faults: Faults, // last: what follows would stand below its heading
+    faults: Faults, // must be last, or later options would appear under its help heading
 }
 
-/// What is to go wrong, for clients to be tested against.
+/// Options that inject faults, for testing clients.
 #[derive(Clone, Copy, Debug, clap::Args)]
 #[command(
     next_help_heading = "Faults for testing clients (with --frame raw, the data of one read counts as a message)"
@@ -97,7 +97,7 @@ struct Faults {
 }
 
 impl Faults {
-    /// What clients get; says which seed it took, so that it can be had again.
+    /// Converts the options to the server's reply mode. Logs a randomly chosen seed, so that the faults can be reproduced.
     fn answers(self) -> Result<Answers, Failure> {
         let Self { delay, drop, reset, seed } = self;
         let is_drawn = drop.is_some() || reset.is_some();
@@ -107,7 +107,7 @@ impl Faults {
             }
             Some(seed) => seed,
             None if is_drawn => {
-                let seed = entropy()? >> 32; // short enough to be typed
+                let seed = entropy()? >> 32; // 32 bits are short enough to type
                 tracing::info!("use --seed {seed} to repeat these faults");
                 seed
             }
@@ -123,14 +123,14 @@ impl Faults {
     }
 }
 
-/// `1%`: a part of the whole, as a number up to 1. A bare number might be meant either way.
+/// Parses a percentage such as `1%` into a fraction from 0 to 1. The `%` is required, because a bare number would be ambiguous.
 fn percent(text: &str) -> Result<f64, String> {
     let number = text.strip_suffix('%').and_then(|number| number.trim().parse().ok());
     let part = number.filter(|number| (0.0..=100.0).contains(number)).map(|number: f64| number / 100.0);
     part.ok_or_else(|| "it must be a percentage from 0% to 100%, such as 1% or 0.5%".to_owned())
 }
 
-/// Serves until a signal, or until nobody reads its events any more.
+/// Runs the server until a stop signal arrives or the reader of stdout closes the pipe.
 pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
     let mut signals = Signals::new()?;
     ready::forget(options.ready_file.as_deref());
@@ -151,7 +151,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
         move |event: Event| if json { event_lines(&event, |line| events.put(line)) } else { log(&event) }
     };
     if output.is_json() {
-        // Somebody who reads events has gone: with none to print, nothing else tells.
+        // Watch for a closed stdout, because no write would detect it while there are no events.
         let unread = stop.clone();
         tokio::spawn(async move {
             closed::stdout().await;
@@ -180,15 +180,15 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
         tracing::warn!("closed {} that did not finish within {DRAIN:?}", counted(cut as u64, "connection"));
     }
     if !asked {
-        return Err(Failure::new(Kind::ClosedPipe, "")); // whoever read the events has enough
+        return Err(Failure::new(Kind::ClosedPipe, "")); // the reader of the events closed the pipe
     }
     if !events.written_within(DRAIN).await {
-        return Err(Failure::new(Kind::ClosedPipe, "")); // nobody takes the summary either
+        return Err(Failure::new(Kind::ClosedPipe, "")); // the summary could not be written either
     }
     totals(output, "summary", &server, &events, started)
 }
 
-/// Listens there; gives the address with the port that it has got.
+/// Binds the listener. Returns it together with its actual address, which includes the port that the system chose.
 async fn listen(place: &str) -> Result<(Listener, String), Failure> {
     let Some(path) = unix_path(place) else {
         let listener = tcp::bind(place, &resolve(place).await?).map_err(|error| bind_failure(&error))?;
@@ -237,7 +237,7 @@ fn server_options(options: &Options, workers: usize) -> Result<server::Options, 
     })
 }
 
-/// For people, with -v.
+/// Logs an event at debug level, which `-v` shows.
 fn log(event: &Event) {
     match event {
         Event::Connected { connection, peer } => tracing::debug!("connection {connection}: {peer} connected"),
@@ -253,7 +253,7 @@ fn log(event: &Event) {
     }
 }
 
-/// For programs: a line an event, or two.
+/// Passes an event to `put` as a JSON line. A failed connection gets an additional `error` line.
 fn event_lines(event: &Event, put: impl Fn(String)) {
     let line = |event: Value| put(event.to_string());
     match event {
@@ -296,7 +296,7 @@ fn totals(output: &Output, name: &str, server: &Server, events: &Events, started
         "bytes": totals.bytes, "seconds": rounded_seconds(elapsed.as_secs_f64()), "received_bytes": totals.received,
     });
     if name == "summary" {
-        event["interrupted"] = json!(true); // nothing else ends it
+        event["interrupted"] = json!(true); // the server stops only after a signal
     }
     if events.lost() > 0 {
         event["events_lost"] = json!(events.lost());
