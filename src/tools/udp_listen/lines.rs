@@ -1,4 +1,4 @@
-//! A line for each datagram, as text or JSON.
+//! Formats each datagram as a line of text or JSON.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -12,10 +12,10 @@ use crate::datagram::stamp::Stamp;
 use crate::net::receiver::Datagram;
 use crate::wire::hex;
 
-/// The first bytes of a line of text, and of a line of JSON.
+/// The prefixes of a text line and of a JSON line.
 pub(super) const LINE_STARTS: [&str; 2] = ["Received ", r#"{"event":"packet""#];
 
-/// Makes lines, all in one form.
+/// Formats datagrams as lines of text or JSON.
 #[derive(Debug)]
 pub(super) struct Lines {
     json: bool,
@@ -49,7 +49,7 @@ struct Packet<'a> {
 }
 
 impl Lines {
-    /// Lines in that form, for a socket on that port.
+    /// Creates a formatter. `port` is the local port of the socket.
     pub(super) fn new(json: bool, hex: bool, port: u16) -> Self {
         Self {
             json,
@@ -62,7 +62,7 @@ impl Lines {
         }
     }
 
-    /// Appends a line. A datagram with a stamp is told by that.
+    /// Appends the line for `datagram`. In text mode, a stamped datagram shows its number and run instead of its payload.
     pub(super) fn append(&mut self, datagram: &Datagram<'_>, stamp: Option<&Stamp>, out: &mut Vec<u8>) {
         let text = if self.hex { None } else { text(datagram) };
         self.scratch.clear();
@@ -108,7 +108,7 @@ impl Lines {
     }
 }
 
-/// The datagram as text, if it is UTF-8. Where it was cut off, a character that was cut in two is left out.
+/// Returns the payload as text if it is UTF-8. If truncation has split the last character, that character is omitted.
 fn text<'a>(datagram: &Datagram<'a>) -> Option<&'a str> {
     match std::str::from_utf8(datagram.bytes) {
         Ok(text) => Some(text),
@@ -119,7 +119,7 @@ fn text<'a>(datagram: &Datagram<'a>) -> Option<&'a str> {
     }
 }
 
-/// Shows addresses. The next datagram often has that of the last one.
+/// Formats addresses and caches the last result, because consecutive datagrams often have the same address.
 #[derive(Debug, Default)]
 struct Address {
     of: Option<SocketAddr>,
@@ -136,15 +136,15 @@ impl Address {
     }
 }
 
-/// An address as people know it: IPv4 that came through an IPv6 socket is IPv4.
+/// Formats an address. An IPv4-mapped IPv6 address is shown as plain IPv4.
 pub(super) fn shown_address(addr: SocketAddr) -> String {
     match addr.ip().to_canonical() {
         ip @ IpAddr::V4(_) => SocketAddr::new(ip, addr.port()).to_string(),
-        IpAddr::V6(_) => addr.to_string(), // with its scope
+        IpAddr::V6(_) => addr.to_string(), // keeps the scope id
     }
 }
 
-/// Shows times as RFC 3339 with nanoseconds, in UTC. The calendar is asked once a second only.
+/// Formats times as RFC 3339 in UTC, with nanoseconds. The date and time are recomputed only when the second changes.
 #[derive(Debug, Default)]
 struct Clock {
     second: Option<u64>,
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn the_forms_are_those_that_scripts_are_written_against() {
+    fn line_formats_are_stable_for_scripts() {
         assert_eq!(line(false, false, &datagram(b"hello")), "Received 5 bytes from 127.0.0.1:40000: hello\n");
         assert_eq!(
             line(true, false, &datagram(b"hello")),
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_truncated_datagram_says_so_and_keeps_its_real_length() {
+    fn truncated_datagram_is_marked_and_shows_original_length() {
         let cut = Datagram { len: 1000, ..datagram("grün".as_bytes()) };
         assert_eq!(line(false, false, &cut), "Received 1000 bytes from 127.0.0.1:40000 (5 kept): grün\n");
         assert!(line(true, false, &cut).ends_with("\"len\":1000,\"truncated\":true,\"text\":\"grün\"}\n"));
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mapped_address_is_shown_as_what_it_is_and_a_scope_is_kept() {
+    fn mapped_address_is_shown_as_ipv4_and_scope_id_is_kept() {
         let mapped = Datagram { from: "[::ffff:192.0.2.1]:5".parse().unwrap(), ..datagram(b"") };
         assert!(line(false, false, &mapped).contains("from 192.0.2.1:5:"));
         let scoped = Datagram { from: "[fe80::1%3]:5".parse().unwrap(), ..datagram(b"") };
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_not_mistaken_for_the_one_before() {
+    fn cached_address_is_updated_when_source_changes() {
         let mut lines = Lines::new(false, false, 9000);
         let mut out = Vec::new();
         for port in [1, 1, 2, 1] {
@@ -232,21 +232,21 @@ mod tests {
     }
 
     #[test]
-    fn controls_are_shown_not_obeyed() {
+    fn control_characters_are_escaped() {
         let shown = line(false, false, &datagram("a\nb\t\x1b[31m\0\\n\u{85}\u{202e}é".as_bytes()));
         assert!(shown.ends_with(": a\\nb\\t\\x1b[31m\\x00\\\\n\\u{85}\\u{202e}é\n"), "{shown}");
     }
 
     proptest! {
         #[test]
-        fn text_is_one_line_without_controls(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn text_is_one_line_without_control_characters(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let shown = line(false, false, &datagram(&bytes));
             prop_assert!(shown.ends_with('\n'));
             prop_assert!(!shown.trim_end_matches('\n').chars().any(char::is_control));
         }
 
         #[test]
-        fn json_gives_back_every_byte(bytes in proptest::collection::vec(any::<u8>(), 0..64), hex: bool) {
+        fn json_line_preserves_every_byte(bytes in proptest::collection::vec(any::<u8>(), 0..64), hex: bool) {
             let shown = line(true, hex, &datagram(&bytes));
             prop_assert_eq!(shown.matches('\n').count(), 1);
             let packet: Value = serde_json::from_str(&shown).unwrap();
@@ -260,7 +260,7 @@ mod tests {
         }
 
         #[test]
-        fn a_clock_that_remembers_its_second_shows_what_one_that_does_not_shows(
+        fn cached_time_format_matches_uncached_format(
             times in proptest::collection::vec((0..4_102_444_800_u64, 0..1_000_000_000_u32), 1..8),
         ) {
             let mut clock = Clock::default();

@@ -1,4 +1,4 @@
-//! The loop of `udp-listen`: takes what comes, tells how it went.
+//! The main loop of `udp-listen`, which receives datagrams and reports statistics.
 
 use std::io::{ErrorKind, Write};
 use std::path::Path;
@@ -24,24 +24,23 @@ use crate::defaults::{DRAIN, UDP_CHUNK_BYTES, UDP_DRAIN, UDP_QUEUE_BYTES, UDP_RE
 use crate::net::receiver::Receiver;
 use crate::tools::{at, counted};
 
-/// A listener at work.
+/// The state of the main loop.
 pub(super) struct Listener<'a> {
     args: &'a Args,
     output: &'a Output,
     socket: UdpSocket,
     receiver: Receiver,
     sink: Sink,
-    /// What is not in the writers' queues yet.
+    /// Output that is not in the writers' queues yet.
     waiting: Chunk,
-    /// Whether stdout can take a summary.
+    /// Whether the summary can be written to stdout.
     can_tell: bool,
     started: Instant,
-    /// When the last interval was, and how many datagrams had come by then.
+    /// Time of the last interval report, and the number of datagrams received until then.
     reported: (Instant, u64),
 }
 
 impl<'a> Listener<'a> {
-    /// Begins to listen.
     pub(super) fn new(args: &'a Args, output: &'a Output, socket: UdpSocket, sink: Sink) -> Self {
         let started = Instant::now();
         Self {
@@ -57,11 +56,11 @@ impl<'a> Listener<'a> {
         }
     }
 
-    /// Listens to the end.
+    /// Receives datagrams until a stop condition is met, then flushes the output and prints the summary.
     pub(super) async fn run(mut self, mut signals: Signals, writers: Writers) -> Result<(), Failure> {
         let ended = self.listen(&mut signals, &writers).await;
         ready::stopping();
-        // Whatever ended it: what had come is written.
+        // The output for the received datagrams is flushed even after a failure.
         let (end, failure) = match ended {
             Ok(end) => (end, None),
             Err(failure) => (End::Output, Some(failure)),
@@ -82,18 +81,18 @@ impl<'a> Listener<'a> {
         finished
     }
 
-    /// Takes what comes, until it is to end.
+    /// Receives datagrams until a stop condition is met, and returns that condition.
     async fn listen(&mut self, signals: &mut Signals, writers: &Writers) -> Result<End, Failure> {
-        // No clock goes on for longer than a year at a time.
+        // The interval is limited to a year, so that the timer cannot overflow.
         let mut stats =
             self.args.stats.map(|stats| tokio::time::interval(stats.min(Duration::from_secs(365 * 86_400))));
         if let Some(stats) = &mut stats {
             stats.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            stats.reset(); // the first one comes after a period
+            stats.reset(); // skips the immediate first tick
         }
         let mut end = pin!(at(self.args.duration.and_then(|duration| self.started.checked_add(duration))));
         let mut failed = pin!(writers.failed());
-        // Without datagrams on stdout, a reader may take the ready line and go.
+        // If no datagrams are printed to stdout, its reader may close the pipe after the ready line.
         let shows_there = self.args.out_file().is_none() && !self.args.common.quiet;
         let mut unread = pin!(closed::stdout());
         loop {
@@ -111,12 +110,12 @@ impl<'a> Listener<'a> {
                 () = tick(&mut stats) => self.interval()?,
                 () = &mut failed => return Ok(End::Output),
                 () = &mut unread, if shows_there => return Err(Failure::new(Kind::ClosedPipe, "")),
-                // First what is there, as far as a chunk of lines reaches; as soon as nothing is, the lines go.
+                // Receiving has priority until a chunk of output is full. The output is queued as soon as no datagram is available.
                 received = self.receiver.receive(&self.socket, left, |datagram| {
                     self.sink.take(&self.socket, &datagram);
                 }), if self.waiting.len() < UDP_CHUNK_BYTES => {
                     received.map_err(|error| cannot_receive(&error))?;
-                    // Not before there is a run to measure: it costs some time for each datagram.
+                    // Kernel timestamps cost time for each datagram, so they are enabled only after a stamped datagram has arrived.
                     if !self.sink.runs.all().is_empty() {
                         self.receiver.ask_for_times(&self.socket).map_err(|error| cannot_receive(&error))?;
                     }
@@ -127,13 +126,13 @@ impl<'a> Listener<'a> {
         }
     }
 
-    /// How many to take at most.
+    /// Returns how many more datagrams `--count` allows.
     fn left(&self) -> usize {
         let left = self.args.count.map_or(u64::MAX, |count| count - self.sink.totals.packets);
         usize::try_from(left).unwrap_or(usize::MAX)
     }
 
-    /// Takes what has arrived by now, and waits until all is written.
+    /// Drains the datagrams that have already arrived, and waits until all output is written.
     async fn finish(&mut self, end: End, writers: Writers) -> Result<(), Failure> {
         writers.write(&mut self.waiting).await;
         let enough = Instant::now() + UDP_DRAIN;
@@ -145,7 +144,7 @@ impl<'a> Listener<'a> {
             }
         }
         let (lines, packets) = writers.finish().await;
-        // A stdout that took no lines takes no summary either.
+        // If writing the lines to stdout failed, writing the summary would fail too.
         self.can_tell |= lines.is_ok();
         let cannot_write = |option, file: &Path, error| {
             Failure::local(format!("cannot write to {option} {}: {error}", file.display()))
@@ -158,7 +157,7 @@ impl<'a> Listener<'a> {
         packets.map_err(|error| cannot_write("--pcap", self.args.pcap.as_deref().unwrap_or(Path::new("")), error))
     }
 
-    /// Says how far it is.
+    /// Prints the statistics so far.
     fn interval(&mut self) -> Result<(), Failure> {
         let now = Instant::now();
         let (before, packets_before) = std::mem::replace(&mut self.reported, (now, self.sink.totals.packets));
@@ -166,18 +165,18 @@ impl<'a> Listener<'a> {
         let runs = self.sink.runs.news().map(Measured::new).collect();
         let interval = Event { pps: Some(pps.round()), runs, ..self.event("interval") };
         if !self.output.is_json() {
-            let _ = writeln!(stdio::stderr(), "{interval}"); // with stderr closed there is nobody to tell
+            let _ = writeln!(stdio::stderr(), "{interval}"); // a failure of stderr cannot be reported
         } else if self.args.out_file().is_some() {
             self.output.result(&interval, String::new)?;
         } else if self.waiting.lines.len() < UDP_QUEUE_BYTES {
-            // In line with the datagrams. A reader that has stalled stalls this, too, but not the rest.
+            // The report is queued in order with the datagram lines. A stalled reader delays the report, but does not block this loop.
             serde_json::to_writer(&mut self.waiting.lines, &interval).expect("a Vec takes all");
             self.waiting.lines.push(b'\n');
         }
         Ok(())
     }
 
-    /// Says how it ended.
+    /// Prints the final statistics, and warns if the kernel dropped datagrams.
     fn summary(&self, interrupted: bool) -> Result<(), Failure> {
         let summary = Event {
             runs: self.sink.runs.all().iter().map(Measured::new).collect(),
@@ -215,7 +214,7 @@ impl<'a> Listener<'a> {
     }
 }
 
-/// Why it ends.
+/// The reason why the listener stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum End {
     Count,
@@ -228,7 +227,7 @@ fn cannot_receive(error: &std::io::Error) -> Failure {
     Failure::local(format!("cannot receive: {error}"))
 }
 
-/// Waits for the next tick, or for ever.
+/// Waits for the next tick. Never returns if `interval` is `None`.
 async fn tick(interval: &mut Option<Interval>) {
     match interval {
         Some(interval) => drop(interval.tick().await),

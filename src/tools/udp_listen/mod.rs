@@ -1,4 +1,4 @@
-//! `udp-listen`: shows, counts and answers datagrams.
+//! `udp-listen`: prints, counts and optionally replies to datagrams.
 
 use crate::cli::signals::Signals;
 use crate::cli::{Common, Failure, Output, Tool, ready};
@@ -43,11 +43,12 @@ impl Tool for Args {
             sources: self.sources.then(Sources::default),
             kept: self.kept(),
             captured: self.pcap.as_ref().map(|_| addr.port()),
-            // With --quiet there is nothing to show.
+            // With `--quiet`, datagrams are not printed.
             form: (!self.common.quiet).then(|| Lines::new(output.is_json(), self.hex, addr.port())),
             replier,
         };
-        // Not before: a named pipe opens when somebody reads it, and a signal ends whoever waits for that.
+        // Install the signal handlers only after the files are open. Opening a named pipe blocks until it has a reader, and a signal must
+        // be able to end that wait.
         let signals = Signals::new()?;
         ready::announce(output, Self::NAME, None::<&str>, addr, self.ready_file.as_deref())?;
         Listener::new(&self, output, socket, sink).run(signals, writers).await

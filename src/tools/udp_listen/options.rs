@@ -1,4 +1,4 @@
-//! The arguments of `udp-listen`, and what they open: a socket, and where the datagrams go.
+//! The arguments of `udp-listen`, and the code that opens its socket and output files.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -124,7 +124,7 @@ impl Args {
         Ok(())
     }
 
-    /// What the kernel is asked of each datagram, as little as is enough.
+    /// Returns the minimum of metadata that the kernel must report with each datagram.
     pub(super) const fn details(&self) -> Details {
         match (&self.pcap, &self.reply, self.common.quiet) {
             (Some(_), ..) => Details::Header,
@@ -133,12 +133,13 @@ impl Args {
         }
     }
 
-    /// Bytes of each datagram that are shown, captured and sent back.
+    /// Returns the maximum number of bytes of each datagram that are printed, captured and echoed.
     pub(super) fn kept(&self) -> usize {
         self.size.map_or(UDP_MAX_DATAGRAM, |size| size.min(UDP_MAX_DATAGRAM))
     }
 
-    /// Bytes of each datagram that the kernel is to copy: its stamp in any case, and all for a packet's checksum.
+    /// Returns how many bytes of each datagram the kernel must copy. The stamp is always needed, and `--pcap` needs all bytes for the
+    /// checksum.
     pub(super) fn copied(&self) -> usize {
         match self.details() {
             Details::Header => UDP_MAX_DATAGRAM,
@@ -187,7 +188,7 @@ impl Args {
         if !addr.ip().is_loopback() {
             tracing::warn!("{addr} is reachable from other machines, and UDP source addresses can be forged");
         }
-        // By default it takes what it can get, and tells when that was too little.
+        // Warn only if `--rcvbuf` was given. With the default size, the summary warns if datagrams were dropped.
         if let (Some(asked), Ok(granted)) = (self.rcvbuf, socket::granted_buffer(socket))
             && granted < asked
         {
@@ -197,7 +198,7 @@ impl Args {
         }
     }
 
-    /// Where the lines go.
+    /// Starts the writer for the datagram lines, which go to the `--out` file or to stdout.
     pub(super) fn writer(&self) -> Result<Writer, Failure> {
         started(match self.out_file() {
             Some(file) => {
@@ -209,7 +210,7 @@ impl Args {
         })
     }
 
-    /// Where the packets go, if anywhere.
+    /// Starts the writer for the `--pcap` file, if that option is given.
     pub(super) async fn pcap_writer(&self) -> Result<Option<Writer>, Failure> {
         let Some(path) = &self.pcap else { return Ok(None) };
         let whole = |file: &File, length| capture::whole_length(BufReader::with_capacity(64 << 10, file), length);
@@ -217,7 +218,7 @@ impl Args {
         let has_header = file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() > 0);
         let writer = started(Writer::start(file))?;
         if !has_header {
-            writer.write(&mut capture::file_header()).await; // even if no packet follows
+            writer.write(&mut capture::file_header()).await; // an empty capture also needs the header
         }
         Ok(Some(writer))
     }
@@ -231,7 +232,7 @@ fn started(writer: std::io::Result<Writer>) -> Result<Writer, Failure> {
     writer.map_err(|error| Failure::local(format!("cannot start the thread that writes the output: {error}")))
 }
 
-/// Whether a socket on `addr` can receive what is sent to `group`.
+/// Returns true if a socket bound to `addr` can receive datagrams for `group`.
 fn can_receive(addr: IpAddr, group: IpAddr) -> bool {
     addr == group || (addr.is_unspecified() && (addr.is_ipv6() || group.is_ipv4()))
 }

@@ -1,4 +1,4 @@
-//! How far a listener is, or how it ended: an event for programs, lines for people.
+//! Formats the interval reports and the summary of `udp-listen`, as JSON or text.
 
 use std::fmt;
 
@@ -11,13 +11,13 @@ use crate::cli::measure::{microseconds, quantiles, quantiles_text, time};
 use crate::datagram::runs::Run;
 use crate::tools::counted;
 
-/// How far it is, or how it ended. The last line for people is that of all datagrams.
+/// An interval report or the summary. In text form, the last line has the totals of all datagrams.
 #[derive(Debug, Serialize)]
 pub(super) struct Event {
     pub(super) event: &'static str,
     pub(super) packets: u64,
     pub(super) bytes: u64,
-    /// Nothing when the kernel does not tell.
+    /// Number of datagrams that the kernel dropped, or `None` if the number is unavailable.
     pub(super) dropped: Option<u64>,
     pub(super) seconds: f64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -56,15 +56,15 @@ impl fmt::Display for Event {
     }
 }
 
-/// What became of a run of stamped datagrams.
+/// Statistics of one run of stamped datagrams, in the form for output.
 #[derive(Debug, Serialize)]
 pub(super) struct Measured {
     run: String,
     from: String,
-    /// The first number that counts, where the run had begun before the listener.
+    /// The first sequence number that is counted. Present only if the run started before the listener.
     #[serde(skip_serializing_if = "Option::is_none")]
     first: Option<u64>,
-    /// Nothing as long as the sender has not said so.
+    /// Number of datagrams sent, or `None` until the sender's end marker has arrived.
     sent: Option<u64>,
     received: u64,
     lost: u64,
@@ -100,6 +100,7 @@ impl Measured {
     }
 }
 
+/// Formats the statistics of a run, for example:
 /// `run 5f3a91c2d0e4b7a6 from 192.0.2.1:40000: 990 of 1000 received, 10 lost (1.00 %), 3 reordered, 2 duplicates; jitter 12.3 us`
 fn text(run: &Run) -> String {
     let expected = run.expected();

@@ -1,4 +1,4 @@
-//! What is done with each datagram: counted, measured, captured, shown, answered.
+//! Processes each received datagram: counts, measures, captures and prints it, and sends the reply.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, SystemTime};
@@ -19,7 +19,7 @@ use crate::net::receiver::Datagram;
 use crate::tools::entropy;
 use crate::tools::udp_failure;
 
-/// What has come so far.
+/// Counters for the datagrams received so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Totals {
     pub(super) packets: u64,
@@ -29,32 +29,32 @@ pub(super) struct Totals {
     pub(super) withheld: u64,
 }
 
-/// Where each datagram goes.
+/// Processes the received datagrams.
 #[derive(Debug)]
 pub(super) struct Sink {
     pub(super) totals: Totals,
     pub(super) runs: Runs,
-    /// What there is to write of the datagrams since this was last taken from here.
+    /// Output that the main loop has not collected yet.
     pub(super) chunk: Chunk,
     pub(super) sources: Option<Sources>,
-    /// Bytes of each datagram that are shown, captured and sent back.
+    /// Maximum number of bytes of each datagram that are printed, captured and echoed.
     pub(super) kept: usize,
-    /// The port to which captured datagrams came.
+    /// The local port for the headers of captured packets. `None` without `--pcap`.
     pub(super) captured: Option<u16>,
     pub(super) form: Option<Lines>,
     pub(super) replier: Option<Replier>,
 }
 
 impl Sink {
-    /// Handles a datagram that came through `socket`.
+    /// Handles a datagram that was received on `socket`.
     pub(super) fn take(&mut self, socket: &UdpSocket, datagram: &Datagram<'_>) {
         if let Some(port) = self.captured {
             capture::append(datagram, port, self.kept, &mut self.chunk.packets);
         }
-        // The end of a run is all that such a datagram says: with more in it, it is none.
+        // An end marker consists only of the stamp. A longer datagram with such a stamp counts as ordinary data.
         let stamp = Stamp::read(datagram.bytes).filter(|stamp| !stamp.is_end || datagram.len == STAMP_BYTES);
         if let Some(stamp) = &stamp {
-            // The first ones may have come before the kernel was asked for their time.
+            // The first datagrams may have no kernel timestamp, because timestamps are enabled only on demand.
             self.runs.take(stamp, datagram.from, datagram.at.or_else(|| Some(now())));
             if stamp.is_end {
                 return;
@@ -78,10 +78,10 @@ impl Sink {
     }
 }
 
-/// Answers datagrams.
+/// Sends replies to datagrams.
 #[derive(Debug)]
 pub(super) struct Replier {
-    /// What to answer, unless it is what came.
+    /// Payload of each reply. `None` echoes the datagram.
     text: Option<Vec<u8>>,
     limit: RateLimit,
     own: Vec<IpAddr>,
@@ -91,7 +91,7 @@ pub(super) struct Replier {
 }
 
 impl Replier {
-    /// Answers with `text`, or with what came if that is `echo`, at most `rate` times a second and source.
+    /// Creates a replier that sends `text`, or echoes the datagram if `text` is `echo`. Each source gets at most `rate` replies per second.
     pub(super) fn new(text: &str, rate: u32, addr: SocketAddr) -> Result<Self, Failure> {
         Ok(Self {
             text: (text != "echo").then(|| text.as_bytes().to_vec()),
@@ -103,7 +103,7 @@ impl Replier {
         })
     }
 
-    /// Whether it has answered.
+    /// Replies to `datagram` if that is allowed. Returns true if a reply was sent.
     fn answer(&mut self, socket: &UdpSocket, datagram: &Datagram<'_>) -> bool {
         let asked = match reply::may_answer(datagram.from, datagram.to, &self.own, self.port) {
             Ok(asked) => asked,
@@ -130,7 +130,7 @@ impl Replier {
     }
 }
 
-/// The time since 1970, as the kernel tells it of datagrams.
+/// Returns the time since the Unix epoch, from the same clock as the kernel's receive timestamps.
 #[expect(clippy::disallowed_methods, reason = "compared with the kernel's times of arrival")]
 pub(super) fn now() -> Duration {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()

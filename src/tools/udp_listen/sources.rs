@@ -1,4 +1,4 @@
-//! How much came from each source.
+//! Counts packets and bytes per source address.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,8 +10,8 @@ use super::lines::shown_address;
 use crate::defaults::{UDP_SOURCES, UDP_SOURCES_SHOWN};
 use crate::tools::counted;
 
-/// What has come from each source. Those that were first keep a place; what came from all others is counted together, so that
-/// a flood from invented addresses takes no memory.
+/// Traffic per source. Only the first `UDP_SOURCES` sources get their own entry, and all others share one counter. A flood from forged
+/// addresses therefore needs no extra memory.
 #[derive(Debug, Default)]
 pub(super) struct Sources {
     known: BTreeMap<SocketAddr, Amount>,
@@ -32,7 +32,7 @@ impl Amount {
 }
 
 impl Sources {
-    /// One more datagram came from there, of so many bytes.
+    /// Counts one datagram of `bytes` bytes from the source `from`.
     pub(super) fn take(&mut self, from: SocketAddr, bytes: usize) {
         let has_room = self.known.len() < UDP_SOURCES;
         let amount = match self.known.get_mut(&from) {
@@ -43,7 +43,7 @@ impl Sources {
         amount.add(Amount { packets: 1, bytes: bytes as u64 });
     }
 
-    /// The busiest ones, and what came from all others.
+    /// Returns a table of the busiest sources, with one total for all other sources.
     pub(super) fn table(&self) -> Table {
         let mut all: Vec<_> = self.known.iter().collect();
         all.sort_by_key(|(_, amount)| std::cmp::Reverse(amount.packets));
@@ -55,7 +55,7 @@ impl Sources {
     }
 }
 
-/// The table in the end.
+/// The table of sources in the summary.
 #[derive(Debug, Serialize)]
 pub(super) struct Table {
     sources: Vec<Source>,
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_busiest_come_first_and_no_datagram_is_left_out() {
+    fn table_lists_busiest_first_and_counts_every_datagram() {
         let mut sources = Sources::default();
         let addr = |number: usize| SocketAddr::from(([127, 0, (number >> 8) as u8, number as u8], 5));
         let all = UDP_SOURCES + 10;

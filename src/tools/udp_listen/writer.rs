@@ -1,5 +1,5 @@
-//! Lines on their way to stdout or a file, written by a thread of their own: while a disk or a reader stalls, datagrams
-//! are still taken from the kernel, whose buffer is small.
+//! Writes output to stdout or a file on a dedicated thread. The listener can then keep draining the kernel's small receive buffer while the
+//! disk or the reader stalls.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use crate::defaults::UDP_QUEUE_BYTES;
 use crate::threads;
 
-/// What is to be written: lines, and the same datagrams as packets of a capture.
+/// Output for a batch of datagrams: their lines and their pcap records.
 #[derive(Debug, Default)]
 pub(super) struct Chunk {
     pub(super) lines: Vec<u8>,
@@ -17,19 +17,19 @@ pub(super) struct Chunk {
 }
 
 impl Chunk {
-    /// Bytes of the longer part.
+    /// Returns the length of the longer of the two buffers.
     pub(super) fn len(&self) -> usize {
         self.lines.len().max(self.packets.len())
     }
 
-    /// Takes what is in the other one.
+    /// Moves the contents of `other` to the end of this chunk.
     pub(super) fn append(&mut self, other: &mut Self) {
         self.lines.append(&mut other.lines);
         self.packets.append(&mut other.packets);
     }
 }
 
-/// Who writes lines, and who writes packets, if anybody is to.
+/// The writer for the lines, and the optional writer for the pcap file.
 #[derive(Debug)]
 pub(super) struct Writers {
     pub(super) lines: Writer,
@@ -37,7 +37,7 @@ pub(super) struct Writers {
 }
 
 impl Writers {
-    /// Queues all of it, once there is room; leaves `chunk` empty. Cancelling it loses nothing.
+    /// Waits for space in the queues and moves the contents of `chunk` into them. Cancelling the future loses no data.
     pub(super) async fn write(&self, chunk: &mut Chunk) {
         let packets = async {
             if let Some(writer) = &self.packets {
@@ -47,7 +47,7 @@ impl Writers {
         tokio::join!(self.lines.write(&mut chunk.lines), packets);
     }
 
-    /// Waits until one of them has failed.
+    /// Waits until one of the writers has failed.
     pub(super) async fn failed(&self) {
         tokio::select! {
             () = self.lines.failed() => {}
@@ -55,7 +55,7 @@ impl Writers {
         }
     }
 
-    /// Waits until all is written; tells what went wrong with the lines, and with the packets.
+    /// Waits until all output is written. Returns the results of the line writer and of the pcap writer.
     pub(super) async fn finish(self) -> (io::Result<()>, io::Result<()>) {
         let packets = async {
             match self.packets {
@@ -67,17 +67,17 @@ impl Writers {
     }
 }
 
-/// The thread that writes, and the queue before it.
+/// Handle to a writer thread and its queue.
 #[derive(Debug)]
 pub(super) struct Writer {
     chunks: mpsc::UnboundedSender<(Vec<u8>, OwnedSemaphorePermit)>,
-    /// A permit a byte: what bounds the queue.
+    /// Limits the size of the queue, with one permit per byte.
     room: Arc<Semaphore>,
     ended: oneshot::Receiver<io::Result<()>>,
 }
 
 impl Writer {
-    /// Starts the thread.
+    /// Starts a thread that writes to `out`.
     pub(super) fn start(mut out: impl Write + Send + 'static) -> io::Result<Self> {
         let (chunks, mut queue) = mpsc::unbounded_channel::<(Vec<u8>, OwnedSemaphorePermit)>();
         let room = Arc::new(Semaphore::new(UDP_QUEUE_BYTES));
@@ -93,23 +93,23 @@ impl Writer {
             };
             let result = write();
             space.close();
-            let _ = end.send(result); // nobody is left to hear it when the process ends
+            let _ = end.send(result); // the receiver may be dropped if the process is exiting
         })?;
         Ok(Self { chunks, room, ended })
     }
 
-    /// Queues these lines, once there is room; leaves `lines` empty. Cancelling it queues none. After the thread has failed,
-    /// it drops them.
+    /// Waits for space in the queue and moves the contents of `lines` into it. If the future is cancelled, nothing is queued. If the thread
+    /// has failed, the data is discarded.
     pub(super) async fn write(&self, lines: &mut Vec<u8>) {
         if lines.is_empty() {
             return;
         }
-        // More than the whole queue takes the whole queue.
+        // A chunk that is larger than the queue takes all permits.
         let size = lines.len().min(UDP_QUEUE_BYTES) as u32;
         let room = Arc::clone(&self.room).acquire_many_owned(size).await;
         let lines = std::mem::take(lines);
         if let Ok(room) = room {
-            let _ = self.chunks.send((lines, room)); // `failed` tells
+            let _ = self.chunks.send((lines, room)); // `failed` reports if the thread has stopped
         }
     }
 
@@ -118,7 +118,7 @@ impl Writer {
         self.chunks.closed().await;
     }
 
-    /// Waits until all is written; tells what went wrong.
+    /// Waits until all queued data is written, and returns the result of the thread.
     async fn finish(self) -> io::Result<()> {
         drop(self.chunks);
         self.ended.await.unwrap_or_else(|_| Err(io::Error::other("the thread that writes the output has stopped")))
