@@ -1,4 +1,4 @@
-//! `udp-send`: sends datagrams, and waits for what comes back.
+//! `udp-send`: sends datagrams, and optionally waits for replies.
 
 use crate::cli::signals::Signals;
 use crate::cli::{Common, Failure, Kind, Output, Tool};

@@ -1,4 +1,4 @@
-//! The arguments of `udp-send`, and what they say to send, and through which socket.
+//! The arguments of `udp-send`, and the code that creates the socket and the payloads from them.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -97,8 +97,8 @@ pub struct Args {
 }
 
 impl Args {
-    /// A socket for the first address to which there is a way, from the first of `sources` that is of the same kind, if there
-    /// are any.
+    /// Opens a socket for the first reachable address in `addrs`. If `sources` is not empty, the socket is bound to the first source with
+    /// the same IP version.
     pub(super) fn open(&self, addrs: &[SocketAddr], sources: &[SocketAddr]) -> Result<(Sender, SocketAddr), Failure> {
         let mut options = Options {
             broadcast: self.broadcast,
@@ -128,7 +128,7 @@ impl Args {
         Err(failed.expect("a name has an address"))
     }
 
-    /// What to send, none of it longer than `longest`.
+    /// Returns the payloads to send, and their feeder if they come from stdin. Fails if a payload has more than `longest` bytes.
     pub(super) fn payloads(&self, longest: usize) -> Result<(Payloads, Option<Feeder>), Failure> {
         let payloads = match self.filler() {
             Some(size) if self.stamp && size < STAMP_BYTES => {
@@ -151,7 +151,7 @@ impl Args {
         }
     }
 
-    /// When each is due, if not at once.
+    /// Returns the send schedule, or `None` without `--rate`.
     pub(super) fn pace(&self, payloads: &Payloads) -> Result<Option<Pace>, Failure> {
         let per_second = match (self.rate, payloads.size()) {
             (None, _) => return Ok(None),
@@ -166,17 +166,17 @@ impl Args {
         Ok(Some(Pace::new(per_second)))
     }
 
-    /// Whether the rate was given in bits.
+    /// Returns true if `--rate` was given in bits per second.
     pub(super) const fn counts_bits(&self) -> bool {
         matches!(self.rate, Some(Rate::Bits(_)))
     }
 
-    /// The size of filler, if that is what to send.
+    /// Returns the size of the generated payloads, if `--size` or `--stamp` is given.
     fn filler(&self) -> Option<usize> {
         self.size.or(self.stamp.then_some(UDP_STAMPED_BYTES))
     }
 
-    /// How many to send.
+    /// Returns the maximum number of datagrams to send.
     pub(super) fn limit(&self) -> u64 {
         let reads_stdin = self.text.is_empty() && self.filler().is_none();
         self.count.unwrap_or(if reads_stdin || self.duration.is_some() { u64::MAX } else { 1 })

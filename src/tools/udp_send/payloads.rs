@@ -1,4 +1,4 @@
-//! What is sent: one datagram again and again, numbered filler, or lines of stdin as they come.
+//! The payloads of `udp-send`: a repeated text, numbered filler, or the lines of stdin.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -14,22 +14,22 @@ use crate::defaults::UDP_SEND_BATCH;
 use crate::threads;
 use crate::wire::hex;
 
-/// Lines of stdin, as they come.
+/// Receives the lines of stdin from the reader thread.
 pub(super) type Feeder = mpsc::Receiver<Result<Vec<u8>, Failure>>;
 
-/// Datagrams that may go.
+/// The payloads that are ready to be sent.
 #[derive(Debug)]
 pub(super) enum Payloads {
-    /// Always the same.
+    /// One payload that is sent repeatedly.
     Same(Vec<u8>),
-    /// As many buffers as a batch has, each filled with its number, counted from 1, or with a stamp, and dots.
+    /// One buffer per datagram of a batch. Each buffer starts with the datagram's number (from 1) or stamp, and is padded with dots.
     Filler(Vec<Vec<u8>>),
-    /// Lines that have come and not gone yet.
+    /// Lines from stdin that are not sent yet.
     Lines(VecDeque<Vec<u8>>),
 }
 
 impl Payloads {
-    /// The words, joined by spaces.
+    /// Creates a repeated payload from `words`, joined by spaces.
     pub(super) fn words(words: &[OsString], is_hex: bool) -> Result<Self, Failure> {
         let words: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
         let text = words.join(&b' ');
@@ -38,12 +38,12 @@ impl Payloads {
         Ok(Self::Same(bytes))
     }
 
-    /// Filler of that size.
+    /// Creates filler payloads of `size` bytes.
     pub(super) fn filler(size: usize) -> Self {
         Self::Filler(vec![vec![b'.'; size]; UDP_SEND_BATCH])
     }
 
-    /// How long each is, if all are alike.
+    /// Returns the size of each payload, or `None` if the sizes can differ.
     pub(super) fn size(&self) -> Option<usize> {
         match self {
             Self::Same(bytes) => Some(bytes.len()),
@@ -52,14 +52,14 @@ impl Payloads {
         }
     }
 
-    /// One more line has come.
+    /// Queues a line from stdin.
     pub(super) fn add(&mut self, line: Vec<u8>) {
         if let Self::Lines(lines) = self {
             lines.push_back(line);
         }
     }
 
-    /// How many are there.
+    /// Returns the number of payloads that are ready to be sent.
     pub(super) fn len(&self) -> usize {
         match self {
             Self::Same(_) | Self::Filler(_) => UDP_SEND_BATCH,
@@ -67,7 +67,7 @@ impl Payloads {
         }
     }
 
-    /// The next ones, at most so many. `sent` have gone before. Filler is stamped with `stamp`, and the number of each.
+    /// Returns up to `at_most` payloads to send next. Filler is numbered from `sent + 1`, and includes `stamp` if one is given.
     pub(super) fn next(&mut self, sent: u64, at_most: usize, stamp: Option<Stamp>) -> Vec<&[u8]> {
         match self {
             Self::Same(bytes) => vec![bytes; at_most.min(UDP_SEND_BATCH)],
@@ -76,7 +76,7 @@ impl Payloads {
                 for buffer in buffers.iter_mut().take(at_most) {
                     number += 1;
                     let mut start = &mut buffer[..];
-                    // As much of it as there is room for.
+                    // The number is truncated if the buffer is too short.
                     let _ = match stamp {
                         Some(stamp) => start.write(&Stamp { number, ..stamp }.bytes()).map(drop),
                         None => write!(start, "{number}"),
@@ -88,7 +88,7 @@ impl Payloads {
         }
     }
 
-    /// So many of [`next`](Self::next) have gone: gives the number of their bytes.
+    /// Marks the first `count` payloads from [`next`](Self::next) as sent. Returns their total size in bytes.
     pub(super) fn gone(&mut self, count: usize) -> u64 {
         match self {
             Self::Lines(lines) => lines.drain(..count).map(|line| line.len() as u64).sum(),
@@ -97,15 +97,15 @@ impl Payloads {
     }
 }
 
-/// Reads stdin in a thread of its own, which waits when lines come faster than they go.
+/// Starts a thread that reads the lines of stdin. The thread blocks while its queue is full.
 ///
-/// A line of more than `longest` bytes is an error, and so is one that is not hexadecimal if it has to be.
+/// A line is an error if it has more than `longest` bytes, or if `is_hex` is true and the line is not hexadecimal.
 pub(super) fn stdin_lines(longest: usize, is_hex: bool) -> Result<Feeder, Failure> {
     let (lines, queue) = mpsc::channel(4 * UDP_SEND_BATCH);
     let read = move || {
         let mut stdin = stdio::stdin();
         for number in 1_u64.. {
-            // Two digits and perhaps a space a byte; and the end of the line.
+            // In hexadecimal, each byte needs two digits and an optional space. The newline needs one more byte.
             let enough = if is_hex { 3 * longest } else { longest } as u64 + 1;
             let mut line = Vec::new();
             let read = match stdin.by_ref().take(enough).read_until(b'\n', &mut line) {
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn words_are_one_datagram_repeated() {
+    fn words_are_joined_into_one_repeated_payload() {
         let mut payloads = Payloads::words(&["hello".into(), "there".into()], false).unwrap();
         assert_eq!(shown(&mut payloads, 7, 2), ["hello there", "hello there"]);
         assert_eq!(payloads.gone(2), 22);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn filler_has_its_number_in_front_as_far_as_it_fits() {
+    fn filler_starts_with_number_truncated_to_fit() {
         let mut payloads = Payloads::filler(4);
         assert_eq!(shown(&mut payloads, 0, 3), ["1...", "2...", "3..."]);
         assert_eq!(shown(&mut payloads, 99_998, 2), ["9999", "1000"]);
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_went_do_not_go_again() {
+    fn sent_lines_are_removed_from_queue() {
         let mut payloads = Payloads::Lines([b"a".to_vec(), b"bc".to_vec()].into());
         assert_eq!(shown(&mut payloads, 0, 9), ["a", "bc"]);
         assert_eq!(payloads.gone(1), 1);

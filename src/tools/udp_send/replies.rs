@@ -1,4 +1,4 @@
-//! What comes back: printed, and timed.
+//! Formats replies and measures their round-trip times.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -11,17 +11,17 @@ use crate::datagram::stamp::Stamp;
 use crate::net::receiver::Datagram;
 use crate::wire::hex;
 
-/// What has come back.
+/// Collects the replies.
 #[derive(Debug)]
 pub(super) struct Inbox {
     json: bool,
     hex: bool,
     pub(super) replies: u64,
-    /// What is to be printed.
+    /// Output that is not printed yet.
     pub(super) lines: Vec<u8>,
     /// When the run began.
     started: Instant,
-    /// The run whose stamps are to come back, and how long that took them, in nanoseconds.
+    /// Id of the stamped run, and its round-trip times in nanoseconds.
     pub(super) round_trips: Option<(u64, Histogram<u64>)>,
 }
 
@@ -41,17 +41,17 @@ struct Reply<'a> {
 }
 
 impl Inbox {
-    /// For the answers to what is sent from `started` on; `run` is its number if it is stamped.
+    /// Creates an empty inbox. `run` is the id of the run if the datagrams are stamped, and `started` is its start time.
     pub(super) fn new(json: bool, hex: bool, run: Option<u64>, started: Instant) -> Self {
         let histogram = || Histogram::new_with_bounds(100, 120_000_000_000, 3).expect("the bounds are valid");
         let round_trips = run.map(|run| (run, histogram()));
         Self { json, hex, replies: 0, lines: Vec::new(), started, round_trips }
     }
 
-    /// Takes what came back after `sent` datagrams, the last one at `last`.
+    /// Records a reply. `sent` is the number of datagrams sent so far, and `last` is the time of the last send.
     pub(super) fn take(&mut self, reply: &Datagram<'_>, sent: u64, last: Option<Instant>) {
         self.replies += 1;
-        // With several on their way, only a stamp tells which one this answers.
+        // If more than one datagram was sent, only a stamp can match a reply to its request.
         let mut rtt = last.filter(|_| sent == 1).map(|last| last.elapsed());
         let mut number = None;
         if let Some((run, times)) = &mut self.round_trips
@@ -79,7 +79,7 @@ impl Inbox {
             serde_json::to_writer(&mut self.lines, &event).expect("a Vec takes all");
             self.lines.push(b'\n');
         } else if number.is_some() {
-            // Its time is in the summary; there is nothing else in it for people.
+            // Text mode does not print stamped replies. The summary reports their round-trip times.
         } else if self.hex {
             hex::push(reply.bytes, &mut digits);
             writeln!(self.lines, "{digits}").expect("a Vec takes all");

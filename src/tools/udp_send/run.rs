@@ -1,4 +1,4 @@
-//! What the datagrams of one run are stamped with.
+//! Creates the stamps for the datagrams of one run.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,19 +9,18 @@ use crate::tools::entropy;
 /// One run of stamped datagrams.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Run {
-    /// Tells it from all others.
+    /// Random id that distinguishes this run from other runs.
     pub(super) id: u64,
     machine: Option<u64>,
 }
 
 impl Run {
-    /// A new one.
     pub(super) fn new() -> Result<Self, Failure> {
         let id = entropy()?;
         Ok(Self { id, machine: Machine::here().mark(id) })
     }
 
-    /// The stamp of a datagram that goes now, so long after the run began.
+    /// Returns the stamp for a datagram that is about to be sent. `since` is the time since the start of the run.
     pub(super) fn stamp(&self, number: u64, since: Duration) -> Stamp {
         #[expect(clippy::disallowed_methods, reason = "a listener compares it with the kernel's time of arrival")]
         let at = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();

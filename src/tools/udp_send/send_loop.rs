@@ -1,4 +1,4 @@
-//! Sends what is due, shows what comes back, tells how it went.
+//! The main loop of `udp-send`, which sends datagrams on schedule and prints replies and statistics.
 
 use std::fmt;
 use std::io::{self, ErrorKind, Write};
@@ -25,19 +25,19 @@ use crate::defaults::{UDP_END_PAUSES, UDP_MAX_DATAGRAM, UDP_RECEIVE_BATCH};
 use crate::net::receiver::{Details, Receiver};
 use crate::tools::{at, counted};
 
-/// One run of the tool.
+/// The state of the main loop.
 pub(super) struct SendLoop<'a> {
     args: &'a Args,
     output: &'a Output,
     sender: Sender,
     to: SocketAddr,
     payloads: Payloads,
-    /// Where more comes from, until there is no more.
+    /// Source of further lines from stdin. `None` if stdin is not used or has ended.
     feeder: Option<Feeder>,
-    /// Why there is no more, if something is wrong with it. What came before is sent.
+    /// An error from stdin. It is reported after all earlier lines have been sent.
     bad: Option<Failure>,
     pace: Option<Pace>,
-    /// What stamped datagrams are stamped with.
+    /// Creates the stamps. `None` without `--stamp`.
     run: Option<Run>,
     receiver: Receiver,
     inbox: Inbox,
@@ -94,7 +94,7 @@ impl<'a> SendLoop<'a> {
         outcome
     }
 
-    /// Sends all there is to send, each when it is due.
+    /// Sends all datagrams, each at its scheduled time.
     async fn send(&mut self, signals: &mut Signals) -> Result<(), Failure> {
         let limit = self.args.limit();
         let pace = self.pace;
@@ -142,7 +142,7 @@ impl<'a> SendLoop<'a> {
         Ok(())
     }
 
-    /// Sends so many, as far as there is room for them.
+    /// Sends up to `count` datagrams, as many as the socket accepts without blocking.
     fn send_now(&mut self, count: usize) -> Result<(), Failure> {
         let stamp = self.run.map(|run| run.stamp(self.sent, self.started.elapsed()));
         let sent =
@@ -155,21 +155,21 @@ impl<'a> SendLoop<'a> {
         Ok(())
     }
 
-    /// Says how many stamped datagrams there were, several times, as nobody tells whether it arrives.
+    /// Sends the end marker with the number of stamped datagrams. The marker is repeated, because it can be lost.
     async fn tell_end(&self) {
         let Some(run) = self.run.filter(|_| self.sent > 0) else { return };
         for pause in UDP_END_PAUSES {
             tokio::time::sleep(pause).await;
             let end = Stamp { is_end: true, ..run.stamp(self.sent, self.started.elapsed()) };
             if self.sender.send(&[&end.bytes()]).is_err() {
-                return; // nobody listens, or no longer
+                return; // the listener is absent or has exited
             }
         }
     }
 
-    /// Waits for what comes back.
+    /// Checks the socket for errors, and waits for replies if `--wait-reply` is given.
     async fn wait(&mut self, signals: &mut Signals) -> Result<(), Failure> {
-        // On this machine, and near it, that nothing listens is known by now.
+        // If the receiver is local or nearby, the error for a closed port has already arrived.
         self.sender.check().map_err(|error| self.failed(&error))?;
         let (Some(patience), Some(last)) = (self.args.wait_reply, self.last) else { return Ok(()) };
         let mut end = pin!(at(last.checked_add(patience)));
@@ -188,7 +188,7 @@ impl<'a> SendLoop<'a> {
             Err(Failure::new(Kind::Deadline, message))
         };
         match self.inbox.replies {
-            // The kernel asks for some seconds who has an address, and says nothing until then.
+            // The kernel tries address resolution for several seconds before it reports an error.
             0 if is_unsent(self.sender.socket()) == Some(true) => {
                 let to = self.to;
                 Err(Failure::new(
@@ -200,7 +200,7 @@ impl<'a> SendLoop<'a> {
                 ))
             }
             0 => late("no reply"),
-            // How many of many answer is for nobody to know.
+            // For multicast and broadcast, the expected number of replies is unknown.
             replies if replies < self.sent && !self.sender.is_to_many() => {
                 late(&format!("only {replies} of {} replies", self.sent))
             }
@@ -216,7 +216,7 @@ impl<'a> SendLoop<'a> {
                 if self.output.is_json() {
                     return self.output.result(&interval, String::new);
                 }
-                let _ = writeln!(stdio::stderr(), "{interval}"); // with stderr closed there is nobody to tell
+                let _ = writeln!(stdio::stderr(), "{interval}"); // a failure of stderr cannot be reported
                 Ok(())
             }
         }
@@ -229,7 +229,7 @@ impl<'a> SendLoop<'a> {
         shown
     }
 
-    /// What an error of the socket means.
+    /// Converts a socket error into a failure with a hint for the user.
     fn failed(&self, error: &io::Error) -> Failure {
         let to = self.to;
         match error.kind() {
@@ -254,7 +254,7 @@ impl<'a> SendLoop<'a> {
     }
 
     fn summary(&self, interrupted: bool) -> Result<(), Failure> {
-        // What counts is the time in which it sent, not that in which it waited.
+        // The duration ends at the last send, and excludes the wait for replies.
         let span = self.last.map_or(Duration::ZERO, |last| last - self.started);
         let summary = Event { interrupted: Some(interrupted), ..self.event("summary", span) };
         if self.output.is_json() || self.sent > 1 || self.run.is_some() {
@@ -267,7 +267,7 @@ impl<'a> SendLoop<'a> {
         let seconds = span.as_secs_f64();
         let round_trips = self.inbox.round_trips.as_ref().filter(|_| self.args.wait_reply.is_some());
         let mean = self.bytes as f64 / self.sent.max(1) as f64;
-        // The first goes at once: n datagrams have n - 1 gaps.
+        // The first datagram is sent at time zero, so n datagrams span n - 1 intervals.
         let pps = if seconds > 0.0 { self.sent.saturating_sub(1) as f64 / seconds } else { 0.0 };
         Event {
             event,
@@ -290,7 +290,7 @@ impl<'a> SendLoop<'a> {
     }
 }
 
-/// How far it is, or how it ended.
+/// An interval report or the summary.
 #[derive(Debug, Serialize)]
 struct Event {
     event: &'static str,
@@ -299,7 +299,7 @@ struct Event {
     seconds: f64,
     pps: f64,
     mbit_per_s: f64,
-    /// Whether people want to know how many bits a second that was.
+    /// Whether the text form includes the rate in Mbit/s.
     #[serde(skip)]
     tells_bits: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -330,7 +330,7 @@ impl fmt::Display for Event {
     }
 }
 
-/// How many lines more; 0 when there will be no more.
+/// Waits for more lines from stdin and appends them to `lines`. Returns their number, or 0 at the end of the input.
 async fn more(feeder: &mut Option<Feeder>, lines: &mut Vec<Result<Vec<u8>, Failure>>) -> usize {
     match feeder {
         Some(feeder) => feeder.recv_many(lines, UDP_RECEIVE_BATCH).await,

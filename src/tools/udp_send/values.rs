@@ -1,15 +1,15 @@
-//! What `--rate` and `--dscp` may say.
+//! Parsers for the values of `--rate` and `--dscp`.
 
 /// How fast to send.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Rate {
-    /// Datagrams a second.
+    /// Datagrams per second.
     Datagrams(f64),
-    /// Bits of payload a second.
+    /// Bits of payload per second.
     Bits(f64),
 }
 
-/// `500`, `0.5`: datagrams a second; `10Mbit`: bits.
+/// Parses a rate. A bare number such as `500` or `0.5` means datagrams per second, and a value such as `10Mbit` means bits per second.
 pub(super) fn rate(text: &str) -> Result<Rate, String> {
     let (number, unit) = text.split_at(text.find(|c: char| c.is_ascii_alphabetic()).unwrap_or(text.len()));
     let unit = unit.to_ascii_lowercase();
@@ -29,8 +29,8 @@ pub(super) fn rate(text: &str) -> Result<Rate, String> {
     })
 }
 
-/// A number from 0 to 63, or its name: `CS0` to `CS7` (RFC 2474), `AF11` to `AF43` (RFC 2597), `EF` (RFC 3246), `VA` (RFC 5865),
-/// `LE` (RFC 8622).
+/// Parses a DSCP value, which is a number from 0 to 63 or a name: `CS0` to `CS7` (RFC 2474), `AF11` to `AF43` (RFC 2597), `EF` (RFC 3246),
+/// `VA` (RFC 5865) or `LE` (RFC 8622).
 pub(super) fn dscp(text: &str) -> Result<u8, String> {
     let name = text.to_ascii_uppercase();
     let digits = |kind: &str| name.strip_prefix(kind).map(str::as_bytes);
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_is_of_datagrams_unless_it_has_a_unit() {
+    fn rate_without_unit_means_datagrams_per_second() {
         for (text, expected) in [
             ("500", Rate::Datagrams(500.0)),
             ("0.5", Rate::Datagrams(0.5)),
@@ -67,14 +67,14 @@ mod tests {
         ] {
             assert_eq!(rate(text), Ok(expected), "{text}");
         }
-        // Of these, some mean bytes and some bits, by who reads them.
+        // Units such as `M`, `MB` and `Mbps` are rejected, because users may mean either bytes or bits.
         for bad in ["", "0", "-1", "fast", "Mbit", "10M", "10MB", "10Mbps", "10Mbit/h", "inf", "nan", "1e99"] {
             assert!(rate(bad).is_err(), "{bad}");
         }
     }
 
     #[test]
-    fn a_dscp_has_a_number_or_a_name() {
+    fn dscp_is_parsed_from_number_or_name() {
         let known = [("0", 0), ("46", 46), ("0x2e", 46), ("EF", 46), ("ef", 46), ("CS0", 0), ("cs6", 48), ("AF11", 10)];
         for (text, value) in known.into_iter().chain([("AF41", 34), ("AF43", 38), ("VA", 44), ("LE", 1)]) {
             assert_eq!(dscp(text), Ok(value), "{text}");
