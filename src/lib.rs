@@ -1,15 +1,15 @@
-//! netbelt: a belt of small networking tools over one library.
+//! netbelt: a set of small networking tools that share one library.
 //!
 //! The library consists of four crates, so that a change recompiles only the crates that depend on it. This crate contains the tools,
 //! and exports the modules of the other three. In reading order:
 //!
-//! 1. `crates/machines`: every protocol as a plain state machine, and the simulator: [`protocol`], [`node_id`], [`quorum`],
-//!    [`deadlines`], [`wire`], [`host`], [`raft`], [`bully`], [`kv`], [`raft_kv`], [`replica`], [`kademlia`], [`dht`],
-//!    [`founding`], [`sim`], [`defaults`];
-//! 2. `crates/sync`: directories that stay the same: [`merge`], [`folder`], [`sync`];
-//! 3. `crates/net`: sockets, the log on disk, HTTP: [`net`], [`http`], [`datagram`], [`threads`];
-//! 4. here: [`echo`], [`pool`]: sequential I/O as plain async code; [`cli`] and [`tools`]: what the binaries share, and what
-//!    each tool does; [`programs`]: their main functions.
+//! 1. `crates/machines` has the protocols as plain state machines, and the simulator: [`protocol`], [`node_id`], [`quorum`], [`deadlines`],
+//!    [`wire`], [`host`], [`raft`], [`bully`], [`kv`], [`raft_kv`], [`replica`], [`kademlia`], [`dht`], [`founding`], [`sim`],
+//!    [`defaults`].
+//! 2. `crates/sync` synchronises directories: [`merge`], [`folder`], [`sync`].
+//! 3. `crates/net` has the sockets, the log on disk and HTTP: [`net`], [`http`], [`datagram`], [`threads`].
+//! 4. In this crate, [`echo`] and [`pool`] do sequential I/O as plain async code. [`cli`] has the code that all binaries share, [`tools`]
+//!    has the code of each tool, and [`programs`] has their main functions.
 
 pub mod cli;
 pub mod echo;
@@ -29,7 +29,7 @@ pub mod kv {
     pub use netbelt_machines::raft_kv::{self, RaftKv};
 }
 
-/// The deterministic driver: virtual time, a faulty network, disks that lose what was not synced.
+/// The deterministic simulator, with virtual time, a faulty network, and disks that lose unsynced writes.
 pub mod sim {
     pub use netbelt_machines::sim::*;
     pub use netbelt_sync::sim as sync;

@@ -1,7 +1,7 @@
 //! The main function of each tool.
 //!
-//! None is generic, so that the compiler writes a tool's machine code once, into the library, where all processors share the work. With a
-//! generic main function, each binary would compile its tool again, as far down as asynchronous code goes.
+//! These functions are not generic, so each tool is compiled once, as a part of the library and in parallel on all cores. With a generic
+//! main function, each binary would compile all asynchronous code of its tool again.
 
 use std::process::ExitCode;
 
@@ -11,7 +11,7 @@ use crate::tools;
 /// The main function of a tool.
 pub type Program = fn() -> ExitCode;
 
-/// Each tool by its name, for an executable that contains all of them.
+/// The name and main function of every tool, for an executable that contains all tools.
 pub const ALL: [(&str, Program); 13] = [
     ("bully-elect", bully_elect),
     ("dht-get", dht_get),

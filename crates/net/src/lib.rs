@@ -1,9 +1,9 @@
-//! The driver for real machines: sockets, the log on disk, and HTTP.
+//! The driver that runs protocols with real I/O: sockets, the log on disk, and HTTP.
 //!
-//! 1. [`threads`]: threads where the system may refuse them;
+//! 1. [`threads`]: starts threads without panicking at system limits;
 //! 2. [`net`]: the task that owns a protocol machine, with its sockets and its log on disk;
-//! 3. [`http`]: the requests of clients, and peers that share their port with them;
-//! 4. [`datagram`]: UDP as plain asynchronous code, without a machine.
+//! 3. [`http`]: client requests, and peer connections on the same port;
+//! 4. [`datagram`]: UDP as plain asynchronous code, without a protocol machine.
 
 pub mod datagram;
 pub mod http;

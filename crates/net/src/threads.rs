@@ -1,6 +1,7 @@
-//! Threads, where there may be none: a limit of processes (`ulimit -u`, or a container's) counts threads, too.
+//! Starts threads and runtimes, and returns an error if a system limit prevents this.
 //!
-//! The standard library's own `thread::spawn`, and tokio's `spawn_blocking`, panic then. Here it is an error like others.
+//! Process limits (`ulimit -u`, or the limit of a container) also count threads. `thread::spawn` and tokio's `spawn_blocking` panic when
+//! such a limit is reached.
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -11,26 +12,26 @@ use rustix::io::{Errno, fcntl_dupfd_cloexec};
 use tokio::runtime::{self, Handle, LocalOptions, LocalRuntime, Runtime};
 use tokio::sync::oneshot;
 
-/// Starts a thread of that name.
+/// Starts a named thread.
 ///
 /// # Errors
-/// When there is no thread to be had: why, and what to do.
+/// Fails if the thread cannot be started. The message names the limit that was reached.
 pub fn spawn<T: Send + 'static>(name: &str, run: impl FnOnce() -> T + Send + 'static) -> io::Result<JoinHandle<T>> {
     Builder::new().name(name.to_owned()).spawn(run).map_err(explain)
 }
 
-/// Starts a thread with a runtime of its own.
+/// Starts a named thread with its own tokio runtime.
 ///
 /// # Errors
-/// As for [`spawn`], and when there are no files for the runtime.
+/// Fails like [`spawn`], or if there are too few file descriptors for the runtime.
 pub fn with_runtime<T: Send + 'static>(
     name: &str,
     run: impl FnOnce(&Runtime) -> T + Send + 'static,
 ) -> io::Result<(Handle, JoinHandle<T>)> {
     let runtime = runtime()?;
     let handle = runtime.handle().clone();
-    // The runtime follows once the thread is there. In a closure that found no thread it would be dropped with it, which
-    // panics where a runtime is at work already.
+    // The runtime is sent to the thread after the thread has started. If the closure owned the runtime, a failed spawn would drop it, and
+    // dropping a runtime inside another runtime panics.
     let (give, take) = mpsc::channel::<Runtime>();
     match spawn(name, move || run(&take.recv().expect("the runtime follows"))) {
         Ok(thread) => {
@@ -44,24 +45,24 @@ pub fn with_runtime<T: Send + 'static>(
     }
 }
 
-/// A runtime for the current thread.
+/// Creates a single-threaded runtime.
 ///
 /// # Errors
-/// When there are not files enough for it.
+/// Fails if there are too few file descriptors.
 pub fn runtime() -> io::Result<Runtime> {
     builder()?.build().map_err(explain)
 }
 
-/// A runtime for the current thread, whose tasks need not be `Send`.
+/// Creates a single-threaded runtime whose tasks need not be `Send`.
 ///
 /// # Errors
-/// When there are not files enough for it.
+/// Fails if there are too few file descriptors.
 pub fn local_runtime() -> io::Result<LocalRuntime> {
     builder()?.build_local(LocalOptions::default()).map_err(explain)
 }
 
 fn builder() -> io::Result<runtime::Builder> {
-    // The first runtime makes what signals are told through, and panics without files for that: ask before.
+    // Check for free file descriptors first. The first runtime of a process creates tokio's signal pipe, and panics if that fails.
     let needed = 8;
     let files: Result<Vec<_>, _> = (0..needed).map(|_| fcntl_dupfd_cloexec(io::stderr(), 0)).collect();
     drop(files.map_err(|error| explain(error.into()))?);
@@ -70,23 +71,23 @@ fn builder() -> io::Result<runtime::Builder> {
     Ok(builder)
 }
 
-/// Does what blocks on a thread of its own.
+/// Runs the blocking function `work` on a new thread.
 ///
 /// # Errors
-/// As for [`spawn`], and those of `work`.
+/// Fails like [`spawn`], or with the error of `work`.
 pub async fn blocking<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     let (tell, told) = oneshot::channel();
-    spawn(name, move || drop(tell.send(work())))?; // who has stopped waiting is not told
+    spawn(name, move || drop(tell.send(work())))?; // the caller may have stopped waiting
     told.await.unwrap_or_else(|_| Err(io::Error::other("its thread has panicked")))
 }
 
-/// All addresses of a host, at that port.
+/// Resolves `host` and returns all its addresses, each with `port`.
 ///
 /// # Errors
-/// When the name cannot be resolved, or there is no thread to wait for the name server.
+/// Fails if the name cannot be resolved, or if the thread for the lookup cannot be started.
 pub async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if let Ok(ip) = host.parse() {
         return Ok(vec![SocketAddr::new(ip, port)]);
@@ -95,12 +96,12 @@ pub async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     blocking("look-up", move || Ok((host.as_str(), port).to_socket_addrs()?.collect())).await
 }
 
-/// Whether an error means that there was no thread, or no process, to be had.
+/// Returns true if `error` means that the limit of threads and processes is reached.
 pub fn none_left(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::WouldBlock
 }
 
-/// Says which limit an error comes from, where that is known.
+/// Adds a hint about the relevant `ulimit` to an error that a resource limit caused.
 pub fn explain(error: io::Error) -> io::Error {
     let limit = match error.raw_os_error().map(Errno::from_raw_os_error) {
         Some(Errno::AGAIN) => "the limit of processes and threads is reached: see ulimit -u",
