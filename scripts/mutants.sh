@@ -132,9 +132,11 @@ printf '%s\n' $names | xargs -P "${JOBS:-$(nproc)}" -n 1 scripts/mutants.sh --ro
 
 case " $(echo "$names" | tr '\n' ' ') " in
     *" elected_without_majority "*)
-        told=netsim::script::a_broken_promise_is_exit_1_and_names_the_line_the_command_and_the_promise
-        NETBELT_MUTANT=elected_without_majority cargo test --locked --features mutants --test cli -- --exact "$told" >"$MUTANTS_OUT/told" 2>&1 || {
-            cat "$MUTANTS_OUT/told" >&2
+        test=netsim::script::violation_exits_1_and_names_line_command_and_property
+        NETBELT_MUTANT=elected_without_majority cargo test --locked --features mutants --test cli -- --exact "$test" >"$MUTANTS_OUT/cli" 2>&1 || true
+        # A name that matches no test must not pass.
+        grep -q '^test result: ok. 1 passed' "$MUTANTS_OUT/cli" || {
+            cat "$MUTANTS_OUT/cli" >&2
             exit 1
         } ;;
 esac

@@ -17,9 +17,9 @@ use crate::threads;
 /// Maximum number of events that are queued for a slow reader.
 const QUEUE: usize = 64 << 10;
 /// Number of events per write. A batch usually fits into 4,096 bytes, which a pipe writes atomically.
-const TOGETHER: usize = 16;
+const BATCH_SIZE: usize = 16;
 /// Maximum time that an event is delayed in order to batch it with later events.
-const PAUSE: Duration = Duration::from_millis(1);
+const BATCH_DELAY: Duration = Duration::from_millis(1);
 
 /// Handle for queuing events. Each producer has its own clone.
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ pub struct Events {
 enum Item {
     Line(String),
     /// The writer thread triggers this notification after it has written all earlier items.
-    Mark(Arc<Notify>),
+    Flush(Arc<Notify>),
 }
 
 impl Events {
@@ -56,17 +56,17 @@ impl Events {
             // event.
             let next = || {
                 items.try_recv().or_else(|_| {
-                    std::thread::park_timeout(PAUSE);
+                    std::thread::park_timeout(BATCH_DELAY);
                     items.recv()
                 })
             };
             while let Ok(first) = next() {
                 // Lines that are already queued share one write.
                 let mut marks = Vec::new();
-                for item in [first].into_iter().chain(items.try_iter().take(TOGETHER)) {
+                for item in [first].into_iter().chain(items.try_iter().take(BATCH_SIZE)) {
                     match item {
                         Item::Line(line) => text.extend([&line, "\n"]),
-                        Item::Mark(written) => marks.push(written),
+                        Item::Flush(written) => marks.push(written),
                     }
                 }
                 if write(stream, &text).is_err() {
@@ -98,7 +98,7 @@ impl Events {
         let all = async {
             // Retry while the queue is full, because a slow reader frees space eventually.
             loop {
-                match self.queue.try_send(Item::Mark(Arc::clone(&written))) {
+                match self.queue.try_send(Item::Flush(Arc::clone(&written))) {
                     Ok(()) => break written.notified().await,
                     Err(TrySendError::Full(_)) => tokio::time::sleep(Duration::from_millis(10)).await,
                     Err(TrySendError::Disconnected(_)) => return false,

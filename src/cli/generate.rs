@@ -41,11 +41,11 @@ fn completion(shell: Shell, command: Command) -> Vec<u8> {
     }
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, &name, &mut script);
-    if shell == Shell::Bash { corrected(&name, &script) } else { script }
+    if shell == Shell::Bash { fix_bash_script(&name, &script) } else { script }
 }
 
 /// Works around two bugs in the script that clap_complete generates for bash.
-fn corrected(name: &str, script: &[u8]) -> Vec<u8> {
+fn fix_bash_script(name: &str, script: &[u8]) -> Vec<u8> {
     String::from_utf8_lossy(script)
         // The script sets `cmd` to `tcp__echo__subcmd__serve` but compares it with `tcp__subcmd__echo__subcmd__serve`, so nothing is
         // completed after a subcommand: https://github.com/clap-rs/clap/issues/6421

@@ -79,7 +79,7 @@ impl Period {
         mut row: impl FnMut(f64) -> Result<(), Failure>,
     ) -> Result<Measured, Failure> {
         let mut signals = Signals::new()?;
-        let live = Live(std::io::stderr().is_terminal() && !output.is_json());
+        let live = StatusLine(std::io::stderr().is_terminal() && !output.is_json());
         let warm = tokio::time::sleep(self.warm_up);
         tokio::pin!(warm);
         live.show("warming up");
@@ -137,9 +137,9 @@ impl Period {
 }
 
 /// A status line on the terminal that each update overwrites. The field is true if the line is enabled.
-struct Live(bool);
+struct StatusLine(bool);
 
-impl Live {
+impl StatusLine {
     fn show(&self, text: &str) {
         if self.0 {
             let _ = write!(stdio::stderr(), "\r\x1b[K{text}"); // a closed terminal is not a failure

@@ -64,12 +64,12 @@ pub struct Common {
     #[arg(long, global = true, value_name = "WHEN", default_value_t = ColorChoice::Auto, help_heading = COMMON_OPTIONS)]
     pub color: ColorChoice,
     /// Write shell completions and man pages below this directory, such as /usr/local/share, and exit
-    #[arg(long, value_name = "DIR", hide_short_help = true, value_parser = alone, help_heading = COMMON_OPTIONS)]
+    #[arg(long, value_name = "DIR", hide_short_help = true, value_parser = reject_combined_generate, help_heading = COMMON_OPTIONS)]
     pub generate: Option<String>,
 }
 
 /// Rejects `--generate` in combination with other arguments. If it is the only option, `main` handles it before parsing.
-fn alone(_: &str) -> Result<String, String> {
+fn reject_combined_generate(_: &str) -> Result<String, String> {
     Err("it cannot be combined with other arguments".to_owned())
 }
 

@@ -9,7 +9,7 @@ use super::stdio;
 use super::{Failure, Kind, escape};
 
 /// Number of bytes that `Output::results` collects before it writes them.
-const TOGETHER: usize = 64 << 10;
+const BATCH_BYTES: usize = 64 << 10;
 
 /// Prints results.
 #[derive(Clone, Debug)]
@@ -80,7 +80,7 @@ impl Output {
         for result in results {
             lines += &if self.json { json(&result).to_string() } else { text(&result) };
             lines.push('\n');
-            if lines.len() >= TOGETHER {
+            if lines.len() >= BATCH_BYTES {
                 self.bytes(lines.as_bytes())?;
                 lines.clear();
             }

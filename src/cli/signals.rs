@@ -30,7 +30,7 @@ impl Signals {
     /// # Errors
     /// Fails if the handlers cannot be installed.
     pub fn new() -> Result<Self, Failure> {
-        Self::ending_at(2)
+        Self::with_exit_after(2)
     }
 
     /// Like `new`, but only the third stop signal ends the process. For tools that handle the second signal themselves.
@@ -38,10 +38,10 @@ impl Signals {
     /// # Errors
     /// Fails like [`Signals::new`].
     pub fn patient() -> Result<Self, Failure> {
-        Self::ending_at(3)
+        Self::with_exit_after(3)
     }
 
-    fn ending_at(last: usize) -> Result<Self, Failure> {
+    fn with_exit_after(last: usize) -> Result<Self, Failure> {
         let failed = |error| Failure::local(format!("cannot start the thread that receives signals: {error}"));
         let (queue, signals) = mpsc::channel(QUEUE);
         let (registered, result) = std::sync::mpsc::channel();
@@ -54,7 +54,7 @@ impl Signals {
                     Err(failure) => return drop(registered.send(Err(failure))),
                 };
                 let _ = registered.send(Ok(()));
-                handlers.pass_on(&queue, last).await;
+                handlers.forward(&queue, last).await;
             });
         };
         threads::with_runtime("signals", receive).map_err(failed)?;
@@ -98,7 +98,7 @@ impl Handlers {
     }
 
     /// Forwards signals to `queue`, and ends the process after `last` stop signals.
-    async fn pass_on(mut self, queue: &mpsc::Sender<Signal>, last: usize) {
+    async fn forward(mut self, queue: &mpsc::Sender<Signal>, last: usize) {
         let mut stops = 0;
         loop {
             let signal = tokio::select! {

@@ -20,7 +20,7 @@ use crate::wire::frame::{FrameError, Framing, Scanner};
 #[derive(Debug, Error)]
 pub enum EchoError {
     /// The server closed the connection.
-    #[error("the server echoed {received} of {sent} {unit}, then the connection was closed{}", because(.source.as_ref()))]
+    #[error("the server echoed {received} of {sent} {unit}, then the connection was closed{}", format_cause(.source.as_ref()))]
     Closed {
         received: u64,
         sent: u64,
@@ -44,7 +44,7 @@ pub enum EchoError {
     Frame(#[from] FrameError),
 }
 
-fn because(source: Option<&io::Error>) -> String {
+fn format_cause(source: Option<&io::Error>) -> String {
     source.map_or_else(String::new, |source| format!(" ({source})"))
 }
 
@@ -63,7 +63,7 @@ pub struct Client {
 struct Input {
     stream: OwnedReadHalf,
     scanner: Scanner,
-    arrived: BytesMut,
+    buffer: BytesMut,
     received: Sum,
 }
 
@@ -85,7 +85,7 @@ impl Sum {
     }
 
     /// Returns the count in the unit that the server must echo: bytes for a raw stream, otherwise frames.
-    const fn owed(&self, framing: Framing) -> u64 {
+    const fn units(&self, framing: Framing) -> u64 {
         match framing {
             Framing::Raw => self.bytes,
             Framing::Lines | Framing::Length => self.frames,
@@ -98,16 +98,16 @@ impl Input {
     /// frame.
     async fn next(&mut self, framing: Framing) -> Result<Option<Bytes>, ReadError> {
         loop {
-            if let Some(len) = self.scanner.first(&self.arrived)? {
-                let frame = self.arrived.split_to(len).freeze();
+            if let Some(len) = self.scanner.first(&self.buffer)? {
+                let frame = self.buffer.split_to(len).freeze();
                 self.received.add(&frame);
                 self.received.frames += 1;
                 let payload = framing.payload(&frame);
                 return Ok(Some(frame.slice_ref(payload)));
             }
-            self.arrived.reserve(ECHO_READ);
-            if self.stream.read_buf(&mut self.arrived).await? == 0 {
-                let rest = self.arrived.split().freeze();
+            self.buffer.reserve(ECHO_READ);
+            if self.stream.read_buf(&mut self.buffer).await? == 0 {
+                let rest = self.buffer.split().freeze();
                 self.received.add(&rest);
                 self.scanner = self.scanner.anew();
                 return Ok((framing == Framing::Lines && !rest.is_empty()).then_some(rest));
@@ -129,7 +129,7 @@ impl Client {
     pub fn new(stream: TcpStream, framing: Framing, max_frame: usize, timeout: Duration) -> Self {
         let (input, output) = stream.into_split();
         let scanner = Scanner::new(framing, max_frame);
-        let input = Input { stream: input, scanner, arrived: BytesMut::new(), received: Sum::default() };
+        let input = Input { stream: input, scanner, buffer: BytesMut::new(), received: Sum::default() };
         Self { framing, timeout, input, output, sent: Cell::default() }
     }
 
@@ -155,7 +155,7 @@ impl Client {
         let sent = sent.get_mut();
         sent.add(&frame);
         sent.frames += 1;
-        let before = input.received.owed(*framing);
+        let before = input.received.units(*framing);
         let owed = before + if *framing == Framing::Raw { frame.len() as u64 } else { 1 };
         let write = async {
             // A write error is ignored, because the read also detects a closed connection.
@@ -167,9 +167,9 @@ impl Client {
         let read = async {
             let mut reply = BytesMut::new();
             // The count starts at this request, so an earlier greeting does not count as its reply.
-            while input.received.owed(*framing) < owed {
+            while input.received.units(*framing) < owed {
                 let came = tokio::time::timeout(*timeout, input.next(*framing)).await;
-                reply.extend_from_slice(&explain(came, *framing, *timeout, input.received, *sent)?);
+                reply.extend_from_slice(&payload_or_error(came, *framing, *timeout, input.received, *sent)?);
             }
             Ok(reply.freeze())
         };
@@ -214,7 +214,7 @@ impl Client {
         let read = async {
             loop {
                 let came = tokio::time::timeout(timeout, input.next(framing)).await;
-                let nothing_owed = input.received.owed(framing) >= sent.get().owed(framing);
+                let nothing_owed = input.received.units(framing) >= sent.get().units(framing);
                 match came {
                     Err(_) if nothing_owed && ended.get() => return Ok(()), // the server keeps the connection open
                     Err(_) if nothing_owed => continue,                     // the user may be typing slowly
@@ -225,7 +225,7 @@ impl Client {
                             return Ok(());
                         }
                     }
-                    came => reply(explain(came, framing, timeout, input.received, sent.get())?)?,
+                    came => reply(payload_or_error(came, framing, timeout, input.received, sent.get())?)?,
                 }
             }
         };
@@ -237,20 +237,20 @@ impl Client {
 }
 
 /// Returns the payload of a successful read, or converts a failed read into an `EchoError`.
-fn explain(
-    came: Result<Result<Option<Bytes>, ReadError>, Elapsed>,
+fn payload_or_error(
+    result: Result<Result<Option<Bytes>, ReadError>, Elapsed>,
     framing: Framing,
     after: Duration,
     received: Sum,
     sent: Sum,
 ) -> Result<Bytes, EchoError> {
-    let (received, sent) = (received.owed(framing), sent.owed(framing));
+    let (received, sent) = (received.units(framing), sent.units(framing));
     let unit = match framing {
         Framing::Raw => "bytes",
         Framing::Lines => "lines",
         Framing::Length => "frames",
     };
-    match came {
+    match result {
         Ok(Ok(Some(payload))) => Ok(payload),
         Ok(Ok(None)) => Err(EchoError::Closed { received, sent, unit, source: None }),
         Ok(Err(ReadError::Io(error))) => Err(EchoError::Closed { received, sent, unit, source: Some(error) }),

@@ -20,7 +20,7 @@ use crate::wire::frame::{FrameError, Framing, Scanner};
 
 /// An error that ends a connection.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Broken {
+pub(super) enum ConnectionError {
     #[error("{0}")]
     Frame(#[from] FrameError),
     #[error("the client closed the connection in the middle of a frame, after {0} bytes of it")]
@@ -45,35 +45,35 @@ pub(super) enum Done {
 /// Total number of bytes that all connections of a server buffer. The total is limited, so that clients cannot exhaust the memory by
 /// sending incomplete frames or by not reading.
 #[derive(Debug, Default)]
-pub(super) struct Held(AtomicUsize);
+pub(super) struct BufferedBytes(AtomicUsize);
 
 /// One connection's share of `BufferedBytes`. Dropping the share releases it.
 #[derive(Debug)]
 pub(super) struct Share<'a> {
-    held: &'a Held,
-    counted: usize,
+    total: &'a BufferedBytes,
+    bytes: usize,
 }
 
 impl<'a> Share<'a> {
-    pub(super) const fn of(held: &'a Held) -> Self {
-        Self { held, counted: 0 }
+    pub(super) const fn of(total: &'a BufferedBytes) -> Self {
+        Self { total, bytes: 0 }
     }
 
     /// Sets the number of bytes that this connection buffers. Fails if an increase takes the total above `MAX_HELD`.
-    pub(super) fn set(&mut self, bytes: usize) -> Result<(), Broken> {
-        let before = std::mem::replace(&mut self.counted, bytes);
+    pub(super) fn set(&mut self, bytes: usize) -> Result<(), ConnectionError> {
+        let before = std::mem::replace(&mut self.bytes, bytes);
         if bytes == before {
             return Ok(());
         }
-        self.held.0.fetch_sub(before, Ordering::Relaxed);
-        let others = self.held.0.fetch_add(bytes, Ordering::Relaxed);
-        if bytes > before && others + bytes > MAX_HELD { Err(Broken::Full) } else { Ok(()) }
+        self.total.0.fetch_sub(before, Ordering::Relaxed);
+        let others = self.total.0.fetch_add(bytes, Ordering::Relaxed);
+        if bytes > before && others + bytes > MAX_HELD { Err(ConnectionError::Full) } else { Ok(()) }
     }
 }
 
 impl Drop for Share<'_> {
     fn drop(&mut self) {
-        self.held.0.fetch_sub(self.counted, Ordering::Relaxed);
+        self.total.0.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
@@ -89,9 +89,9 @@ pub(super) struct Echo<'a> {
     framing: Framing,
     scanner: Scanner,
     /// Received data that is not echoed yet: complete frames, followed by the start of the next frame.
-    waiting: BytesMut,
+    pending: BytesMut,
     /// Number of bytes at the start of `pending` that belong to complete frames.
-    due: usize,
+    sendable: usize,
     share: Share<'a>,
     /// Number of frames echoed.
     pub(super) frames: u64,
@@ -103,22 +103,22 @@ impl<'a> Echo<'a> {
         watched: &'a Watched,
         framing: Framing,
         max_frame: usize,
-        held: &'a Held,
+        held: &'a BufferedBytes,
     ) -> Self {
         Self {
             input,
             watched,
             framing,
             scanner: Scanner::new(framing, max_frame),
-            waiting: BytesMut::new(),
-            due: 0,
+            pending: BytesMut::new(),
+            sendable: 0,
             share: Share::of(held),
             frames: 0,
         }
     }
 
     /// Echoes until the client closes the connection or the server stops. After a stop, the data that has already arrived is still echoed.
-    pub(super) async fn run(&mut self) -> Result<Done, Broken> {
+    pub(super) async fn run(&mut self) -> Result<Done, ConnectionError> {
         let watched = self.watched;
         let mut stopping = pin!(watched.stopping());
         let mut left = None::<u64>; // bytes that remain to be read after the server stops
@@ -133,8 +133,8 @@ impl<'a> Echo<'a> {
             }
             // Backpressure: read no more until the client has accepted the pending replies.
             self.flush().await?;
-            if !self.waiting.is_empty() {
-                self.scanner.first(&self.waiting)?; // fails if the next frame is too large
+            if !self.pending.is_empty() {
+                self.scanner.first(&self.pending)?; // fails if the next frame is too large
             }
             left = match left {
                 Some(left) => Some(left.saturating_sub(read.unwrap_or_default() as u64)),
@@ -146,70 +146,70 @@ impl<'a> Echo<'a> {
     }
 
     /// Handles the end of the input. A last line without a newline is echoed, but an incomplete length-prefixed frame is an error.
-    async fn finish(&mut self) -> Result<(), Broken> {
+    async fn finish(&mut self) -> Result<(), ConnectionError> {
         match self.framing {
             Framing::Raw | Framing::Lines => {
-                self.due = self.waiting.len();
-                self.frames += u64::from(self.due > 0);
+                self.sendable = self.pending.len();
+                self.frames += u64::from(self.sendable > 0);
                 self.flush().await
             }
-            Framing::Length if self.waiting.is_empty() => Ok(()),
-            Framing::Length => Err(Broken::HalfFrame(self.waiting.len())),
+            Framing::Length if self.pending.is_empty() => Ok(()),
+            Framing::Length => Err(ConnectionError::HalfFrame(self.pending.len())),
         }
     }
 
     /// Reads the available data and echoes as much as the socket accepts without blocking. Returns the number of bytes read.
-    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, Broken>> {
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ConnectionError>> {
         SCRATCH.with_borrow_mut(|scratch| {
             let mut buffer = ReadBuf::new(scratch);
             ready!(Pin::new(&mut *self.input).poll_read(cx, &mut buffer))?;
             let read = buffer.filled();
             self.watched.count_read(read.len());
-            self.take_in(read)?;
+            self.process_input(read)?;
             Poll::Ready(Ok(read.len()))
         })
     }
 
-    fn take_in(&mut self, read: &[u8]) -> Result<(), Broken> {
-        if self.waiting.is_empty() {
+    fn process_input(&mut self, read: &[u8]) -> Result<(), ConnectionError> {
+        if self.pending.is_empty() {
             let (whole, frames) = self.scanner.whole(read)?;
             self.frames += frames;
             let sent = write(self.watched, &read[..whole])?;
-            self.waiting.extend_from_slice(&read[sent..]);
-            self.due = whole - sent;
+            self.pending.extend_from_slice(&read[sent..]);
+            self.sendable = whole - sent;
         } else {
-            self.waiting.extend_from_slice(read);
-            let (whole, frames) = self.scanner.whole(&self.waiting)?;
+            self.pending.extend_from_slice(read);
+            let (whole, frames) = self.scanner.whole(&self.pending)?;
             self.frames += frames;
-            self.due = whole;
-            self.write_due()?;
+            self.sendable = whole;
+            self.write_sendable()?;
         }
-        self.settle()
+        self.update_share()
     }
 
     /// Waits until all complete frames are written.
-    async fn flush(&mut self) -> Result<(), Broken> {
-        while self.due > 0 {
+    async fn flush(&mut self) -> Result<(), ConnectionError> {
+        while self.sendable > 0 {
             self.watched.stream().writable().await?;
-            self.write_due()?;
-            self.settle()?;
+            self.write_sendable()?;
+            self.update_share()?;
         }
         Ok(())
     }
 
-    fn write_due(&mut self) -> io::Result<()> {
-        let sent = write(self.watched, &self.waiting[..self.due])?;
-        self.waiting.advance(sent);
-        self.due -= sent;
+    fn write_sendable(&mut self) -> io::Result<()> {
+        let sent = write(self.watched, &self.pending[..self.sendable])?;
+        self.pending.advance(sent);
+        self.sendable -= sent;
         Ok(())
     }
 
     /// Updates this connection's share of the buffered bytes, and frees the buffer if it is empty.
-    fn settle(&mut self) -> Result<(), Broken> {
-        if self.waiting.is_empty() && self.waiting.capacity() > 0 {
-            self.waiting = BytesMut::new();
+    fn update_share(&mut self) -> Result<(), ConnectionError> {
+        if self.pending.is_empty() && self.pending.capacity() > 0 {
+            self.pending = BytesMut::new();
         }
-        self.share.set(self.waiting.len())
+        self.share.set(self.pending.len())
     }
 }
 
@@ -250,7 +250,7 @@ pub(super) async fn send(watched: &Watched, mut bytes: &[u8]) -> io::Result<()> 
 
 /// Sends `last`, shuts down the write half, and discards input until the client closes. Closing with unread input would reset the
 /// connection, and the client could lose `last`.
-pub(super) async fn hang_up(input: &mut OwnedReadHalf, watched: &Watched, last: &[u8]) {
+pub(super) async fn close_gracefully(input: &mut OwnedReadHalf, watched: &Watched, last: &[u8]) {
     let gone = async {
         send(watched, last).await?;
         SockRef::from(watched.stream()).shutdown(Shutdown::Write)?;

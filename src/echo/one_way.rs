@@ -12,7 +12,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::Instant;
 
-use super::connection::{self, Broken, Done};
+use super::connection::{self, ConnectionError, Done};
 use super::registry::Watched;
 use crate::defaults::ECHO_READ;
 
@@ -21,10 +21,10 @@ pub(super) const COUNT: &[u8] = b"tcp-echo bench: sink\n";
 pub(super) const ACCEPTED: &[u8] = b"ok\n";
 
 /// Minimum time between two reports. A short interval keeps the client's byte count accurate at the end of a measurement.
-const REPORT_PAUSE: Duration = Duration::from_millis(5);
+const REPORT_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Serves one connection until the client closes it or the server stops.
-pub(super) async fn serve(input: &mut OwnedReadHalf, watched: &Watched) -> Result<Done, Broken> {
+pub(super) async fn serve(input: &mut OwnedReadHalf, watched: &Watched) -> Result<Done, ConnectionError> {
     let work = async {
         let request = read_request(input, watched).await?;
         let ended = match &request[..] {
@@ -75,7 +75,7 @@ async fn count(input: &mut OwnedReadHalf, watched: &Watched) -> io::Result<()> {
         let now = Instant::now();
         if now >= next {
             connection::send(watched, &(watched.read() - before).to_be_bytes()).await?;
-            next = now + REPORT_PAUSE;
+            next = now + REPORT_INTERVAL;
         }
     }
     Ok(())

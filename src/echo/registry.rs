@@ -22,18 +22,18 @@ pub struct Watched {
     writer: OwnedWriteHalf,
     read: AtomicU64,
     written: AtomicU64,
-    waits: AtomicBool,
+    is_waiting: AtomicBool,
     stopping: AtomicBool,
     stop: Notify,
-    quiet: Mutex<Quiet>,
+    idle: Mutex<IdleState>,
 }
 
 /// The idle state of a connection, as of the last sweep.
 #[derive(Debug)]
-struct Quiet {
-    moved: u64,
+struct IdleState {
+    total_bytes: u64,
     since: Instant,
-    ended: bool,
+    has_timed_out: bool,
 }
 
 impl Watched {
@@ -48,10 +48,10 @@ impl Watched {
             writer,
             read: AtomicU64::new(0),
             written: AtomicU64::new(0),
-            waits: AtomicBool::new(true),
+            is_waiting: AtomicBool::new(true),
             stopping: AtomicBool::new(false),
             stop: Notify::new(),
-            quiet: Mutex::new(Quiet { moved: 0, since: Instant::now(), ended: false }),
+            idle: Mutex::new(IdleState { total_bytes: 0, since: Instant::now(), has_timed_out: false }),
         }
     }
 
@@ -85,7 +85,7 @@ impl Watched {
 
     /// Sets whether the connection is waiting for its peer. The idle timeout applies only while it is waiting.
     pub fn set_waiting(&self, waits: bool) {
-        self.waits.store(waits, Ordering::Relaxed);
+        self.is_waiting.store(waits, Ordering::Relaxed);
     }
 
     /// Returns true if the connection's task should process the data that has arrived and then exit.
@@ -110,10 +110,10 @@ impl Watched {
 
     /// Returns true if the sweep has closed the connection because it was idle.
     pub fn timed_out(&self) -> bool {
-        lock(&self.quiet).ended
+        lock(&self.idle).has_timed_out
     }
 
-    fn moved(&self) -> u64 {
+    fn total_bytes(&self) -> u64 {
         self.read() + self.written()
     }
 
@@ -127,9 +127,9 @@ impl Watched {
 #[derive(Debug, Default)]
 pub struct Registry {
     open: Mutex<BTreeMap<u64, Arc<Watched>>>,
-    last: AtomicU64,
+    last_number: AtomicU64,
     closing: AtomicBool,
-    cut: AtomicBool,
+    is_cut: AtomicBool,
     emptied: Notify,
 }
 
@@ -137,7 +137,7 @@ impl Registry {
     /// Registers a connection and assigns its number.
     pub fn add(&self, writer: OwnedWriteHalf) -> Arc<Watched> {
         let mut open = lock(&self.open);
-        let number = self.last.fetch_add(1, Ordering::SeqCst) + 1;
+        let number = self.last_number.fetch_add(1, Ordering::SeqCst) + 1;
         let watched = Arc::new(Watched::new(number, writer));
         open.insert(number, Arc::clone(&watched));
         drop(open);
@@ -177,12 +177,12 @@ impl Registry {
             tokio::time::sleep(pause).await;
             let now = Instant::now();
             for watched in self.open() {
-                let moved = watched.moved();
-                let mut quiet = lock(&watched.quiet);
-                if moved != quiet.moved || !watched.waits.load(Ordering::Relaxed) {
-                    *quiet = Quiet { moved, since: now, ended: false };
+                let total_bytes = watched.total_bytes();
+                let mut quiet = lock(&watched.idle);
+                if total_bytes != quiet.total_bytes || !watched.is_waiting.load(Ordering::Relaxed) {
+                    *quiet = IdleState { total_bytes, since: now, has_timed_out: false };
                 } else if now.duration_since(quiet.since) >= limit {
-                    quiet.ended = true;
+                    quiet.has_timed_out = true;
                     watched.shut(Shutdown::Both);
                 }
             }
@@ -197,20 +197,20 @@ impl Registry {
 
     /// Shuts down all connections, even if data is still in flight.
     pub fn close_all(&self) {
-        self.cut.store(true, Ordering::SeqCst);
+        self.is_cut.store(true, Ordering::SeqCst);
         lock(&self.open).values().for_each(|watched| watched.shut(Shutdown::Both));
     }
 
     /// Returns true if [`Registry::close_all`] has been called.
     pub fn is_cut(&self) -> bool {
-        self.cut.load(Ordering::SeqCst)
+        self.is_cut.load(Ordering::SeqCst)
     }
 
     /// Waits until `count` connections have been registered in total, and no connection is open.
     pub async fn wait_ended(&self, count: u64) {
         loop {
             let emptied = self.emptied.notified();
-            if self.last.load(Ordering::SeqCst) >= count && self.is_empty() {
+            if self.last_number.load(Ordering::SeqCst) >= count && self.is_empty() {
                 return;
             }
             emptied.await;

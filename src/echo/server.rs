@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::NOTICE;
-use super::connection::{self, Broken, Done, Echo, Held, Share};
+use super::connection::{self, BufferedBytes, ConnectionError, Done, Echo, Share};
 use super::faulty::{Faults, Faulty};
 use super::one_way;
 use super::registry::{Registry, Watched};
@@ -135,8 +135,8 @@ pub struct Server {
     options: Options,
     on_event: Box<dyn Fn(Event) + Send + Sync>,
     registry: Registry,
-    held: Held,
-    refusals: Semaphore,
+    buffered: BufferedBytes,
+    rejection_slots: Semaphore,
     connections: AtomicU64,
     rejected: AtomicU64,
     bytes: AtomicU64,
@@ -156,8 +156,8 @@ impl Server {
             options,
             on_event: Box::new(on_event),
             registry: Registry::default(),
-            held: Held::default(),
-            refusals: Semaphore::new(MAX_REFUSALS),
+            buffered: BufferedBytes::default(),
+            rejection_slots: Semaphore::new(MAX_REFUSALS),
             connections: AtomicU64::new(0),
             rejected: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
@@ -187,7 +187,7 @@ impl Server {
         let accept = async {
             loop {
                 let (stream, peer) = acceptor.next().await;
-                self.deal(&workers, stream, peer);
+                self.dispatch(&workers, stream, peer);
             }
         };
         let drained = async {
@@ -203,7 +203,7 @@ impl Server {
         for _ in 0..BACKLOG {
             tokio::task::yield_now().await; // lets the runtime poll the listener
             let Ok((stream, peer)) = tokio::time::timeout(Duration::ZERO, acceptor.next()).await else { break };
-            self.deal(&workers, stream, peer);
+            self.dispatch(&workers, stream, peer);
         }
         drop(acceptor);
         let dealt = self.connections.load(Ordering::Relaxed);
@@ -216,12 +216,12 @@ impl Server {
     }
 
     /// Passes a connection to the least loaded worker, or rejects it if the connection limit is reached.
-    fn deal(self: &Arc<Self>, workers: &Workers, stream: TcpStream, peer: Peer) {
+    fn dispatch(self: &Arc<Self>, workers: &Workers, stream: TcpStream, peer: Peer) {
         let max_connections = self.options.max_connections;
         if workers.load() >= max_connections {
             self.rejected.fetch_add(1, Ordering::Relaxed);
             (self.on_event)(Event::Rejected { peer, max_connections });
-            tokio::spawn(Arc::clone(self).refuse(stream));
+            tokio::spawn(Arc::clone(self).reject(stream));
             return;
         }
         self.connections.fetch_add(1, Ordering::Relaxed);
@@ -264,13 +264,13 @@ impl Server {
             let Options { framing, max_frame, .. } = self.options;
             match self.options.answers {
                 Answers::Echo => {
-                    let mut echo = Echo::new(&mut input, &watched, framing, max_frame, &self.held);
+                    let mut echo = Echo::new(&mut input, &watched, framing, max_frame, &self.buffered);
                     let result = echo.run().await;
                     frames = echo.frames;
                     result
                 }
                 Answers::Faulty(faults) => {
-                    let mut faulty = Faulty::new(&watched, framing, max_frame, faults, Share::of(&self.held));
+                    let mut faulty = Faulty::new(&watched, framing, max_frame, faults, Share::of(&self.buffered));
                     let result = Box::pin(faulty.run(&mut input)).await; // boxed to keep the task of every connection small
                     frames = faulty.frames;
                     result
@@ -282,17 +282,17 @@ impl Server {
             _ if watched.timed_out() => End::Idle,
             Ok(Done::Closed) => End::Closed,
             Ok(Done::Stopped) => {
-                connection::hang_up(&mut input, &watched, b"").await;
+                connection::close_gracefully(&mut input, &watched, b"").await;
                 if self.options.hang_up { End::HungUp } else { End::Stopped }
             }
-            Err(Broken::Reset) => {
+            Err(ConnectionError::Reset) => {
                 watched.reset();
                 End::Reset
             }
-            Err(Broken::Io(_)) if self.registry.is_cut() => End::Cut,
-            Err(Broken::Io(error)) => End::Broken(error),
-            Err(broken @ (Broken::Frame(_) | Broken::HalfFrame(_) | Broken::Full)) => {
-                connection::hang_up(&mut input, &watched, &self.notice(&broken)).await;
+            Err(ConnectionError::Io(_)) if self.registry.is_cut() => End::Cut,
+            Err(ConnectionError::Io(error)) => End::Broken(error),
+            Err(broken @ (ConnectionError::Frame(_) | ConnectionError::HalfFrame(_) | ConnectionError::Full)) => {
+                connection::close_gracefully(&mut input, &watched, &self.notice(&broken)).await;
                 End::Protocol(broken.to_string())
             }
         };
@@ -304,13 +304,13 @@ impl Server {
     }
 
     /// Sends a "too many connections" message to the client and closes the connection.
-    async fn refuse(self: Arc<Self>, stream: TcpStream) {
-        if let Ok(_slot) = self.refusals.try_acquire() {
+    async fn reject(self: Arc<Self>, stream: TcpStream) {
+        if let Ok(_slot) = self.rejection_slots.try_acquire() {
             let (mut input, output) = stream.into_split();
             let watched = Watched::alone(output);
             let max = self.options.max_connections;
             let notice = self.notice(&format_args!("too many connections (limit {max}): try again later"));
-            connection::hang_up(&mut input, &watched, &notice).await;
+            connection::close_gracefully(&mut input, &watched, &notice).await;
         }
     }
 

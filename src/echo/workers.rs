@@ -19,11 +19,11 @@ pub struct Workers(Vec<Worker>);
 #[derive(Debug)]
 struct Worker {
     load: Arc<AtomicUsize>,
-    remote: Option<Remote>,
+    remote: Option<WorkerThread>,
 }
 
 #[derive(Debug)]
-struct Remote {
+struct WorkerThread {
     runtime: Handle,
     stop: CancellationToken,
     thread: JoinHandle<()>,
@@ -41,7 +41,7 @@ impl Workers {
             let stopped = stop.clone();
             let run = move |runtime: &Runtime| runtime.block_on(stopped.cancelled());
             let (handle, thread) = threads::with_runtime(&format!("{name}-{number}"), run)?;
-            workers.push(Worker { load: Arc::default(), remote: Some(Remote { runtime: handle, stop, thread }) });
+            workers.push(Worker { load: Arc::default(), remote: Some(WorkerThread { runtime: handle, stop, thread }) });
         }
         Ok(Self(workers))
     }
@@ -51,14 +51,14 @@ impl Workers {
         self.0.iter().map(|worker| worker.load.load(Ordering::Relaxed)).sum()
     }
 
-    fn least(&self) -> &Worker {
+    fn least_loaded(&self) -> &Worker {
         self.0.iter().min_by_key(|worker| worker.load.load(Ordering::Relaxed)).expect("there is one")
     }
 
     /// Runs a task on the worker with the fewest tasks.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let worker = self.least();
-        let busy = Busy::on(&worker.load);
+        let worker = self.least_loaded();
+        let busy = LoadGuard::on(&worker.load);
         let task = async move {
             task.await;
             drop(busy);
@@ -75,7 +75,7 @@ impl Workers {
         stream: TcpStream,
         serve: impl FnOnce(io::Result<TcpStream>) -> F + Send + 'static,
     ) {
-        if self.least().remote.is_none() {
+        if self.least_loaded().remote.is_none() {
             return self.spawn(serve(Ok(stream)));
         }
         // A tokio socket is registered with one runtime. Deregister it here, and register it again on the worker's runtime.
@@ -93,16 +93,16 @@ impl Workers {
 }
 
 /// Counts one task in the load of a worker until this guard is dropped.
-struct Busy(Arc<AtomicUsize>);
+struct LoadGuard(Arc<AtomicUsize>);
 
-impl Busy {
+impl LoadGuard {
     fn on(load: &Arc<AtomicUsize>) -> Self {
         load.fetch_add(1, Ordering::Relaxed);
         Self(Arc::clone(load))
     }
 }
 
-impl Drop for Busy {
+impl Drop for LoadGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }

@@ -109,7 +109,7 @@ impl Capture {
     /// Fails if the output cannot be read or stored.
     pub async fn fill(&mut self, pipe: &mut pipe::Receiver) -> Result<(), Error> {
         if let Some((live, is_stderr)) = self.live.clone() {
-            return self.hand_on(pipe, &live, is_stderr).await;
+            return self.forward_lines(pipe, &live, is_stderr).await;
         }
         while self.file.is_none() {
             let free = MAX_OUTPUT_MEMORY - self.head.len();
@@ -152,7 +152,7 @@ impl Capture {
         if rest.is_empty() { Ok(()) } else { self.spill(rest) }
     }
 
-    async fn hand_on(&mut self, pipe: &mut pipe::Receiver, live: &Live, is_stderr: bool) -> Result<(), Error> {
+    async fn forward_lines(&mut self, pipe: &mut pipe::Receiver, live: &Live, is_stderr: bool) -> Result<(), Error> {
         loop {
             self.send_lines(live, is_stderr).await;
             self.head.reserve(CHUNK / 8);

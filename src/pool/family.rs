@@ -18,7 +18,7 @@ use super::files;
 pub const MARKS: &str = "WORKER_POOL_JOB";
 
 /// Maximum age of the cached process list. The cache lets jobs that are terminated together share one scan of `/proc`.
-const FRESH: Duration = Duration::from_millis(20);
+const MAX_CACHE_AGE: Duration = Duration::from_millis(20);
 
 /// A live process, as read from `/proc`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct Process {
     /// Session ID, or 0 if the session was created outside the container.
     session: i32,
     /// Start time in kernel ticks. Distinguishes this process from a later process with the same PID.
-    started: u64,
+    start_time: u64,
     /// The value of [`MARKS`].
     marks: Vec<u8>,
 }
@@ -49,7 +49,7 @@ pub fn marks_with(mark: &str) -> OsString {
 pub fn processes(since: Instant) -> Option<Arc<Vec<Process>>> {
     static LAST: Mutex<Option<(Instant, Arc<Vec<Process>>)>> = Mutex::new(None);
     let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
-    let since = Instant::now().checked_sub(FRESH).map_or(since, |fresh| since.max(fresh));
+    let since = Instant::now().checked_sub(MAX_CACHE_AGE).map_or(since, |fresh| since.max(fresh));
     match &*last {
         Some((seen, processes)) if *seen >= since => Some(Arc::clone(processes)),
         Some(_) | None => {
@@ -131,8 +131,8 @@ impl Process {
         let alive = !matches!(*fields.first()?, "Z" | "X");
         let number = |at: usize| fields.get(at)?.parse().ok();
         let (parent, group, session) = (number(1)?, number(2)?, number(3)?);
-        let started = fields.get(19)?.parse().ok()?;
-        alive.then_some(Self { pid, parent, group, session, started, marks: Vec::new() })
+        let start_time = fields.get(19)?.parse().ok()?;
+        alive.then_some(Self { pid, parent, group, session, start_time, marks: Vec::new() })
     }
 
     pub fn is_in(&self, group: Pid) -> bool {
@@ -147,7 +147,7 @@ impl Process {
     /// Sends `signal` to the process. Does nothing if the process has exited, even if its PID was reused.
     pub fn signal(&self, signal: Signal) {
         let sent = files::opening(|| pidfd_open(self.pid, PidfdFlags::empty())).and_then(|pidfd| {
-            let same = files::opening(|| Self::read(self.pid)).is_some_and(|now| now.started == self.started);
+            let same = files::opening(|| Self::read(self.pid)).is_some_and(|now| now.start_time == self.start_time);
             if same { pidfd_send_signal(pidfd, signal) } else { Ok(()) }
         });
         if let Err(error) = sent {
@@ -173,7 +173,7 @@ mod tests {
         let group = Pid::from_raw(77).unwrap();
         let rest = "77 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 4242 0";
         let member = parsed(&format!("80 (a) b) R 1 77 {rest}")).unwrap();
-        assert!(member.is_in(group) && member.parent == 1 && member.started == 4242, "{member:?}");
+        assert!(member.is_in(group) && member.parent == 1 && member.start_time == 4242, "{member:?}");
         assert!(parsed(&format!("80 (sh) Z 1 77 {rest}")).is_none());
         assert!(!parsed(&format!("77 (sh) S 1 78 {rest}")).unwrap().is_in(group));
         assert!(parsed("").is_none() && parsed("80 (77 77 77").is_none());

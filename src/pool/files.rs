@@ -21,17 +21,17 @@ static OPENING: RwLock<()> = RwLock::new(());
 
 /// Returns how many more files this process can open.
 pub fn left() -> u64 {
-    getrlimit(Resource::Nofile).current.map_or(u64::MAX, |limit| limit.saturating_sub(open()))
+    getrlimit(Resource::Nofile).current.map_or(u64::MAX, |limit| limit.saturating_sub(count_open()))
 }
 
 /// Returns the number of open files, or an estimate if `/proc` is missing.
-fn open() -> u64 {
+fn count_open() -> u64 {
     fs::read_dir("/proc/self/fd").map_or(32, |all| all.count() as u64 - 1) // minus the descriptor that reads this directory
 }
 
 /// Raises the soft limit, up to the hard limit, so that `more` additional files can be opened. Commands keep the original limit.
 pub fn raise(more: u64) {
-    let needed = open().saturating_add(more);
+    let needed = count_open().saturating_add(more);
     let original = getrlimit(Resource::Nofile);
     if original.current.is_none_or(|current| current >= needed) {
         return;

@@ -60,27 +60,27 @@ pub enum Error {
 pub struct Inputs {
     first: Rows,
     /// Name of the first source, for error messages.
-    from: String,
-    counted: Counted,
+    source_name: String,
+    line_count: LineCount,
     /// Current row of the first source.
     row: Row,
     others: Vec<Vec<Row>>,
     /// Number of combinations per row of the first source.
     combinations: u64,
-    turn: u64,
+    combination_index: u64,
     shape: Shape,
     format: Format,
     /// Column names from the headers of all sources.
     names: Vec<Vec<u8>>,
     /// Input that was read but did not fit into the previous batch.
-    held: Option<Result<Input, Error>>,
+    pending: Option<Result<Input, Error>>,
 }
 
 type Row = Vec<Vec<u8>>;
 
 /// The number of lines in the first source, or a way to count them in advance.
 #[derive(Debug)]
-enum Counted {
+enum LineCount {
     Lines(u64),
     /// A regular file whose lines can be counted from this offset.
     File(File, u64),
@@ -90,11 +90,11 @@ enum Counted {
 /// Counts the jobs without consuming the input.
 #[derive(Debug)]
 pub struct Count {
-    lines: Counted,
+    lines: LineCount,
     separator: Separator,
     format: Format,
     combinations: u64,
-    to_a_job: u64,
+    lines_per_job: u64,
 }
 
 impl Inputs {
@@ -115,28 +115,28 @@ impl Inputs {
         let mut names = Vec::new();
         let mut open = |source: &Source| {
             let failed = |error| Error::Read { from: source.to_string(), error };
-            let (mut rows, counted) = source.open(&shape, format).map_err(failed)?;
+            let (mut rows, line_count) = source.open(&shape, format).map_err(failed)?;
             if format.has_header {
                 names.extend(rows.header().map_err(failed)?);
             }
-            Ok((rows, counted))
+            Ok((rows, line_count))
         };
-        let (first, counted) = open(source)?;
+        let (first, line_count) = open(source)?;
         let others = others.iter().map(|source| source.read(open(source)?.0)).collect::<Result<Vec<_>, _>>()?;
         let combinations = others.iter().fold(1_u64, |all, rows| all.saturating_mul(rows.len() as u64));
-        let from = source.to_string();
+        let source_name = source.to_string();
         Ok(Self {
             first,
-            from,
-            counted,
+            source_name,
+            line_count,
             row: Vec::new(),
             others,
             combinations,
-            turn: 0,
+            combination_index: 0,
             shape,
             format,
             names,
-            held: None,
+            pending: None,
         })
     }
 
@@ -148,35 +148,35 @@ impl Inputs {
     /// Returns a counter for the jobs. Only the counter from the first call can determine the number.
     pub fn counter(&mut self) -> Count {
         Count {
-            lines: std::mem::replace(&mut self.counted, Counted::Unknown),
+            lines: std::mem::replace(&mut self.line_count, LineCount::Unknown),
             separator: self.shape.separator,
             format: self.format,
             combinations: self.combinations,
-            to_a_job: self.shape.lines.max(1) as u64,
+            lines_per_job: self.shape.lines.max(1) as u64,
         }
     }
 
     /// Returns the next combination of one row from each source.
-    fn combination(&mut self) -> Option<Result<Input, Error>> {
-        if self.turn == 0 {
+    fn next_combination(&mut self) -> Option<Result<Input, Error>> {
+        if self.combination_index == 0 {
             if self.combinations == 0 {
                 return None;
             }
             match self.first.next()? {
                 Ok(Input::Values(row)) => self.row = row,
                 Ok(too_long @ Input::TooLong(_)) => return Some(Ok(too_long)),
-                Err(error) => return Some(Err(Error::Read { from: self.from.clone(), error })),
+                Err(error) => return Some(Err(Error::Read { from: self.source_name.clone(), error })),
             }
         }
-        let mut turn = self.turn;
+        let mut turn = self.combination_index;
         let others = self.others.iter().rev().map(|rows| {
             let nth = (turn % rows.len() as u64) as usize;
             turn /= rows.len() as u64;
             &rows[nth]
         });
         let others: Vec<_> = others.collect();
-        self.turn = (self.turn + 1) % self.combinations;
-        let mut values = if self.turn == 0 { std::mem::take(&mut self.row) } else { self.row.clone() };
+        self.combination_index = (self.combination_index + 1) % self.combinations;
+        let mut values = if self.combination_index == 0 { std::mem::take(&mut self.row) } else { self.row.clone() };
         values.extend(others.into_iter().rev().flatten().cloned());
         Some(Ok(Input::Values(values)))
     }
@@ -186,17 +186,17 @@ impl Iterator for Inputs {
     type Item = Result<Input, Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let first = self.held.take().or_else(|| self.combination())?;
+        let first = self.pending.take().or_else(|| self.next_combination())?;
         let Ok(Input::Values(mut values)) = first else { return Some(first) };
         let mut bytes = size(&values);
         for _ in 1..self.shape.lines {
-            match self.combination() {
+            match self.next_combination() {
                 Some(Ok(Input::Values(more))) if bytes + size(&more) <= MAX_LINES_BYTES => {
                     bytes += size(&more);
                     values.extend(more);
                 }
                 other => {
-                    self.held = other;
+                    self.pending = other;
                     break;
                 }
             }
@@ -217,14 +217,14 @@ impl Count {
     /// Returns the number of jobs, or `None` if it cannot be known in advance, as with a pipe.
     pub fn jobs(self) -> Option<u64> {
         let lines = match self.lines {
-            Counted::Lines(lines) => lines,
-            Counted::File(file, at) => Rows::of_stream(ReadAt { file, at }, self.separator, self.format, None)
+            LineCount::Lines(lines) => lines,
+            LineCount::File(file, at) => Rows::of_stream(ReadAt { file, at }, self.separator, self.format, None)
                 .map_while(Result::ok)
                 .count() as u64,
-            Counted::Unknown => return None,
+            LineCount::Unknown => return None,
         };
         let rows = lines.saturating_sub(self.format.has_header.into());
-        Some(rows.saturating_mul(self.combinations).div_ceil(self.to_a_job))
+        Some(rows.saturating_mul(self.combinations).div_ceil(self.lines_per_job))
     }
 }
 
@@ -249,18 +249,21 @@ impl Source {
         }
     }
 
-    fn open(&self, shape: &Shape, format: Format) -> io::Result<(Rows, Counted)> {
+    fn open(&self, shape: &Shape, format: Format) -> io::Result<(Rows, LineCount)> {
         let file = match self {
             Self::Words(words) => {
                 let lines = words.clone().into_iter().map(|word| Ok(Line::Whole(word.into_vec())));
-                return Ok((Rows::of_lines(lines, format, shape.columns.clone()), Counted::Lines(words.len() as u64)));
+                return Ok((
+                    Rows::of_lines(lines, format, shape.columns.clone()),
+                    LineCount::Lines(words.len() as u64),
+                ));
             }
             Self::File(path) if !self.is_stdin() => File::open(path)?,
             Self::Stdin | Self::File(_) => io::stdin().as_fd().try_clone_to_owned()?.into(),
         };
         let from: Box<dyn Read + Send> =
             if self.is_stdin() { Box::new(Blocking(io::stdin())) } else { Box::new(file.try_clone()?) };
-        Ok((Rows::of_stream(from, shape.separator, format, shape.columns.clone()), Counted::in_file(file)))
+        Ok((Rows::of_stream(from, shape.separator, format, shape.columns.clone()), LineCount::in_file(file)))
     }
 
     /// Reads all rows of this source into memory.
@@ -280,7 +283,7 @@ impl Source {
     }
 }
 
-impl Counted {
+impl LineCount {
     fn in_file(mut file: File) -> Self {
         match file.stream_position() {
             Ok(at) if file.metadata().is_ok_and(|metadata| metadata.is_file()) => Self::File(file, at),

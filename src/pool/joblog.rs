@@ -58,13 +58,13 @@ pub enum Skip {
 /// The logged commands that a resumed run skips, with the number of log lines for each command.
 #[derive(Debug, Default)]
 pub struct Seen {
-    left: BTreeMap<[u8; 16], Lines>,
+    remaining: BTreeMap<[u8; 16], RunCounts>,
     failed: u64,
 }
 
 /// Numbers of successful and failed runs of one command.
 #[derive(Debug, Default)]
-struct Lines {
+struct RunCounts {
     ok: u64,
     failed: u64,
 }
@@ -216,7 +216,7 @@ impl Seen {
 
     /// Returns true if `command` should be skipped, and uses up one of its log lines.
     pub fn take(&mut self, command: &str) -> bool {
-        match self.left.get_mut(&key(command.as_bytes())) {
+        match self.remaining.get_mut(&key(command.as_bytes())) {
             Some(left) if left.ok > 0 => left.ok -= 1,
             Some(left) if left.failed > 0 => {
                 left.failed -= 1;
@@ -235,7 +235,7 @@ impl Seen {
 
 /// Returns the first 128 bits of the command's SHA-256 hash. Even a deliberate collision would take 2^64 steps.
 fn key(command: &[u8]) -> [u8; 16] {
-    let hash: [u8; 32] = Sha256::digest(quote::meaning(command)).into();
+    let hash: [u8; 32] = Sha256::digest(quote::normalise(command)).into();
     hash[..16].try_into().expect("half of it")
 }
 
@@ -279,10 +279,10 @@ fn read(log: &mut impl BufRead, skip: Skip) -> Result<(u64, Seen), ReadError> {
             let Some(text) = line.strip_suffix(b"\n") else { return Ok((whole, seen)) };
             match Entry::parse(text) {
                 Ok(entry) if (entry.exit, entry.signal) == (0, 0) => {
-                    seen.left.entry(key(entry.command)).or_default().ok += 1;
+                    seen.remaining.entry(key(entry.command)).or_default().ok += 1;
                 }
                 Ok(entry) if skip == Skip::Finished => {
-                    seen.left.entry(key(entry.command)).or_default().failed += 1;
+                    seen.remaining.entry(key(entry.command)).or_default().failed += 1;
                 }
                 Ok(_) => {}
                 Err(what) => return wrong(what),
@@ -363,7 +363,7 @@ mod tests {
             let (whole, seen) = read(&mut &text.as_bytes()[..cut], Skip::Finished).unwrap();
             let wanted = text[..cut].rfind('\n').map_or(0, |end| end + 1);
             prop_assert_eq!(whole, wanted as u64);
-            prop_assert_eq!(seen.left.values().map(|lines| lines.ok).sum::<u64>() as usize, text[..wanted].lines().count().saturating_sub(1));
+            prop_assert_eq!(seen.remaining.values().map(|lines| lines.ok).sum::<u64>() as usize, text[..wanted].lines().count().saturating_sub(1));
         }
 
         #[test]

@@ -33,7 +33,7 @@ pub enum Line {
 }
 
 /// Number of bytes kept from an overlong line, enough to identify the line in an error message.
-const KEPT: usize = 64;
+const PREFIX_BYTES: usize = 64;
 
 /// Iterator over the lines of a stream, including empty lines and an unterminated last line.
 ///
@@ -42,17 +42,17 @@ const KEPT: usize = 64;
 pub struct Lines<R> {
     from: R,
     separator: Separator,
-    rest: bool,
+    is_skipping: bool,
 }
 
 impl<R: BufRead> Lines<R> {
     pub const fn new(from: R, separator: Separator) -> Self {
-        Self { from, separator, rest: false }
+        Self { from, separator, is_skipping: false }
     }
 
     /// Passes the buffered bytes before the next separator to `sink`. Returns whether the separator was found, or `None` at the end of the
     /// stream.
-    fn take(&mut self, mut taken: impl FnMut(&[u8])) -> io::Result<Option<bool>> {
+    fn read_chunk(&mut self, mut sink: impl FnMut(&[u8])) -> io::Result<Option<bool>> {
         let chunk = loop {
             match self.from.fill_buf() {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -64,7 +64,7 @@ impl<R: BufRead> Lines<R> {
         }
         let found = memchr(self.separator.byte(), chunk);
         let length = found.unwrap_or(chunk.len());
-        taken(&chunk[..length]);
+        sink(&chunk[..length]);
         self.from.consume(length + usize::from(found.is_some()));
         Ok(Some(found.is_some()))
     }
@@ -74,19 +74,19 @@ impl<R: BufRead> Iterator for Lines<R> {
     type Item = io::Result<Line>;
 
     fn next(&mut self) -> Option<io::Result<Line>> {
-        while self.rest {
-            match self.take(|_| ()) {
-                Ok(Some(found)) => self.rest = !found,
+        while self.is_skipping {
+            match self.read_chunk(|_| ()) {
+                Ok(Some(found)) => self.is_skipping = !found,
                 Ok(None) => return None,
                 Err(error) => return Some(Err(error)),
             }
         }
         let mut line = Vec::new();
         loop {
-            match self.take(|bytes| line.extend_from_slice(bytes)) {
+            match self.read_chunk(|bytes| line.extend_from_slice(bytes)) {
                 Ok(Some(found)) if line.len() > MAX_JOB_BYTES => {
-                    self.rest = !found;
-                    line.truncate(KEPT);
+                    self.is_skipping = !found;
+                    line.truncate(PREFIX_BYTES);
                     return Some(Ok(Line::TooLong(line)));
                 }
                 Ok(Some(true)) => return Some(Ok(Line::Whole(line))),
@@ -129,7 +129,7 @@ mod tests {
         let lines = read(&input, Separator::Newline, 1 << 16);
         assert_eq!(lines.len(), 3);
         assert_eq!(lines[0], Line::Whole(vec![b'x'; MAX_JOB_BYTES]));
-        assert_eq!(lines[1], Line::TooLong(vec![b'y'; KEPT]));
+        assert_eq!(lines[1], Line::TooLong(vec![b'y'; PREFIX_BYTES]));
         assert_eq!(lines[2], Line::Whole(b"z".to_vec()));
     }
 

@@ -180,32 +180,33 @@ impl Pool {
         F: Future<Output = R> + Send + 'static,
     {
         let (submit, queue) = mpsc::channel(self.queue.get());
-        let (give, results) = mpsc::channel(self.workers.get());
+        let (result_sender, results) = mpsc::channel(self.workers.get());
         let window = self.window.map(|window| Arc::new(Semaphore::new(window.get().min(Semaphore::MAX_PERMITS))));
         let (queue, size, stop) = (Arc::new(Mutex::new(queue)), self.size.clone(), self.stop.clone());
-        let crew = Crew { seat: Seat { queue, window, size, stop, results: give }, work };
+        let spawner =
+            WorkerSpawner { context: WorkerContext { queue, window, size, stop, results: result_sender }, work };
         let order = self.in_order.then(Reorder::default);
-        let (_, thread) = threads::with_runtime("workers-1", move |runtime| crew.lead(runtime, &self))?;
+        let (_, thread) = threads::with_runtime("workers-1", move |runtime| spawner.run_first_thread(runtime, &self))?;
         Ok((Jobs { submit, submitted: 0 }, Results { results, order, thread: Some(thread) }))
     }
 }
 
 /// Spawns workers that call `work` for each job.
-struct Crew<J, R, W> {
-    seat: Seat<J, R>,
+struct WorkerSpawner<J, R, W> {
+    context: WorkerContext<J, R>,
     work: W,
 }
 
 /// Channels and limits that all workers share.
-struct Seat<J, R> {
+struct WorkerContext<J, R> {
     queue: Arc<Mutex<mpsc::Receiver<(u64, J)>>>,
     window: Option<Arc<Semaphore>>,
     size: Size,
     stop: CancellationToken,
-    results: mpsc::Sender<Held<R>>,
+    results: mpsc::Sender<PendingResult<R>>,
 }
 
-impl<J, R> Clone for Seat<J, R> {
+impl<J, R> Clone for WorkerContext<J, R> {
     fn clone(&self) -> Self {
         let (queue, window, size) = (Arc::clone(&self.queue), self.window.clone(), self.size.clone());
         Self { queue, window, size, stop: self.stop.clone(), results: self.results.clone() }
@@ -213,12 +214,12 @@ impl<J, R> Clone for Seat<J, R> {
 }
 
 /// A result and its window permit. The permit is released when the result is returned to the caller.
-type Held<R> = (Done<R>, Option<OwnedSemaphorePermit>);
+type PendingResult<R> = (Done<R>, Option<OwnedSemaphorePermit>);
 
 /// Outcome of the workers on one thread. `Err` contains the panic of a job.
-type Ended = thread::Result<()>;
+type ThreadResult = thread::Result<()>;
 
-impl<J, R, W, F> Crew<J, R, W>
+impl<J, R, W, F> WorkerSpawner<J, R, W>
 where
     J: Send + 'static,
     R: Send + 'static,
@@ -226,9 +227,9 @@ where
     F: Future<Output = R> + Send + 'static,
 {
     /// Runs the pool's first thread: starts worker 1, then the other threads, then this thread's remaining workers.
-    fn lead(self, runtime: &Runtime, pool: &Pool) -> Ended {
+    fn run_first_thread(self, runtime: &Runtime, pool: &Pool) -> ThreadResult {
         let mut workers = JoinSet::new();
-        workers.spawn_on(self.seat.clone().work(1, self.work.clone()), runtime.handle());
+        workers.spawn_on(self.context.clone().work(1, self.work.clone()), runtime.handle());
         let alone = async {
             tokio::select! {
                 () = pool.alone_until.cancelled() => Ok(()),
@@ -240,8 +241,8 @@ where
         let numbers = move |thread| (thread..=count).step_by(threads);
         let (mut own, mut others): (Vec<_>, _) = (numbers(1).skip(1).collect(), Vec::new());
         for number in 2..=threads {
-            let crew = Self { seat: self.seat.clone(), work: self.work.clone() };
-            let run = move |runtime: &Runtime| crew.man(runtime, numbers(number), JoinSet::new());
+            let spawner = Self { context: self.context.clone(), work: self.work.clone() };
+            let run = move |runtime: &Runtime| spawner.run_workers(runtime, numbers(number), JoinSet::new());
             match threads::with_runtime(&format!("workers-{number}"), run) {
                 Ok((_, thread)) => others.push(thread),
                 Err(error) => {
@@ -250,15 +251,20 @@ where
                 }
             }
         }
-        let all = self.man(runtime, own.into_iter(), workers);
+        let all = self.run_workers(runtime, own.into_iter(), workers);
         let others = others.into_iter().map(|thread| thread.join().flatten());
         others.fold(first.and(all), Result::and)
     }
 
     /// Adds a worker to `workers` for each of `numbers`, and waits until all workers have exited.
-    fn man(self, runtime: &Runtime, numbers: impl Iterator<Item = usize>, mut workers: JoinSet<()>) -> Ended {
+    fn run_workers(
+        self,
+        runtime: &Runtime,
+        numbers: impl Iterator<Item = usize>,
+        mut workers: JoinSet<()>,
+    ) -> ThreadResult {
         for number in numbers {
-            workers.spawn_on(self.seat.clone().work(number, self.work.clone()), runtime.handle());
+            workers.spawn_on(self.context.clone().work(number, self.work.clone()), runtime.handle());
         }
         drop(self); // the result channel closes only when all senders are dropped
         runtime.block_on(async {
@@ -271,16 +277,16 @@ where
     }
 }
 
-impl<J, R> Seat<J, R> {
+impl<J, R> WorkerContext<J, R> {
     /// Runs jobs one at a time until there are no more jobs or the pool stops.
     async fn work<F: Future<Output = R>>(self, worker: usize, work: impl Fn(usize, J) -> F) {
-        let mut turn = self.size.turn_of(worker);
-        while let Some((number, job, place)) =
-            self.stop.run_until_cancelled(turn.within(|| self.next())).await.flatten()
+        let mut gate = self.size.gate_for(worker);
+        while let Some((number, job, permit)) =
+            self.stop.run_until_cancelled(gate.run_while_active(|| self.next())).await.flatten()
         {
-            let doing = Box::pin(work(worker, job)); // boxed, so that idle workers need no memory for this future
-            let done = Done { number, worker, result: doing.await };
-            if self.results.send((done, place)).await.is_err() {
+            let running = Box::pin(work(worker, job)); // boxed, so that idle workers need no memory for this future
+            let done = Done { number, worker, result: running.await };
+            if self.results.send((done, permit)).await.is_err() {
                 return; // the receiver was dropped
             }
         }
@@ -289,12 +295,12 @@ impl<J, R> Seat<J, R> {
     /// Waits for a window permit, then takes the next job from the queue. Taking the permit first prevents a deadlock: jobs leave the queue
     /// in order, so the oldest pending job always has a permit.
     async fn next(&self) -> Option<(u64, J, Option<OwnedSemaphorePermit>)> {
-        let place = match &self.window {
+        let permit = match &self.window {
             Some(window) => Some(Arc::clone(window).acquire_owned().await.expect("the window is never closed")),
             None => None,
         };
         let (number, job) = self.queue.lock().await.recv().await?;
-        Some((number, job, place))
+        Some((number, job, permit))
     }
 }
 
@@ -331,10 +337,10 @@ pub struct Done<R> {
 /// Receives the results of a pool, in completion order or in submission order.
 #[derive(Debug)]
 pub struct Results<R> {
-    results: mpsc::Receiver<Held<R>>,
-    order: Option<Reorder<Held<R>>>,
+    results: mpsc::Receiver<PendingResult<R>>,
+    order: Option<Reorder<PendingResult<R>>>,
     /// The first worker thread, which joins the other threads.
-    thread: Option<JoinHandle<Ended>>,
+    thread: Option<JoinHandle<ThreadResult>>,
 }
 
 impl<R> Results<R> {
@@ -374,7 +380,7 @@ mod tests {
 
     use super::*;
 
-    fn some(number: usize) -> NonZeroUsize {
+    fn nonzero(number: usize) -> NonZeroUsize {
         NonZeroUsize::new(number).unwrap()
     }
 
@@ -387,20 +393,20 @@ mod tests {
     struct Gauge(Arc<(AtomicUsize, AtomicUsize)>);
 
     impl Gauge {
-        fn enter(&self) -> Inside {
+        fn enter(&self) -> GaugeGuard {
             let now = self.0.0.fetch_add(1, Ordering::SeqCst) + 1;
             self.0.1.fetch_max(now, Ordering::SeqCst);
-            Inside(self.clone())
+            GaugeGuard(self.clone())
         }
 
-        fn most(&self) -> usize {
+        fn peak(&self) -> usize {
             self.0.1.load(Ordering::SeqCst)
         }
     }
 
-    struct Inside(Gauge);
+    struct GaugeGuard(Gauge);
 
-    impl Drop for Inside {
+    impl Drop for GaugeGuard {
         fn drop(&mut self) {
             self.0.0.0.fetch_sub(1, Ordering::SeqCst);
         }
@@ -436,7 +442,7 @@ mod tests {
             };
             tokio::join!(submit, collect).1
         });
-        (done, gauge.most())
+        (done, gauge.peak())
     }
 
     proptest! {
@@ -450,9 +456,9 @@ mod tests {
             jobs in 0_u64..60,
             yields in prop::collection::vec(0_u8..20, 1..8),
         ) {
-            let mut pool = Pool::new(some(workers)).queue(some(queue));
+            let mut pool = Pool::new(nonzero(workers)).queue(nonzero(queue));
             if let Some(window) = window {
-                pool = pool.keep_order_within(some(window));
+                pool = pool.keep_order_within(nonzero(window));
             }
             let (done, most) = run(pool, jobs, yields);
             let numbers: Vec<_> = done.iter().map(|done| done.number).collect();
@@ -487,7 +493,7 @@ mod tests {
                 }
             };
             block_on(async {
-                let pool = Pool::new(some(workers)).keep_order_within(some(window));
+                let pool = Pool::new(nonzero(workers)).keep_order_within(nonzero(window));
                 let (mut jobs, mut results) = pool.start(work).unwrap();
                 let feeder = tokio::spawn(async move {
                     for job in 1..=40 {
@@ -509,8 +515,8 @@ mod tests {
         block_on(async {
             let gate = Arc::new(Semaphore::new(0));
             let at_work = Arc::clone(&gate);
-            let (mut jobs, mut results) = Pool::new(some(1))
-                .queue(some(2))
+            let (mut jobs, mut results) = Pool::new(nonzero(1))
+                .queue(nonzero(2))
                 .start(move |_worker, ()| {
                     let gate = Arc::clone(&at_work);
                     async move { gate.acquire_owned().await.unwrap().forget() }
@@ -543,7 +549,7 @@ mod tests {
             let gate = Arc::new(Semaphore::new(0));
             let begun = Arc::new(Semaphore::new(0));
             let (at_work, started) = (Arc::clone(&gate), Arc::clone(&begun));
-            let pool = Pool::new(some(2)).keep_order().stop_with(stop.clone());
+            let pool = Pool::new(nonzero(2)).keep_order().stop_with(stop.clone());
             let (mut jobs, mut results) = pool
                 .start(move |_worker, job: u64| {
                     let (gate, started) = (Arc::clone(&at_work), Arc::clone(&started));
@@ -574,7 +580,7 @@ mod tests {
         let mut seen = Vec::new();
         let panic = panic::catch_unwind(panic::AssertUnwindSafe(|| {
             block_on(async {
-                let pool = Pool::new(some(2)).keep_order();
+                let pool = Pool::new(nonzero(2)).keep_order();
                 let (mut jobs, mut results) = pool
                     .start(|_worker, job: u64| async move {
                         assert!(job != 2, "job 2 is bad");

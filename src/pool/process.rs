@@ -195,16 +195,16 @@ pub fn start(
         groups: Arc::clone(groups),
         pauses: groups.pauses(),
         paused: groups.paused(),
-        leader: None,
+        pidfd: None,
         stdout,
         stderr,
         stage: Stage::Running,
         deadline: limits.timeout.and_then(after),
-        told_at: Instant::now(),
-        told: HashSet::new(),
+        signalled_at: Instant::now(),
+        signalled: HashSet::new(),
     };
-    match running.watch() {
-        Ok(leader) => running.leader = Some(leader),
+    match running.open_pidfd() {
+        Ok(leader) => running.pidfd = Some(leader),
         Err(error) => {
             running.signal(Signal::KILL); // no grace period, because the command has only just started
             running.reap();
@@ -233,15 +233,15 @@ pub struct Running {
     /// Total pause time when `deadline` was last set or extended.
     paused: Duration,
     /// A pidfd that becomes readable when the command exits. `None` after the exit.
-    leader: Option<AsyncFd<OwnedFd>>,
+    pidfd: Option<AsyncFd<OwnedFd>>,
     stdout: Stream,
     stderr: Stream,
     stage: Stage,
     deadline: Option<Instant>,
     /// Time when SIGTERM or SIGKILL was last sent.
-    told_at: Instant,
+    signalled_at: Instant,
     /// Descendants outside the process group that were already signalled.
-    told: HashSet<Pid>,
+    signalled: HashSet<Pid>,
 }
 
 /// The stdout or stderr of a command.
@@ -258,7 +258,7 @@ enum Stage {
     /// The command is running. At the deadline, it gets SIGTERM.
     Running,
     /// The command has exited, but its pipes may still be open. At the deadline, the pool stops reading them.
-    Leaving,
+    Exited,
     /// SIGTERM was sent. At the deadline, SIGKILL follows.
     Terminated(End),
     /// SIGKILL was sent. At the deadline, the pool abandons any surviving processes.
@@ -266,7 +266,7 @@ enum Stage {
 }
 
 impl Running {
-    fn watch(&self) -> io::Result<AsyncFd<OwnedFd>> {
+    fn open_pidfd(&self) -> io::Result<AsyncFd<OwnedFd>> {
         let pidfd = files::opening(|| pidfd_open(self.group, PidfdFlags::empty()).map(files::keep))?;
         #[expect(deprecated, reason = "sound for a descriptor that is owned; its successor is unsafe for all")]
         AsyncFd::with_interest(pidfd, Interest::READABLE)
@@ -275,45 +275,45 @@ impl Running {
     /// Waits for the command to finish. Terminates the command on timeout or cancellation.
     pub async fn until_over(mut self, limits: &Limits, cancel: &Cancel) -> Outcome {
         let mut left_behind = false;
-        let mut pause = TERMINAL_PAUSE;
-        let mut look = Instant::now() + pause;
+        let mut poll_interval = TERMINAL_PAUSE;
+        let mut next_poll = Instant::now() + poll_interval;
         loop {
-            let told = matches!(self.stage, Stage::Terminated(_) | Stage::Killed(_));
-            let over = self.leader.is_none() && self.stdout.pipe.is_none() && self.stderr.pipe.is_none();
-            if over && !told {
+            let is_signalled = matches!(self.stage, Stage::Terminated(_) | Stage::Killed(_));
+            let is_finished = self.pidfd.is_none() && self.stdout.pipe.is_none() && self.stderr.pipe.is_none();
+            if is_finished && !is_signalled {
                 break;
             }
             let deadline = self.deadline;
             tokio::select! {
                 biased;
-                () = cancel.end.cancelled(), if !told => self.terminate(End::Cancelled, limits),
+                () = cancel.end.cancelled(), if !is_signalled => self.terminate(End::Cancelled, limits),
                 () = cancel.kill.cancelled(), if matches!(self.stage, Stage::Terminated(_)) => self.kill(limits),
                 result = self.stdout.fill() => {
                     self.stdout.pipe = None;
-                    self.check(result, limits);
+                    self.check_capture(result, limits);
                 }
                 result = self.stderr.fill() => {
                     self.stderr.pipe = None;
-                    self.check(result, limits);
+                    self.check_capture(result, limits);
                 }
-                () = ended(self.leader.as_ref()), if self.leader.is_some() => {
-                    self.leader = None;
-                    if !told {
-                        self.put_off();
-                        self.stage = Stage::Leaving;
+                () = wait_for_exit(self.pidfd.as_ref()), if self.pidfd.is_some() => {
+                    self.pidfd = None;
+                    if !is_signalled {
+                        self.extend_deadline();
+                        self.stage = Stage::Exited;
                         self.deadline = after(limits.grace).into_iter().chain(self.deadline).min();
                     }
                 }
                 () = at(deadline) => {
                     // After Ctrl-Z, this timer can fire before the length of the pause is published, so wait for that update.
-                    let _ = self.pauses.wait_for(|pause| !pause.now).await;
-                    if self.put_off() {
+                    let _ = self.pauses.wait_for(|poll_interval| !poll_interval.now).await;
+                    if self.extend_deadline() {
                         continue;
                     }
                     match self.stage {
                         Stage::Running => self.terminate(End::TimedOut, limits),
                         Stage::Terminated(_) => self.kill(limits),
-                        Stage::Leaving => {
+                        Stage::Exited => {
                             left_behind = self.drain().await;
                             break;
                         }
@@ -324,27 +324,27 @@ impl Running {
                     }
                 }
                 // Poll, because no event reports that descendants have exited or that the command was suspended.
-                () = sleep_until(look) => {
-                    if told {
+                () = sleep_until(next_poll) => {
+                    if is_signalled {
                         let alone = !self.has_family();
-                        if alone && over {
+                        if alone && is_finished {
                             break;
                         }
-                    } else if matches!(self.stage, Stage::Running) && self.wants_terminal() {
+                    } else if matches!(self.stage, Stage::Running) && self.is_blocked_on_terminal() {
                         self.terminate(End::Stopped, limits);
                     }
-                    pause = if told { (pause * 2).min(MAX_GROUP_PAUSE) } else { TERMINAL_PAUSE };
-                    look = Instant::now() + pause;
+                    poll_interval = if is_signalled { (poll_interval * 2).min(MAX_GROUP_PAUSE) } else { TERMINAL_PAUSE };
+                    next_poll = Instant::now() + poll_interval;
                 }
             }
-            if !told && matches!(self.stage, Stage::Terminated(_)) {
-                pause = GROUP_PAUSE;
-                look = Instant::now() + pause;
+            if !is_signalled && matches!(self.stage, Stage::Terminated(_)) {
+                poll_interval = GROUP_PAUSE;
+                next_poll = Instant::now() + poll_interval;
             }
         }
         let status = self.reap();
-        let end = match mem::replace(&mut self.stage, Stage::Leaving) {
-            Stage::Running | Stage::Leaving => End::Itself,
+        let end = match mem::replace(&mut self.stage, Stage::Exited) {
+            Stage::Running | Stage::Exited => End::Itself,
             Stage::Terminated(end) | Stage::Killed(end) => end,
         };
         let none = || Capture::new(limits.spill);
@@ -369,11 +369,11 @@ impl Running {
         self.groups.forget(self.group);
         // Do not wait for a command that is still running, because that could block for ever.
         let mut child = self.child.take()?;
-        if self.leader.is_none() { child.wait().ok() } else { None }
+        if self.pidfd.is_none() { child.wait().ok() } else { None }
     }
 
     /// Extends the deadline by the time spent paused since it was set. Returns true if there was such a pause.
-    fn put_off(&mut self) -> bool {
+    fn extend_deadline(&mut self) -> bool {
         let paused = self.pauses.borrow().total;
         let more = paused - mem::replace(&mut self.paused, paused);
         self.deadline = self.deadline.and_then(|deadline| deadline.checked_add(more));
@@ -381,7 +381,7 @@ impl Running {
     }
 
     /// Returns true if the kernel suspended the command for accessing the terminal (SIGTTIN or SIGTTOU). Other stop signals do not count.
-    fn wants_terminal(&self) -> bool {
+    fn is_blocked_on_terminal(&self) -> bool {
         if self.has_terminal {
             return false;
         }
@@ -393,29 +393,29 @@ impl Running {
 
     /// Returns true if the command or any descendant is alive. Also signals the descendants that have left the process group.
     fn has_family(&mut self) -> bool {
-        let Some(processes) = family::processes(self.told_at) else { return true };
+        let Some(processes) = family::processes(self.signalled_at) else { return true };
         let mut alive = false;
         for process in processes.iter().filter(|process| process.is_in(self.group) || process.has(&self.mark)) {
             alive = true;
             if process.is_in(self.group) {
                 continue; // already signalled with the group
             }
-            let new = self.told.insert(process.pid());
+            let new = self.signalled.insert(process.pid());
             match self.stage {
                 Stage::Killed(_) => process.signal(Signal::KILL),
                 Stage::Terminated(_) if new => {
                     process.signal(Signal::TERM);
                     process.signal(Signal::CONT);
                 }
-                Stage::Running | Stage::Leaving | Stage::Terminated(_) => {}
+                Stage::Running | Stage::Exited | Stage::Terminated(_) => {}
             }
         }
         alive
     }
 
     /// Terminates the job if its output could not be read or stored.
-    fn check(&mut self, result: Result<(), capture::Error>, limits: &Limits) {
-        if let (Err(error), Stage::Running | Stage::Leaving) = (result, &self.stage) {
+    fn check_capture(&mut self, result: Result<(), capture::Error>, limits: &Limits) {
+        if let (Err(error), Stage::Running | Stage::Exited) = (result, &self.stage) {
             self.terminate(End::Lost(error), limits);
         }
     }
@@ -437,7 +437,7 @@ impl Running {
     }
 
     fn set_deadline(&mut self, time: Duration) {
-        self.told_at = Instant::now();
+        self.signalled_at = Instant::now();
         self.deadline = after(time);
         self.paused = self.pauses.borrow().total;
     }
@@ -484,9 +484,9 @@ impl Stream {
 }
 
 /// Waits until the process behind the pidfd exits. Never returns for `None`.
-async fn ended(leader: Option<&AsyncFd<OwnedFd>>) {
-    match leader {
-        Some(leader) => drop(leader.readable().await),
+async fn wait_for_exit(pidfd: Option<&AsyncFd<OwnedFd>>) {
+    match pidfd {
+        Some(pidfd) => drop(pidfd.readable().await),
         None => future::pending().await,
     }
 }

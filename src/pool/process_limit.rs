@@ -9,9 +9,9 @@ use std::num::NonZeroUsize;
 use rustix::process::{Resource, getrlimit, getuid};
 
 /// Number of processes reserved per job. Additional worker threads use only the capacity that is left after this reserve.
-const AMPLE: usize = 8;
+const PROCESSES_PER_JOB: usize = 8;
 /// The limit is ignored if it exceeds the needs of the jobs by more than this margin for the user's other processes.
-const OTHERS: usize = 4096;
+const MARGIN: usize = 4096;
 
 /// The numbers of jobs and worker threads that fit into the process limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ impl Share {
     /// number of non-worker threads that this process will still start.
     pub fn of(workers: NonZeroUsize, helpers: usize) -> Option<Self> {
         let limit = usize::try_from(getrlimit(Resource::Nproc).current?).ok()?;
-        if getuid().is_root() || limit > workers.get() * AMPLE + OTHERS {
+        if getuid().is_root() || limit > workers.get() * PROCESSES_PER_JOB + MARGIN {
             return None;
         }
         let statuses =
@@ -38,16 +38,19 @@ impl Share {
     }
 
     /// Divides `capacity` between jobs and worker threads, after subtracting the `fixed` non-worker threads of this process.
-    fn divide(workers: NonZeroUsize, room: usize, fixed: usize) -> Self {
-        let per_job = (room.saturating_sub(1) / workers).min(AMPLE);
-        let room = room.saturating_sub(fixed + 1);
+    fn divide(workers: NonZeroUsize, capacity: usize, fixed: usize) -> Self {
+        let per_job = (capacity.saturating_sub(1) / workers).min(PROCESSES_PER_JOB);
+        let capacity = capacity.saturating_sub(fixed + 1);
         // With at most one process per job, fewer jobs would not help: each job just waits until it can be spawned.
         let jobs = if per_job < 2 {
             workers
         } else {
-            NonZeroUsize::new(room / per_job).unwrap_or(NonZeroUsize::MIN).min(workers)
+            NonZeroUsize::new(capacity / per_job).unwrap_or(NonZeroUsize::MIN).min(workers)
         };
-        Self { jobs, threads: NonZeroUsize::MIN.saturating_add(room.saturating_sub(workers.get() * AMPLE)) }
+        Self {
+            jobs,
+            threads: NonZeroUsize::MIN.saturating_add(capacity.saturating_sub(workers.get() * PROCESSES_PER_JOB)),
+        }
     }
 }
 
@@ -71,9 +74,9 @@ mod tests {
     fn each_job_gets_as_many_processes_as_under_xargs() {
         for (workers, room) in (1..20).flat_map(|workers| (20..200).map(move |room| (workers, room))) {
             let Share { jobs, threads } = Share::divide(NonZeroUsize::new(workers).unwrap(), room, 4);
-            let under_xargs = ((room - 1) / workers).min(AMPLE);
+            let under_xargs = ((room - 1) / workers).min(PROCESSES_PER_JOB);
             assert!(under_xargs < 2 || jobs.get() * under_xargs + threads.get() + 4 <= room, "{workers} in {room}");
-            assert!(jobs.get() == workers || room < workers * AMPLE + 5, "{workers} in {room}");
+            assert!(jobs.get() == workers || room < workers * PROCESSES_PER_JOB + 5, "{workers} in {room}");
         }
     }
 }

@@ -58,7 +58,7 @@ pub fn for_joblog(words: &[OsString]) -> Vec<u8> {
 /// Normalises a command line, so that different quoting styles give the same result.
 ///
 /// Removes the quotes, and puts a NUL byte before each byte that the shell would interpret, such as a space between words.
-pub(super) fn meaning(line: &[u8]) -> Vec<u8> {
+pub(super) fn normalise(line: &[u8]) -> Vec<u8> {
     let mut bytes = line.trim_ascii_start().iter().map(|byte| if *byte == 0 { b'\n' } else { *byte }).peekable();
     let mut meaning = Vec::with_capacity(line.len());
     let mut is_in_double = false;
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn normalise_ignores_only_quoting_style() {
-        let same = |one: &str, other: &str| meaning(one.as_bytes()) == meaning(other.as_bytes());
+        let same = |one: &str, other: &str| normalise(one.as_bytes()) == normalise(other.as_bytes());
         assert!(same("get  http://h/'a b'.png x\\,y ", r#"get 'http://h/a b.png' "x,y""#));
         for (one, other) in [("a b", "'a b'"), ("a|b", "'a|b'"), ("\"$a\"", "'$a'"), ("a ''", "a"), ("a '' b", "a b")] {
             assert!(!same(one, other), "{one} and {other}");
@@ -174,9 +174,9 @@ mod tests {
         fn both_quoting_styles_normalise_to_original_words(words in prop::collection::vec(word(), 1..6), noise: Vec<u8>) {
             let wanted = words.join(&b"\0 "[..]);
             let words: Vec<_> = words.into_iter().map(OsString::from_vec).collect();
-            prop_assert_eq!(&meaning(line(&words).as_bytes()), &wanted);
-            prop_assert_eq!(&meaning(&for_joblog(&words)), &wanted);
-            prop_assert!(meaning(&noise).len() <= 2 * noise.len());
+            prop_assert_eq!(&normalise(line(&words).as_bytes()), &wanted);
+            prop_assert_eq!(&normalise(&for_joblog(&words)), &wanted);
+            prop_assert!(normalise(&noise).len() <= 2 * noise.len());
         }
 
         #[test]

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 /// Marks the position of a placeholder. NUL is safe as a marker, because a script cannot contain it.
-pub(super) const PLACE: u8 = 0;
+pub(super) const PLACEHOLDER: u8 = 0;
 
 /// The quoting context of a placeholder, which determines how the shell expands a parameter at that position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,8 +36,8 @@ pub(super) fn contexts(script: &[u8]) -> Vec<Context> {
 
 /// A shell construct whose end the scanner has not reached yet.
 #[derive(Debug, PartialEq, Eq)]
-enum Open {
-    Double,
+enum Construct {
+    DoubleQuotes,
     /// A subshell, or `$(`.
     Parenthesis,
     Backtick,
@@ -57,7 +57,7 @@ struct Document {
 
 struct Scanner<'a> {
     rest: &'a [u8],
-    open: Vec<Open>,
+    open: Vec<Construct>,
     /// Here-documents that begin after the current line.
     documents: VecDeque<Document>,
     /// True if the next word starts a command. `case` and `esac` are reserved words only in that position.
@@ -74,22 +74,22 @@ impl Scanner<'_> {
             return;
         }
         let context = match self.open.last() {
-            Some(Open::Double | Open::Document(_)) => Context::Text,
-            Some(Open::Arithmetic) => Context::Arithmetic,
-            Some(Open::Parenthesis | Open::Backtick | Open::Case) | None => Context::Word,
+            Some(Construct::DoubleQuotes | Construct::Document(_)) => Context::Text,
+            Some(Construct::Arithmetic) => Context::Arithmetic,
+            Some(Construct::Parenthesis | Construct::Backtick | Construct::Case) | None => Context::Word,
         };
         match (self.rest, self.open.last()) {
-            ([b'\\', next, ..], _) if *next != PLACE => self.skip(2, context),
+            ([b'\\', next, ..], _) if *next != PLACEHOLDER => self.skip(2, context),
             ([b'$', b'(', b'(', ..], _) => {
-                self.open.push(Open::Arithmetic);
-                self.begin(3, Open::Arithmetic);
+                self.open.push(Construct::Arithmetic);
+                self.begin(3, Construct::Arithmetic);
             }
-            ([b'$', b'(', ..], _) => self.begin(2, Open::Parenthesis),
-            ([b'`', ..], Some(Open::Backtick))
-            | ([b'"', ..], Some(Open::Double))
-            | ([b')', ..], Some(Open::Parenthesis | Open::Arithmetic)) => self.end(),
-            ([b'`', ..], _) => self.begin(1, Open::Backtick),
-            ([b'(', ..], Some(Open::Arithmetic)) => self.begin(1, Open::Arithmetic),
+            ([b'$', b'(', ..], _) => self.begin(2, Construct::Parenthesis),
+            ([b'`', ..], Some(Construct::Backtick))
+            | ([b'"', ..], Some(Construct::DoubleQuotes))
+            | ([b')', ..], Some(Construct::Parenthesis | Construct::Arithmetic)) => self.end(),
+            ([b'`', ..], _) => self.begin(1, Construct::Backtick),
+            ([b'(', ..], Some(Construct::Arithmetic)) => self.begin(1, Construct::Arithmetic),
             _ if context == Context::Word => self.code(WORD_ENDS.contains(&before) || before == b'`'),
             _ => self.skip(1, context),
         }
@@ -98,23 +98,27 @@ impl Scanner<'_> {
     /// Reads a token outside quotes.
     fn code(&mut self, begins_word: bool) {
         match self.rest {
-            [b'"', ..] => self.begin(1, Open::Double),
+            [b'"', ..] => self.begin(1, Construct::DoubleQuotes),
             [b'(', b'(', rest @ ..] if is_arithmetic(rest) => {
-                self.open.push(Open::Arithmetic);
-                self.begin(2, Open::Arithmetic);
+                self.open.push(Construct::Arithmetic);
+                self.begin(2, Construct::Arithmetic);
             }
-            [b'(', ..] => self.begin(1, Open::Parenthesis),
+            [b'(', ..] => self.begin(1, Construct::Parenthesis),
             [b'\'', rest @ ..] => {
                 self.is_command = false;
                 self.skip(until(rest, b"'") + 2, Context::SingleQuotes);
             }
             [b'#', ..] if begins_word => self.skip(until(self.rest, b"\n"), Context::Word),
             [b'<', b'<', b'<', ..] => self.skip(3, Context::Word),
-            [b'<', b'<', ..] => self.announce_document(),
+            [b'<', b'<', ..] => self.queue_document(),
             [b' ' | b'\t', ..] => self.skip(1, Context::Word),
             [end @ (b'\n' | b';' | b'&' | b'|' | b')'), ..] => {
                 self.is_command = true;
-                self.open.extend(if *end == b'\n' { self.documents.pop_front().map(Open::Document) } else { None });
+                self.open.extend(if *end == b'\n' {
+                    self.documents.pop_front().map(Construct::Document)
+                } else {
+                    None
+                });
                 self.skip(1, Context::Word);
             }
             _ => self.word(begins_word),
@@ -127,15 +131,15 @@ impl Scanner<'_> {
         self.is_command =
             matches!(word, b"if" | b"then" | b"elif" | b"else" | b"while" | b"until" | b"do" | b"{" | b"!");
         match word {
-            b"case" => self.open.push(Open::Case),
-            b"esac" => drop(self.open.pop_if(|open| *open == Open::Case)),
+            b"case" => self.open.push(Construct::Case),
+            b"esac" => drop(self.open.pop_if(|open| *open == Construct::Case)),
             _ => {}
         }
         self.skip(if self.is_command { word.len() } else { 1 }, Context::Word);
     }
 
     /// Reads `<<` and its delimiter, and queues the here-document.
-    fn announce_document(&mut self) {
+    fn queue_document(&mut self) {
         let strips_tabs = self.rest.starts_with(b"<<-");
         let operator = 2 + usize::from(strips_tabs);
         let start = operator + self.rest[operator..].iter().take_while(|byte| b" \t".contains(byte)).count();
@@ -156,12 +160,12 @@ impl Scanner<'_> {
 
     /// Consumes the current line if it ends a here-document or is inside a quoted here-document. Returns false for other lines.
     fn document_line(&mut self) -> bool {
-        let Some(Open::Document(document)) = self.open.last() else { return false };
+        let Some(Construct::Document(document)) = self.open.last() else { return false };
         let line = &self.rest[..until(self.rest, b"\n")];
         let tabs = line.iter().take_while(|byte| document.strips_tabs && **byte == b'\t').count();
         if line[tabs..] == document.delimiter {
             self.open.pop();
-            self.open.extend(self.documents.pop_front().map(Open::Document));
+            self.open.extend(self.documents.pop_front().map(Construct::Document));
             self.is_command = true;
         } else if !document.is_quoted {
             return false;
@@ -170,22 +174,22 @@ impl Scanner<'_> {
         true
     }
 
-    fn begin(&mut self, length: usize, open: Open) {
-        self.is_command = matches!(open, Open::Parenthesis | Open::Backtick);
+    fn begin(&mut self, length: usize, open: Construct) {
+        self.is_command = matches!(open, Construct::Parenthesis | Construct::Backtick);
         self.open.push(open);
         self.rest = &self.rest[length..];
     }
 
     fn end(&mut self) {
         // Inside `case`, the parentheses may have enclosed a pattern. A command then follows.
-        self.is_command = self.open.pop() == Some(Open::Parenthesis) && self.open.last() == Some(&Open::Case);
+        self.is_command = self.open.pop() == Some(Construct::Parenthesis) && self.open.last() == Some(&Construct::Case);
         self.rest = &self.rest[1..];
     }
 
     /// Skips up to `length` bytes, and records `context` for each placeholder in them.
     fn skip(&mut self, length: usize, context: Context) {
         let (skipped, rest) = self.rest.split_at(length.min(self.rest.len()));
-        self.found.extend(skipped.iter().filter(|byte| **byte == PLACE).map(|_| context));
+        self.found.extend(skipped.iter().filter(|byte| **byte == PLACEHOLDER).map(|_| context));
         self.rest = rest;
     }
 }

@@ -22,21 +22,21 @@ impl Size {
         self.0.send_if_modified(|now| *now != ALL && std::mem::replace(now, workers) != workers);
     }
 
-    pub(super) fn turn_of(&self, worker: usize) -> Turn {
-        Turn { worker, size: self.0.subscribe(), all: self.clone() }
+    pub(super) fn gate_for(&self, worker: usize) -> WorkerGate {
+        WorkerGate { worker, size: self.0.subscribe(), all: self.clone() }
     }
 }
 
 /// Blocks a worker while it is inactive. When one worker exits, dropping its gate unblocks all others so that they can exit too.
-pub(super) struct Turn {
+pub(super) struct WorkerGate {
     worker: usize,
     size: watch::Receiver<usize>,
     all: Size,
 }
 
-impl Turn {
+impl WorkerGate {
     /// Runs `operation` while the worker is active. Deactivation cancels the operation, and reactivation restarts it.
-    pub(super) async fn within<T, F: Future<Output = T>>(&mut self, doing: impl Fn() -> F) -> T {
+    pub(super) async fn run_while_active<T, F: Future<Output = T>>(&mut self, operation: impl Fn() -> F) -> T {
         let worker = self.worker;
         loop {
             // This cannot fail, because `self.all` keeps the sender alive.
@@ -44,13 +44,13 @@ impl Turn {
             tokio::select! {
                 biased;
                 _ = self.size.wait_for(|size| worker > *size) => {}
-                done = doing() => return done,
+                done = operation() => return done,
             }
         }
     }
 }
 
-impl Drop for Turn {
+impl Drop for WorkerGate {
     fn drop(&mut self) {
         self.all.0.send_if_modified(|now| std::mem::replace(now, ALL) != ALL); // only the first drop wakes the other workers
     }

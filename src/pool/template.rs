@@ -106,7 +106,8 @@ impl Template {
             script.push(Piece::Text(b" ".to_vec()));
             script.push(Piece::Each(Part::Whole));
         }
-        let text = script.iter().map(|piece| if let Piece::Text(text) = piece { text } else { &[script::PLACE][..] });
+        let text =
+            script.iter().map(|piece| if let Piece::Text(text) = piece { text } else { &[script::PLACEHOLDER][..] });
         let mut contexts = script::contexts(&text.collect::<Vec<_>>().concat()).into_iter();
         let placed = |piece| {
             let context = if let Piece::Text(_) = piece { None } else { contexts.next() };
@@ -160,7 +161,7 @@ impl Template {
         if job.iter().any(|value| value.contains(&0)) {
             return Err(Error::Nul);
         }
-        let filling = Filling { job, number: number.to_string(), worker };
+        let filling = Substitution { job, number: number.to_string(), worker };
         Ok(match &self.0 {
             Form::Words(words) => words.iter().flat_map(|word| filling.words(word)).collect(),
             Form::Script(script) => filling.script(script)?,
@@ -170,13 +171,13 @@ impl Template {
 }
 
 /// The values that replace the placeholders of one command.
-struct Filling<'a> {
+struct Substitution<'a> {
     job: &'a [Vec<u8>],
     number: String,
     worker: &'a [u8],
 }
 
-impl Filling<'_> {
+impl Substitution<'_> {
     /// Expands `word` into one argument, or into one argument per value if it has a placeholder such as `{}`.
     fn words(&self, word: &[Piece]) -> Vec<OsString> {
         if word.iter().any(|piece| matches!(piece, Piece::Each(_))) {
@@ -282,7 +283,7 @@ impl Places {
         let mut plain = Vec::new();
         let mut rest = text;
         while let Some((first, after)) = rest.split_first() {
-            match self.first(rest) {
+            match self.parse_placeholder(rest) {
                 Some((length, piece)) => {
                     if !plain.is_empty() {
                         pieces.push(Piece::Text(std::mem::take(&mut plain)));
@@ -303,12 +304,12 @@ impl Places {
     }
 
     /// Parses a placeholder at the start of `text`. Returns its length in bytes and the placeholder.
-    fn first(&self, text: &[u8]) -> Option<(usize, Piece)> {
+    fn parse_placeholder(&self, text: &[u8]) -> Option<(usize, Piece)> {
         if text.starts_with(self.job.as_bytes()) {
             return Some((self.job.len(), Piece::Each(Part::Whole)));
         }
         let inside = text.strip_prefix(b"{")?;
-        let inside = &inside[..inside.iter().take(LONGEST_PLACE).position(|byte| *byte == b'}')?];
+        let inside = &inside[..inside.iter().take(MAX_PLACEHOLDER_LENGTH).position(|byte| *byte == b'}')?];
         let (number, part) = inside.split_at(inside.iter().take_while(|byte| byte.is_ascii_digit()).count());
         let piece = match (number, part) {
             (b"", b"#") => Piece::Number,
@@ -326,7 +327,7 @@ impl Places {
 }
 
 /// Maximum length of the text between a placeholder's braces: a number and a suffix of two characters.
-const LONGEST_PLACE: usize = 22;
+const MAX_PLACEHOLDER_LENGTH: usize = 22;
 
 #[cfg(test)]
 mod tests {

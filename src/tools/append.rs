@@ -21,7 +21,7 @@ pub(super) fn open(
     option: &str,
     path: &Path,
     append: bool,
-    whole: impl FnOnce(&File, u64) -> io::Result<u64>,
+    complete_length: impl FnOnce(&File, u64) -> io::Result<u64>,
 ) -> Result<File, Failure> {
     let name = path.display();
     let failed = |error| Failure::local(format!("cannot write {option} {name}: {error}"));
@@ -39,13 +39,13 @@ pub(super) fn open(
     // Each writer holds a shared lock. If another writer is running, an incomplete last record may still be in progress and must stay.
     let is_alone = flock(&file, FlockOperation::NonBlockingLockExclusive) != Err(rustix::io::Errno::WOULDBLOCK);
     if length > 0 && is_alone {
-        let whole = whole(&file, length)
+        let complete_length = complete_length(&file, length)
             .map_err(|error| Failure::local(format!("cannot append to {option} {name}: {error}")))?;
-        if whole < length {
-            file.set_len(whole).map_err(failed)?;
+        if complete_length < length {
+            file.set_len(complete_length).map_err(failed)?;
             tracing::warn!(
                 "removed an incomplete record of {} from the end of {name}",
-                counted(length - whole, "byte")
+                counted(length - complete_length, "byte")
             );
         }
     }

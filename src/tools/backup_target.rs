@@ -13,10 +13,10 @@ use crate::kv::snapshot;
 /// The open destination of a backup.
 pub(super) struct BackupTarget<'a> {
     path: PathBuf,
-    to: To<'a>,
+    destination: Destination<'a>,
 }
 
-enum To<'a> {
+enum Destination<'a> {
     Stdout(&'a Output),
     /// A temporary file that is synced and renamed at the end, so that the target path never holds a partial backup.
     File(NamedTempFile),
@@ -27,34 +27,34 @@ enum To<'a> {
 impl<'a> BackupTarget<'a> {
     /// Opens a file, or stdout for `-`.
     pub(super) fn open(path: &Path, output: &'a Output) -> Result<Self, Failure> {
-        let to = if is_stdout(path) {
+        let destination = if is_stdout(path) {
             if io::stdout().is_terminal() {
                 return Err(Failure::usage(
                     "cannot write a backup to a terminal. Name a file with --out, or use a pipe",
                 ));
             }
-            To::Stdout(output)
+            Destination::Stdout(output)
         } else if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
-            To::Other(File::options().write(true).open(path).map_err(|error| failed(path, &error))?)
+            Destination::Other(File::options().write(true).open(path).map_err(|error| failed(path, &error))?)
         } else {
-            refuse_another(path)?;
-            To::File(NamedTempFile::new_in(dir_of(path)).map_err(|error| failed(path, &error))?)
+            check_replaceable(path)?;
+            Destination::File(NamedTempFile::new_in(dir_of(path)).map_err(|error| failed(path, &error))?)
         };
-        Ok(Self { path: path.to_owned(), to })
+        Ok(Self { path: path.to_owned(), destination })
     }
 
     pub(super) fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
-        let written = match &mut self.to {
-            To::Stdout(output) => return output.bytes(bytes),
-            To::File(file) => file.write_all(bytes),
-            To::Other(file) => file.write_all(bytes),
+        let written = match &mut self.destination {
+            Destination::Stdout(output) => return output.bytes(bytes),
+            Destination::File(file) => file.write_all(bytes),
+            Destination::Other(file) => file.write_all(bytes),
         };
         written.map_err(|error| failed(&self.path, &error))
     }
 
     /// Completes a backup that contains `keys` keys. Without `force`, an empty backup does not replace a backup that has keys.
     pub(super) fn finish(self, keys: u64, force: bool) -> Result<(), Failure> {
-        let To::File(file) = self.to else { return Ok(()) };
+        let Destination::File(file) = self.destination else { return Ok(()) };
         if keys == 0 && !force && may_have_keys(&self.path) {
             return Err(Failure::new(
                 Kind::No,
@@ -103,7 +103,7 @@ fn may_have_keys(path: &Path) -> bool {
 }
 
 /// Fails if `path` is a non-empty file that is not a backup, so that unrelated files are never overwritten.
-fn refuse_another(path: &Path) -> Result<(), Failure> {
+fn check_replaceable(path: &Path) -> Result<(), Failure> {
     let mut begins = [0; MAGIC.len()];
     let Ok(mut file) = File::open(path) else { return Ok(()) };
     match file.read(&mut begins) {

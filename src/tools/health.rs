@@ -31,7 +31,7 @@ pub(super) fn command(tool: &str, port: u16) -> Command {
 /// Prints the health of a node, and fails unless the node is healthy.
 pub(super) async fn run(tool: &'static str, options: &Options, output: &Output) -> Result<(), Failure> {
     let addr = &options.node;
-    let answer = interruptible(async { Ok(ask(tool, addr).await) }).await?;
+    let answer = interruptible(async { Ok(fetch_health(tool, addr).await) }).await?;
     let (status, body) = answer.map_err(|error| Failure::new(Kind::Unreachable, error.to_string()))?;
     let Some(health) = body["status"].as_str() else {
         return Err(Failure::new(Kind::Peer, format!("{addr} does not answer as a {tool}")));
@@ -40,7 +40,7 @@ pub(super) async fn run(tool: &'static str, options: &Options, output: &Output) 
     if status == StatusCode::OK { Ok(()) } else { Err(Failure::new(Kind::No, "")) }
 }
 
-async fn ask(tool: &'static str, addr: &str) -> Result<(StatusCode, Value), ClientError> {
+async fn fetch_health(tool: &'static str, addr: &str) -> Result<(StatusCode, Value), ClientError> {
     let mut client = Client::connect(addr, tool).await?;
     let answer = client.ask(Method::GET, "/health", Bytes::new(), &[], STATUS_PATIENCE).await?;
     Ok((answer.status, serde_json::from_slice(&answer.body).unwrap_or_default()))

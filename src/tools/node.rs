@@ -11,11 +11,11 @@ use super::{bind_failure, resolve};
 use crate::cli::{Failure, origin};
 use crate::datagram::socket::own_addresses;
 use crate::defaults::{JOIN_PAUSE, JOIN_REMINDER};
+use crate::net::advertise::{OutOfReach, ServerAddress, local_toward};
 use crate::net::bind::BindError;
 use crate::net::disk;
 use crate::net::identity::data_dir::{Claim, DataDir, DataDirError};
 use crate::net::identity::known_peers::KnownPeers;
-use crate::net::place::{OutOfReach, Place, local_toward};
 use crate::node_id::NodeId;
 use crate::wire::Wire;
 
@@ -45,13 +45,13 @@ impl Listen<'_> {
             Some(_) => Some(origin::name("--listen", "LISTEN")).filter(|name| *name == "LISTEN"),
             None => self.port.map(|_| "PORT"),
         };
-        self.bind_unnamed(may_be_exposed, bind).await.map_err(|failure| match variable {
+        self.resolve_and_bind(may_be_exposed, bind).await.map_err(|failure| match variable {
             Some(variable) => Failure::new(failure.kind, format!("{variable} (environment): {failure}")),
             None => failure,
         })
     }
 
-    async fn bind_unnamed<S>(
+    async fn resolve_and_bind<S>(
         &self,
         may_be_exposed: impl FnOnce(SocketAddr) -> Result<(), Failure>,
         bind: impl FnOnce(&str, &[SocketAddr]) -> Result<S, BindError>,
@@ -87,7 +87,7 @@ impl Listen<'_> {
 
 /// Returns the address that a node advertises before it has reached a peer. Replaces a wildcard `addr` with the source address of the
 /// default route, or else with any non-loopback IPv4 address.
-pub(super) fn likely(addr: SocketAddr) -> SocketAddr {
+pub(super) fn guess_advertised_addr(addr: SocketAddr) -> SocketAddr {
     if !addr.ip().is_unspecified() {
         return addr;
     }
@@ -98,12 +98,12 @@ pub(super) fn likely(addr: SocketAddr) -> SocketAddr {
 }
 
 /// Logs one warning if a peer cannot reach this node. Such a cluster would have no leader, or several leaders.
-pub(super) async fn look_out(place: Place, mut peers: Vec<String>) {
-    while matches!(place, Place::Listening(_)) && !peers.is_empty() {
-        let mut nameless = Vec::new();
+pub(super) async fn warn_if_unreachable(place: ServerAddress, mut peers: Vec<String>) {
+    while matches!(place, ServerAddress::Listening(_)) && !peers.is_empty() {
+        let mut unresolved = Vec::new();
         for peer in peers {
             let Ok(found) = resolve(&peer).await else {
-                nameless.push(peer); // the peer's name may resolve only after it has started
+                unresolved.push(peer); // the peer's name may resolve only after it has started
                 continue;
             };
             if let Some(why) = out_of_reach(&place, &found) {
@@ -111,13 +111,13 @@ pub(super) async fn look_out(place: Place, mut peers: Vec<String>) {
                 return;
             }
         }
-        peers = nameless;
+        peers = unresolved;
         tokio::time::sleep(JOIN_REMINDER).await;
     }
 }
 
 /// Returns the reason if none of the addresses in `others` can reach this node. Returns `None` if one can, or if this is unknown.
-pub(super) fn out_of_reach(place: &Place, others: &[SocketAddr]) -> Option<OutOfReach> {
+pub(super) fn out_of_reach(place: &ServerAddress, others: &[SocketAddr]) -> Option<OutOfReach> {
     let mut ways = others.iter().filter_map(|at| Some(place.toward(local_toward(*at).ok()?, *at)));
     let first = ways.next()?.err()?;
     ways.all(|way| way.is_err()).then_some(first)
@@ -132,13 +132,13 @@ pub(super) fn names<'a>(addrs: impl Iterator<Item = &'a str>, id: NodeId) -> Vec
 
 /// Waits until the node may start. A node with a new data directory must wait until its peers confirm that they have no data either.
 /// Periodically logs the reason for the wait.
-pub(super) async fn begin(known: &KnownPeers) {
-    let mut progress = Progress::default();
+pub(super) async fn wait_for_founding(known: &KnownPeers) {
+    let mut progress = ProgressLog::default();
     // Log nothing at first, because the peers are probably still starting.
     if tokio::time::timeout(JOIN_PAUSE * 5, known.begins()).await.is_err() {
         loop {
             if let Some(waits) = known.waits_for() {
-                progress.is(&waits, false);
+                progress.report(&waits, false);
             }
             if tokio::time::timeout(JOIN_PAUSE, known.begins()).await.is_ok() {
                 return;
@@ -157,21 +157,21 @@ pub(super) fn first_request() -> Result<u64, Failure> {
 
 /// Logs a status message when it changes, and repeats an unchanged message periodically.
 #[derive(Default)]
-pub(super) struct Progress {
-    said: Option<(String, Instant)>,
+pub(super) struct ProgressLog {
+    last_message: Option<(String, Instant)>,
 }
 
-impl Progress {
+impl ProgressLog {
     /// Logs `message`, unless it was logged recently. A new message is logged as info if `is_good` is true, otherwise as a warning.
-    pub(super) fn is(&mut self, what: &str, is_good: bool) {
-        let last = self.said.as_ref();
-        match last.map(|(said, at)| (said == what, at.elapsed())) {
+    pub(super) fn report(&mut self, message: &str, is_good: bool) {
+        let last = self.last_message.as_ref();
+        match last.map(|(said, at)| (said == message, at.elapsed())) {
             Some((true, since)) if since < JOIN_REMINDER => return,
-            Some((true, _)) => tracing::warn!("still: {what}"),
-            Some((false, _)) | None if is_good => tracing::info!("{what}"),
-            Some((false, _)) | None => tracing::warn!("{what}"),
+            Some((true, _)) => tracing::warn!("still: {message}"),
+            Some((false, _)) | None if is_good => tracing::info!("{message}"),
+            Some((false, _)) | None => tracing::warn!("{message}"),
         }
-        self.said = Some((what.to_owned(), Instant::now()));
+        self.last_message = Some((message.to_owned(), Instant::now()));
     }
 }
 
@@ -194,7 +194,7 @@ pub(super) fn replay<R: Wire>(
 ) -> Result<(), Failure> {
     for (number, record) in records.enumerate() {
         let record = record.map_err(|error| disk_failure(&error))?;
-        take(R::decode(record).map_err(|error| newer(dir, &format!("record {number}"), &error))?)?;
+        take(R::decode(record).map_err(|error| newer_version_failure(dir, &format!("record {number}"), &error))?)?;
     }
     Ok(())
 }
@@ -204,7 +204,7 @@ pub(super) fn disk_failure(error: &disk::Error) -> Failure {
 }
 
 /// Returns the error for data that has a valid checksum but cannot be decoded. A newer netbelt version must have written such data.
-pub(super) fn newer(dir: &Path, what: &str, error: &dyn Display) -> Failure {
+pub(super) fn newer_version_failure(dir: &Path, what: &str, error: &dyn Display) -> Failure {
     Failure::local(format!(
         "{what} of the log in {} was written by a newer version of netbelt ({error}). Start that version, or a later one",
         dir.display()
@@ -238,10 +238,10 @@ mod tests {
     fn wildcard_address_is_advertised_as_a_local_address() {
         let own = own_addresses().unwrap();
         for every in ["0.0.0.0:7001", "[::]:7001"] {
-            let likely = likely(every.parse().unwrap());
+            let likely = guess_advertised_addr(every.parse().unwrap());
             assert!(likely.port() == 7001 && own.contains(&likely.ip()), "{likely} of {own:?}");
         }
-        assert_eq!(likely("127.0.0.1:1".parse().unwrap()), "127.0.0.1:1".parse().unwrap());
+        assert_eq!(guess_advertised_addr("127.0.0.1:1".parse().unwrap()), "127.0.0.1:1".parse().unwrap());
     }
 
     #[test]

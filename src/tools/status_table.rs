@@ -70,8 +70,8 @@ impl StatusTable {
     }
 
     /// Requests the status of the node at `addr` within `timeout`.
-    pub(super) async fn ask(&self, addr: &str, patience: Duration) -> Result<Value, String> {
-        status_of(self.tool, self.own_field, addr, patience).await
+    pub(super) async fn fetch(&self, addr: &str, timeout: Duration) -> Result<Value, String> {
+        status_of(self.tool, self.own_field, addr, timeout).await
     }
 
     fn json(&self, addr: &str, answer: &Result<Value, String>) -> Value {
@@ -133,10 +133,10 @@ fn details(addr: &str, answer: &Result<Value, String>) -> Option<String> {
     is_told.then(|| format!("{who}: {}", escape::escaped(why)))
 }
 
-async fn status_of(tool: &'static str, own_field: &str, addr: &str, patience: Duration) -> Result<Value, String> {
+async fn status_of(tool: &'static str, own_field: &str, addr: &str, timeout: Duration) -> Result<Value, String> {
     let asked = async {
         let mut client = Client::connect(addr, tool).await.map_err(|error| error.to_string())?;
-        let answer = client.ask(Method::GET, "/status", Bytes::new(), &[], patience).await;
+        let answer = client.ask(Method::GET, "/status", Bytes::new(), &[], timeout).await;
         let answer = answer.map_err(|error| error.to_string())?;
         if answer.status != StatusCode::OK {
             return Err(format!("{addr} answered with status {}", answer.status));
@@ -145,6 +145,6 @@ async fn status_of(tool: &'static str, own_field: &str, addr: &str, patience: Du
         let is_one = status["role"].is_string() && status.get(own_field).is_some();
         if is_one { Ok(status) } else { Err(format!("{addr} is not a node of {tool}")) }
     };
-    let late = |_| Err(format!("{addr} did not answer within {}", humantime::format_duration(patience)));
-    tokio::time::timeout(patience, asked).await.unwrap_or_else(late)
+    let late = |_| Err(format!("{addr} did not answer within {}", humantime::format_duration(timeout)));
+    tokio::time::timeout(timeout, asked).await.unwrap_or_else(late)
 }

@@ -9,34 +9,34 @@ use netbelt::defaults::RESTORE_WRITERS;
 use serde_json::json;
 
 use crate::common::http::{Http, listing, set_body};
-use crate::common::{Ended, Node, Process, node_in, raft_ctl, raft_node, run, run_with};
+use crate::common::{Process, ProcessResult, TestNode, node_in, raft_ctl, raft_node, run, run_with};
 
-fn alone() -> (Node, tempfile::TempDir) {
+fn alone() -> (TestNode, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
-    (Node::alone(dir.path()), dir)
+    (TestNode::alone(dir.path()), dir)
 }
 
-fn command(node: &Node, arguments: &[&str]) -> Command {
+fn command(node: &TestNode, arguments: &[&str]) -> Command {
     let mut command = raft_ctl();
     command.env("RAFT_NODES", node.addr.to_string()).args(arguments);
     command
 }
 
-fn ctl(node: &Node, arguments: &[&str]) -> Ended {
+fn ctl(node: &TestNode, arguments: &[&str]) -> ProcessResult {
     run(command(node, arguments))
 }
 
-fn values(node: &Node) -> BTreeMap<String, String> {
+fn values(node: &TestNode) -> BTreeMap<String, String> {
     listing(node.addr, "").unwrap().into_iter().map(|(key, (value, _))| (key, value)).collect()
 }
 
 /// Starts a node with `count` keys and backs it up. Returns the node, its directory and the path of the backup.
-fn backed_up(count: usize) -> (Node, tempfile::TempDir, String) {
+fn backed_up(count: usize) -> (TestNode, tempfile::TempDir, String) {
     let (node, dir) = alone();
     let mut connection = Http::connect(node.addr).unwrap();
     for number in 0..count {
         let body = set_body(&format!("key/{number}"), &format!("wert ä\n{number}"));
-        connection.ask("POST", "/kv", &[], body.as_bytes()).unwrap().expect(200);
+        connection.request("POST", "/kv", &[], body.as_bytes()).unwrap().expect(200);
     }
     let file = dir.path().join("a.backup").to_str().unwrap().to_owned();
     let said = ctl(&node, &["snapshot", "--out", &file]).expect(0);
@@ -60,7 +60,7 @@ fn empty_backup_overwrites_non_empty_one_only_with_force() {
     let (_node, _dir, file) = backed_up(3);
     let (empty, _empty_dir) = alone();
     let kept = fs::read(&file).unwrap();
-    ctl(&empty, &["snapshot", "--out", &file]).expect(1).says(&["the new backup has none", "--force"]);
+    ctl(&empty, &["snapshot", "--out", &file]).expect(1).expect_stderr(&["the new backup has none", "--force"]);
     assert_eq!(fs::read(&file).unwrap(), kept);
     let damaged = [&kept[..kept.len() / 2], b"damaged"].concat();
     fs::write(&file, &damaged).unwrap();
@@ -91,7 +91,7 @@ fn restore_reads_backup_from_pipe() {
     let nowhere = dir.path().join("nowhere");
     let mut restore = command(&other, &["restore", "-"]);
     restore.env("TMPDIR", &nowhere);
-    run_with(restore, bytes).expect(6).says(&[nowhere.to_str().unwrap(), "TMPDIR"]);
+    run_with(restore, bytes).expect(6).expect_stderr(&[nowhere.to_str().unwrap(), "TMPDIR"]);
 }
 
 #[test]
@@ -101,10 +101,10 @@ fn restore_from_stdin_rejects_terminal_and_stops_on_sigint() {
     let said = command(&node, &["restore", "-"]).stdin(terminal).output().unwrap();
     assert_eq!(said.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&said.stderr).contains("terminal"), "{said:?}");
-    let (mut waits, _stdin) = Process::start_fed(command(&node, &["restore", "-", "-vv"]));
+    let (mut waits, _stdin) = Process::start_with_stdin(command(&node, &["restore", "-", "-vv"]));
     waits.err.line_with("reading the backup from stdin");
     waits.signal("INT");
-    assert_eq!(waits.ended().code(), Some(130));
+    assert_eq!(waits.wait_for_exit().code(), Some(130));
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn backup_prints_json_summary_even_if_interrupted() {
     let mut process = Process::start(command(&node, &["--nodes", &at, "snapshot", "--json", "--out", &file]));
     let _connection = silent.accept().unwrap();
     process.signal("INT");
-    assert_eq!(process.ended().code(), Some(130));
+    assert_eq!(process.wait_for_exit().code(), Some(130));
     let events = process.out.events();
     assert_eq!(events[0], json!({ "event": "summary", "file": file, "bytes": 0, "interrupted": true }));
     assert_eq!((events.len(), &events[1]["kind"]), (2, &json!("interrupted")), "{events:?}");
@@ -138,7 +138,7 @@ fn forced_restore_replaces_all_data_with_backup() {
     let (node, _dir, file) = backed_up(30);
     let before = values(&node);
     node.set("key/7", "changed");
-    node.ask("DELETE", "/kv/key%2F8", "").expect(200);
+    node.request("DELETE", "/kv/key%2F8", "").expect(200);
     for key in ["a", "key/15/new", "z"] {
         node.set(key, "new");
     }
@@ -199,7 +199,7 @@ fn backup_is_consistent_during_concurrent_writes() {
     let addr = node.addr;
     let stop = std::sync::atomic::AtomicBool::new(false);
     let set = |connection: &mut Http, key: &str, value: &str| {
-        connection.ask("POST", "/kv", &[], set_body(key, value).as_bytes()).unwrap().expect(200)
+        connection.request("POST", "/kv", &[], set_body(key, value).as_bytes()).unwrap().expect(200)
     };
     let filler = "x".repeat(20_000);
     let mut connection = Http::connect(addr).unwrap();
@@ -243,7 +243,7 @@ fn backup_overwrites_old_backup_but_not_unrelated_file() {
     let file = dir.path().join("file");
     let out = file.to_str().unwrap();
     fs::write(&file, "precious\n").unwrap();
-    ctl(&node, &["snapshot", "--out", out]).expect(6).says(&["is not a backup of netbelt", "--out"]);
+    ctl(&node, &["snapshot", "--out", out]).expect(6).expect_stderr(&["is not a backup of netbelt", "--out"]);
     assert_eq!(fs::read_to_string(&file).unwrap(), "precious\n");
     fs::write(&file, "").unwrap();
     for _ in 0..2 {
@@ -268,7 +268,7 @@ fn interrupted_restore_reports_progress_and_can_be_rerun() {
         keys => Err(format!("{keys:?} keys")),
     });
     restore.signal("INT");
-    let code = restore.ended().code();
+    let code = restore.wait_for_exit().code();
     if code == Some(130) {
         let said = restore.err.text();
         assert!(said.contains("of 300 keys have been restored") && said.contains("--force"), "{said}");
@@ -290,7 +290,7 @@ fn node_writes_snapshot_on_request_and_restarts_from_it() {
     let status = node.get("/status").json();
     assert!(index >= 50 && status["snapshotIndex"] == json!(index), "{status}");
     node.stop();
-    let node = Node::start(node_in(dir.path(), "n1"));
+    let node = TestNode::start(node_in(dir.path(), "n1"));
     node.wait_healthy();
     assert_eq!(node.value("k").as_deref(), Some("49"));
     assert!(node.get("/status").json()["firstIndex"].as_u64() > Some(1));
@@ -305,7 +305,7 @@ fn dump(arguments: &[&str], data_dir: &Path) -> Command {
 #[test]
 fn offline_dump_equals_backup_from_running_node() {
     let (mut node, dir, file) = backed_up(299);
-    node.ask("POST", "/snapshot", "").expect(200); // the log starts with this snapshot
+    node.request("POST", "/snapshot", "").expect(200); // the log starts with this snapshot
     node.set("later", "than the snapshot");
     ctl(&node, &["snapshot", "--out", &file]).expect(0);
     node.process.kill();
@@ -325,14 +325,14 @@ fn offline_dump_equals_backup_from_running_node() {
     run(dump(&["--out", &dumped], &copy)).expect(0);
     assert!(!copy.join("LOCK").exists(), "it only reads");
 
-    run(dump(&[], dir.path())).expect(6).says(&["not a data directory of netbelt"]);
-    run(dump(&[], &dir.path().join("nowhere"))).expect(6).says(&["not a data directory of netbelt"]);
+    run(dump(&[], dir.path())).expect(6).expect_stderr(&["not a data directory of netbelt"]);
+    run(dump(&[], &dir.path().join("nowhere"))).expect(6).expect_stderr(&["not a data directory of netbelt"]);
     let log = copy.join("log/00000000000000000001.log");
     let mut bytes = fs::read(&log).unwrap();
     bytes[100] ^= 1;
     fs::write(&log, bytes).unwrap();
-    run(dump(&["--out", &dumped], &copy)).expect(6).says(&["is damaged at offset", log.to_str().unwrap()]);
-    run(dump(&["--out", "/nowhere/a"], &data)).expect(6).says(&["cannot write the backup to /nowhere/a"]);
+    run(dump(&["--out", &dumped], &copy)).expect(6).expect_stderr(&["is damaged at offset", log.to_str().unwrap()]);
+    run(dump(&["--out", "/nowhere/a"], &data)).expect(6).expect_stderr(&["cannot write the backup to /nowhere/a"]);
 }
 
 #[test]
@@ -345,7 +345,7 @@ fn dump_ignores_node_env_vars_but_rejects_node_options() {
     assert_eq!(run(command).expect(0).json()["keys"], json!(1));
     let mut command = raft_node();
     command.args(["--id", "n1", "dump"]);
-    run(command).expect(2).says(&["cannot be used with"]);
+    run(command).expect(2).expect_stderr(&["cannot be used with"]);
 }
 
 #[test]
@@ -356,17 +356,17 @@ fn force_new_cluster_rejects_invalid_uses() {
         command.arg("--force-new-cluster").args(more);
         run(command)
     };
-    force("n1", &[]).expect(6).says(&["not a data directory of netbelt"]);
+    force("n1", &[]).expect(6).expect_stderr(&["not a data directory of netbelt"]);
     assert!(!dir.path().join("n1").exists(), "nothing is made");
-    let mut node = Node::alone(dir.path());
-    force("n1", &[]).expect(6).says(&["another process uses"]);
+    let mut node = TestNode::alone(dir.path());
+    force("n1", &[]).expect(6).expect_stderr(&["another process uses"]);
     node.stop();
-    force("n1", &[]).expect(1).says(&["n1 is already the only member"]);
-    force("n1", &["--join", "127.0.0.1:1"]).expect(2).says(&["--join"]);
+    force("n1", &[]).expect(1).expect_stderr(&["n1 is already the only member"]);
+    force("n1", &["--join", "127.0.0.1:1"]).expect(2).expect_stderr(&["--join"]);
     fs::rename(dir.path().join("n1"), dir.path().join("n2")).unwrap();
-    force("n2", &[]).expect(6).says(&["belongs to raft-node n1"]);
+    force("n2", &[]).expect(6).expect_stderr(&["belongs to raft-node n1"]);
     let mut command = node_in(dir.path(), "n3");
     command.args(["--peer", "n4=127.0.0.1:1"]);
-    Node::start(command).stop();
-    force("n3", &[]).expect(1).says(&["never had a leader", "empty --data-dir"]);
+    TestNode::start(command).stop();
+    force("n3", &[]).expect(1).expect_stderr(&["never had a leader", "empty --data-dir"]);
 }

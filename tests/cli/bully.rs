@@ -8,10 +8,10 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::common::electors::{Electors, TIMES};
-use crate::common::http::{Answer, Http};
-use crate::common::{Ended, Server, bully_elect, eventually, node_in, run};
+use crate::common::http::{Http, Response};
+use crate::common::{ProcessResult, Server, bully_elect, eventually, node_in, run};
 
-fn elect(arguments: &[&str]) -> Ended {
+fn elect(arguments: &[&str]) -> ProcessResult {
     let mut command = bully_elect();
     command.args(arguments);
     run(command)
@@ -32,43 +32,49 @@ fn alone() -> (Server, tempfile::TempDir) {
     (server, dir)
 }
 
-fn ask(addr: SocketAddr, method: &str, path: &str, headers: &[&str]) -> Answer {
-    Http::connect(addr).unwrap().ask(method, path, headers, b"").unwrap()
+fn send_request(addr: SocketAddr, method: &str, path: &str, headers: &[&str]) -> Response {
+    Http::connect(addr).unwrap().request(method, path, headers, b"").unwrap()
 }
 
 /// Sends a GET request with the given `Host` header.
-fn as_host(addr: SocketAddr, path: &str, host: &str) -> Answer {
+fn as_host(addr: SocketAddr, path: &str, host: &str) -> Response {
     let mut connection = Http::connect(addr).unwrap();
     connection.send(format!("GET {path} HTTP/1.1\r\nhost: {host}\r\n\r\n")).unwrap();
-    connection.answer(false).unwrap()
+    connection.read_response(false).unwrap()
 }
 
 #[test]
 fn invalid_options_are_rejected_with_advice() {
     for bad in ["x", "-1", "1.5", "18446744073709551616", ""] {
-        elect(&["--id", bad]).expect(2).says(&["--id", &format!("'{bad}' is not an ID"), "such as 3"]);
+        elect(&["--id", bad]).expect(2).expect_stderr(&["--id", &format!("'{bad}' is not an ID"), "such as 3"]);
     }
-    elect(&["--id", "1", "--rule", "tallest"]).expect(2).says(&["there is no rule 'tallest'", "highest and lowest"]);
-    elect(&["--id", "1", "--peer", "127.0.0.1:7102"]).expect(2).says(&["write ID=HOST:PORT, such as 2=127.0.0.1:7102"]);
-    elect(&["--id", "1", "--peer", "n2=127.0.0.1:7102"]).expect(2).says(&["'n2' is not an ID"]);
-    elect(&["--id", "1", "--peer", "2=nowhere"]).expect(2).says(&["HOST:PORT"]);
-    elect(&["--id", "1", "--peer", "2=a:1", "--peer", "2=b:2"]).expect(2).says(&["names 2 twice, at a:1 and b:2"]);
+    elect(&["--id", "1", "--rule", "tallest"])
+        .expect(2)
+        .expect_stderr(&["there is no rule 'tallest'", "highest and lowest"]);
+    elect(&["--id", "1", "--peer", "127.0.0.1:7102"])
+        .expect(2)
+        .expect_stderr(&["write ID=HOST:PORT, such as 2=127.0.0.1:7102"]);
+    elect(&["--id", "1", "--peer", "n2=127.0.0.1:7102"]).expect(2).expect_stderr(&["'n2' is not an ID"]);
+    elect(&["--id", "1", "--peer", "2=nowhere"]).expect(2).expect_stderr(&["HOST:PORT"]);
+    elect(&["--id", "1", "--peer", "2=a:1", "--peer", "2=b:2"])
+        .expect(2)
+        .expect_stderr(&["names 2 twice, at a:1 and b:2"]);
     let slow = elect(&["--id", "1", "--heartbeat", "1s", "--grace", "1s", "--timeout", "2s"]).expect(2);
-    slow.says(&["heartbeat (1s) and the grace (1s)", "shorter than the timeout (2s)", "raise --timeout"]);
-    elect(&["--id", "1", "--timeout", "5"]).expect(2).says(&["not a duration such as 500ms"]);
-    elect(&["--id", "1", "--restart"]).expect(2).says(&["CMD"]);
-    elect(&["--id", "1", "--loss", "2"]).expect(2).says(&["not a probability", "from 0 to 1"]);
-    elect(&["--id", "1", "--data-dir", "x"]).expect(2).says(&["add --quorum"]);
-    elect(&["--id", "1", "--listen", "0.0.0.0:0"]).expect(2).says(&["--insecure"]);
+    slow.expect_stderr(&["heartbeat (1s) and the grace (1s)", "shorter than the timeout (2s)", "raise --timeout"]);
+    elect(&["--id", "1", "--timeout", "5"]).expect(2).expect_stderr(&["not a duration such as 500ms"]);
+    elect(&["--id", "1", "--restart"]).expect(2).expect_stderr(&["CMD"]);
+    elect(&["--id", "1", "--loss", "2"]).expect(2).expect_stderr(&["not a probability", "from 0 to 1"]);
+    elect(&["--id", "1", "--data-dir", "x"]).expect(2).expect_stderr(&["add --quorum"]);
+    elect(&["--id", "1", "--listen", "0.0.0.0:0"]).expect(2).expect_stderr(&["--insecure"]);
     for trouble in [&["--cut"][..], &["--loss", "0.1"], &["--delay", "1ms"]] {
         let flags = [&["--id", "1", "--listen", "0.0.0.0:0", "--insecure"][..], trouble].concat();
-        elect(&flags).expect(2).says(&[trouble[0], "listen on 127.0.0.1"]);
+        elect(&flags).expect(2).expect_stderr(&[trouble[0], "listen on 127.0.0.1"]);
     }
     for nothing in [&["--id", "1", "--"][..], &["--id", "1", "--", ""]] {
-        elect(nothing).expect(2).says(&["the command after -- is empty", "a variable is not set"]);
+        elect(nothing).expect(2).expect_stderr(&["the command after -- is empty", "a variable is not set"]);
     }
-    elect(&[]).expect(2).says(&["--id"]);
-    elect(&["status"]).expect(2).says(&["HOST:PORT"]);
+    elect(&[]).expect(2).expect_stderr(&["--id"]);
+    elect(&["status"]).expect(2).expect_stderr(&["HOST:PORT"]);
     elect(&["--id", "1", "status", "127.0.0.1:1"]).expect(2);
 }
 
@@ -76,17 +82,17 @@ fn invalid_options_are_rejected_with_advice() {
 fn env_vars_set_options_and_are_named_in_errors() {
     let mut command = bully_elect();
     command.env("NODE_ID", "x");
-    run(command).expect(2).says(&["NODE_ID", "'x' is not an ID"]);
+    run(command).expect(2).expect_stderr(&["NODE_ID", "'x' is not an ID"]);
     let mut command = bully_elect();
     command.args(["--id", "1"]).env("PEER_IDS", "2=a:1,2=b:2");
-    run(command).expect(2).says(&["PEER_IDS names 2 twice"]);
+    run(command).expect(2).expect_stderr(&["PEER_IDS names 2 twice"]);
     let dir = tempfile::tempdir().unwrap();
     let mut command = bully_elect();
     command.args(["--json", "--timeout", "10s"]).current_dir(dir.path());
     command.env("NODE_ID", "3").env("PORT", "0").env("PEER_IDS", "1=127.0.0.1:1,3=127.0.0.1:3,");
     let server = Server::start(command);
     assert_eq!(server.ready["id"], 3);
-    let status = ask(server.addr, "GET", "/status", &[]).expect(200).json();
+    let status = send_request(server.addr, "GET", "/status", &[]).expect(200).json();
     assert_eq!((&status["peers"][0]["id"], &status["timeoutMs"]), (&1.into(), &10_000.into()), "{status}");
     assert_eq!(status["peers"].as_array().map(Vec::len), Some(1), "it is not its own peer");
 }
@@ -95,7 +101,7 @@ fn env_vars_set_options_and_are_named_in_errors() {
 fn port_in_use_is_named_in_error() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
-    elect(&["--id", "1", "--listen", &addr]).expect(6).says(&["cannot listen on", &addr, "--listen"]);
+    elect(&["--id", "1", "--listen", &addr]).expect(6).expect_stderr(&["cannot listen on", &addr, "--listen"]);
 }
 
 #[test]
@@ -105,20 +111,20 @@ fn foreign_data_directory_is_rejected_and_left_unchanged() {
     let thesis = dir.path().join("thesis");
     fs::create_dir(&thesis).unwrap();
     fs::write(thesis.join("thesis.tex"), "x").unwrap();
-    start(&["--data-dir", "thesis"]).expect(6).says(&["thesis", "Choose an empty --data-dir"]);
+    start(&["--data-dir", "thesis"]).expect(6).expect_stderr(&["thesis", "Choose an empty --data-dir"]);
     assert_eq!(fs::read_dir(&thesis).unwrap().count(), 1);
     // The directory belongs to another tool.
     drop(Server::start(node_in(dir.path(), "n1")));
-    start(&["--data-dir", "n1"]).expect(6).says(&["raft-node"]);
+    start(&["--data-dir", "n1"]).expect(6).expect_stderr(&["raft-node"]);
     // The directory belongs to another node.
     let server = Server::start(alone_in(dir.path(), &["--quorum"]));
     server.process.out.event("leader");
     drop(server);
     let mut other = bully_elect();
     other.args(["--id", "8", "--quorum", "--data-dir", "7.bully", "--listen", "127.0.0.1:0"]).current_dir(dir.path());
-    run(other).expect(6).says(&["7", "--data-dir"]);
+    run(other).expect(6).expect_stderr(&["7", "--data-dir"]);
     // The directory was created for a different set of nodes. A majority of the old set may not overlap a majority of the new set.
-    start(&["--peer", "1=127.0.0.1:1"]).expect(6).says(&[
+    start(&["--peer", "1=127.0.0.1:1"]).expect(6).expect_stderr(&[
         "belongs to the nodes 7",
         "name 1, 7",
         "stay the same",
@@ -128,10 +134,10 @@ fn foreign_data_directory_is_rejected_and_left_unchanged() {
     // The directory is a copy.
     let copied = Command::new("cp").args(["-r", "7.bully", "copy"]).current_dir(dir.path()).status().unwrap();
     assert!(copied.success());
-    start(&["--data-dir", "copy"]).expect(6).says(&["--moved"]);
+    start(&["--data-dir", "copy"]).expect(6).expect_stderr(&["--moved"]);
     // The directory is in use by another process.
     let server = Server::start(alone_in(dir.path(), &["--quorum"]));
-    start(&[]).expect(6).says(&["7.bully"]);
+    start(&[]).expect(6).expect_stderr(&["7.bully"]);
     drop(server);
 }
 
@@ -159,9 +165,9 @@ fn first_term_option_raises_term_but_never_lowers_it() {
     };
     for flags in [&["--first-term", "41"][..], &[]] {
         let mut server = lonely(flags);
-        let status = ask(server.addr, "GET", "/status", &[]).expect(200).json();
+        let status = send_request(server.addr, "GET", "/status", &[]).expect(200).json();
         assert_eq!((&status["term"], &status["leaderId"]), (&41.into(), &Value::Null), "{status}");
-        let health = ask(server.addr, "GET", "/health", &[]).expect(503).json();
+        let health = send_request(server.addr, "GET", "/health", &[]).expect(503).json();
         assert!(health["status"].as_str().unwrap().contains("new, empty data directory"), "it still waits: {health}");
         assert_eq!(server.stop().code(), Some(0));
     }
@@ -169,35 +175,35 @@ fn first_term_option_raises_term_but_never_lowers_it() {
         let server = Server::start(alone_in(dir.path(), &["--quorum", "--first-term", first]));
         assert_eq!(server.process.out.event("leader")["term"], expected);
     }
-    elect(&["--id", "1", "--first-term", "1"]).expect(2).says(&["--quorum"]);
+    elect(&["--id", "1", "--first-term", "1"]).expect(2).expect_stderr(&["--quorum"]);
 }
 
 #[test]
 fn http_endpoints_respond_as_documented() {
     let (node, _dir) = alone();
-    let status = ask(node.addr, "GET", "/status", &[]).expect(200).json();
+    let status = send_request(node.addr, "GET", "/status", &[]).expect(200).json();
     let shown = ["nodeId", "role", "term", "leaderId", "peers", "health"].map(|name| status[name].clone());
     assert_eq!(Value::from(shown.to_vec()), serde_json::json!([7, "leader", 1, 7, [], "ok"]));
-    assert_eq!(ask(node.addr, "GET", "/leader", &[]).expect(200).json()["leaderId"], 7);
+    assert_eq!(send_request(node.addr, "GET", "/leader", &[]).expect(200).json()["leaderId"], 7);
     for path in ["/health", "/readyz", "/livez"] {
-        assert_eq!(ask(node.addr, "GET", path, &[]).expect(200).json()["status"], "ok");
+        assert_eq!(send_request(node.addr, "GET", path, &[]).expect(200).json()["status"], "ok");
     }
-    let metrics = ask(node.addr, "GET", "/metrics", &[]).expect(200);
+    let metrics = send_request(node.addr, "GET", "/metrics", &[]).expect(200);
     assert!(metrics.header("content-type").unwrap().contains("openmetrics"));
     for line in ["netbelt_bully_term 1", "netbelt_bully_is_leader 1", "netbelt_bully_role{role=\"leader\"} 1", "# EOF"]
     {
         assert!(metrics.text().lines().any(|found| found == line), "{line}: {}", metrics.text());
     }
-    ask(node.addr, "GET", "/nothing", &[]).expect(404);
-    ask(node.addr, "POST", "/cut", &[]).expect(404); // the node was started without --cut
+    send_request(node.addr, "GET", "/nothing", &[]).expect(404);
+    send_request(node.addr, "POST", "/cut", &[]).expect(404); // the node was started without --cut
     for path in ["/status", "/leader", "/health", "/livez", "/readyz", "/metrics", "/peer"] {
-        let refused = ask(node.addr, "DELETE", path, &[]).expect(405);
+        let refused = send_request(node.addr, "DELETE", path, &[]).expect(405);
         assert_eq!(refused.header("allow"), Some("GET, HEAD"));
     }
     // The node rejects cross-origin requests from browsers and, on loopback, unknown host names.
     for path in ["/status", "/leader", "/nothing"] {
-        ask(node.addr, "GET", path, &["sec-fetch-site: cross-site"]).expect(403);
-        ask(node.addr, "GET", path, &["origin: http://evil.example"]).expect(403);
+        send_request(node.addr, "GET", path, &["sec-fetch-site: cross-site"]).expect(403);
+        send_request(node.addr, "GET", path, &["origin: http://evil.example"]).expect(403);
         as_host(node.addr, path, "evil.example").expect(421);
     }
     as_host(node.addr, "/status", "7").expect(200); // the node's own ID is a valid host name
@@ -208,7 +214,7 @@ fn incompatible_peer_handshake_is_rejected_with_reason() {
     let electors = Electors::of(2, &TIMES).started();
     electors.wait_for(2);
     let addr = electors.addr(1);
-    let dial = |headers: &[&str]| ask(addr, "GET", "/peer", &[&["connection: upgrade"], headers].concat());
+    let dial = |headers: &[&str]| send_request(addr, "GET", "/peer", &[&["connection: upgrade"], headers].concat());
     let other = dial(&["upgrade: netbelt-raft/2"]).expect(426);
     assert!(
         other.error().contains("speaks netbelt-bully/1 with its peers") && other.error().contains("netbelt-raft/2")
@@ -255,8 +261,8 @@ fn status_prints_table_or_json_and_fails_if_no_node_responds() {
     );
     let keys = |line: &Value| line.as_object().unwrap().keys().cloned().collect::<std::collections::BTreeSet<_>>();
     assert_eq!(keys(&lines[0]), keys(&lines[1]), "{lines:?}");
-    elect(&["status", nobody]).expect(3).says(&["no node answers"]);
-    let none = elect(&["status", "--json", nobody]).expect(3).says(&["no node answers"]);
+    elect(&["status", nobody]).expect(3).expect_stderr(&["no node answers"]);
+    let none = elect(&["status", "--json", nobody]).expect(3).expect_stderr(&["no node answers"]);
     let only: Value = serde_json::from_str(&none.stdout).expect("a line a node, and no other");
     assert_eq!((&only["leaderId"], &only["addr"]), (&Value::Null, &nobody.into()));
     let dir = tempfile::tempdir().unwrap();
@@ -272,9 +278,9 @@ fn wait_prints_leader_or_exits_124_on_timeout() {
     assert_eq!(elect(&["wait", &addr, "--leader", "7"]).expect(0).stdout, "7\n");
     assert_eq!(elect(&["wait", &addr, "--json"]).expect(0).json(), serde_json::json!({ "leader": 7, "term": 1 }));
     let other = elect(&["wait", &addr, "--leader", "8", "--timeout", "3s"]).expect(124);
-    other.says(&["did not report node 8 as the leader within 3s", "its leader is node 7"]);
-    elect(&["wait", "127.0.0.1:1", "--timeout", "200ms"]).expect(124).says(&["127.0.0.1:1"]);
-    elect(&["wait", &addr, "--leader", "x"]).expect(2).says(&["'x' is not an ID"]);
+    other.expect_stderr(&["did not report node 8 as the leader within 3s", "its leader is node 7"]);
+    elect(&["wait", "127.0.0.1:1", "--timeout", "200ms"]).expect(124).expect_stderr(&["127.0.0.1:1"]);
+    elect(&["wait", &addr, "--leader", "x"]).expect(2).expect_stderr(&["'x' is not an ID"]);
 }
 
 #[test]

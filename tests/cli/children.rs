@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crate::common::Process;
-use crate::pool::all_are_gone;
+use crate::pool::wait_until_all_exit;
 
 #[test]
 #[ignore = "killed_test_program_leaves_no_process runs it"]
@@ -12,7 +12,7 @@ fn child_outside_its_group_is_started() {
     command.args(["-c", "setsid sleep 1000 & echo child $!; wait"]);
     let mut process = Process::start(command);
     eprintln!("{}", process.out.line_with("child "));
-    process.ended();
+    process.wait_for_exit();
 }
 
 #[test]
@@ -23,5 +23,5 @@ fn killed_test_program_leaves_no_process() {
     let line = program.err.line_with("child ");
     let pid = line.rsplit(' ').next().unwrap().to_owned();
     program.kill();
-    all_are_gone(&[pid]);
+    wait_until_all_exit(&[pid]);
 }

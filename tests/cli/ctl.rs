@@ -9,18 +9,18 @@ use serde_json::{Value, json};
 
 use crate::common::cluster::Cluster;
 use crate::common::http::{self, Http};
-use crate::common::{Ended, Node, Process, Reader, eventually, node_in, raft_ctl, run, run_with};
+use crate::common::{Process, ProcessResult, ReadMode, TestNode, eventually, node_in, raft_ctl, run, run_with};
 
 /// A single-node cluster, with helpers that run `raft-ctl` against it.
-struct Scene {
-    node: Node,
+struct Fixture {
+    node: TestNode,
     dir: tempfile::TempDir,
 }
 
-impl Scene {
+impl Fixture {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        Self { node: Node::alone(dir.path()), dir }
+        Self { node: TestNode::alone(dir.path()), dir }
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
@@ -30,7 +30,7 @@ impl Scene {
         command
     }
 
-    fn ctl(&self, arguments: &[&str]) -> Ended {
+    fn ctl(&self, arguments: &[&str]) -> ProcessResult {
         run(self.command(arguments))
     }
 
@@ -44,12 +44,12 @@ impl Scene {
 }
 
 #[track_caller]
-fn wait_until(is_so: impl Fn() -> bool) {
-    eventually("it", || if is_so() { Ok(()) } else { Err("not yet") });
+fn wait_until(condition: impl Fn() -> bool) {
+    eventually("it", || if condition() { Ok(()) } else { Err("not yet") });
 }
 
 /// Sets all `keys` to `value`, using parallel connections for speed.
-fn set_many(node: &Node, keys: impl IntoIterator<Item = String>, value: &str) {
+fn set_many(node: &TestNode, keys: impl IntoIterator<Item = String>, value: &str) {
     let keys: Vec<_> = keys.into_iter().collect();
     std::thread::scope(|scope| {
         for share in keys.chunks(keys.len().div_ceil(16)) {
@@ -57,7 +57,7 @@ fn set_many(node: &Node, keys: impl IntoIterator<Item = String>, value: &str) {
                 let mut connection = Http::connect(node.addr).unwrap();
                 for key in share {
                     let body = http::set_body(key, value);
-                    connection.ask("POST", "/kv", &[], body.as_bytes()).unwrap().expect(200);
+                    connection.request("POST", "/kv", &[], body.as_bytes()).unwrap().expect(200);
                 }
             });
         }
@@ -66,7 +66,7 @@ fn set_many(node: &Node, keys: impl IntoIterator<Item = String>, value: &str) {
 
 #[test]
 fn key_can_be_set_read_changed_and_deleted() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     assert_eq!(scene.prints(&["set", "colour", "green"]), "ok, version 1\n");
     assert_eq!(scene.prints(&["get", "colour"]), "green\n");
     assert_eq!(scene.prints(&["get", "colour", "--stale"]), "green\n");
@@ -82,9 +82,9 @@ fn key_can_be_set_read_changed_and_deleted() {
 
 #[test]
 fn missing_key_exits_1() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     for arguments in [&["get", "k"][..], &["get", "k", "--stale"], &["del", "k"]] {
-        let ended = scene.ctl(arguments).expect(1).says(&["key not found: k"]);
+        let ended = scene.ctl(arguments).expect(1).expect_stderr(&["key not found: k"]);
         assert_eq!(ended.stdout, "");
     }
     let event = scene.ctl(&["--json", "get", "k"]).expect(1).json();
@@ -93,9 +93,9 @@ fn missing_key_exits_1() {
 
 #[test]
 fn failed_condition_exits_1_and_prints_current_value() {
-    let scene = Scene::new();
-    scene.ctl(&["cas", "k", "old", "new"]).expect(1).says(&["k does not exist"]);
-    scene.ctl(&["set", "k", "v", "--if-version", "1"]).expect(1).says(&["k does not exist"]);
+    let scene = Fixture::new();
+    scene.ctl(&["cas", "k", "old", "new"]).expect(1).expect_stderr(&["k does not exist"]);
+    scene.ctl(&["set", "k", "v", "--if-version", "1"]).expect(1).expect_stderr(&["k does not exist"]);
     scene.prints(&["set", "k", "current"]);
     for arguments in [
         &["cas", "k", "old", "new"][..],
@@ -103,14 +103,14 @@ fn failed_condition_exits_1_and_prints_current_value() {
         &["set", "k", "new", "--if-version", "9"],
         &["del", "k", "--if-version", "9"],
     ] {
-        scene.ctl(arguments).expect(1).says(&["condition failed", "k is 'current' at version 1"]);
+        scene.ctl(arguments).expect(1).expect_stderr(&["condition failed", "k is 'current' at version 1"]);
     }
     assert_eq!(scene.prints(&["get", "k"]), "current\n");
 }
 
 #[test]
 fn json_output_has_one_object_per_line() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let json = |arguments: &[&str]| scene.ctl(&[&["--json"], arguments].concat()).expect(0).json();
     assert_eq!(json(&["set", "k", "v"]), json!({ "key": "k", "value": "v", "version": 1 }));
     assert_eq!(json(&["get", "k"]), json!({ "key": "k", "value": "v", "version": 1 }));
@@ -127,7 +127,7 @@ fn json_output_has_one_object_per_line() {
 
 #[test]
 fn leader_prints_node_id_and_status_prints_table() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     assert_eq!(scene.prints(&["leader"]), "n1\n");
     let table = scene.prints(&["status"]);
     let rows: Vec<Vec<_>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
@@ -138,7 +138,7 @@ fn leader_prints_node_id_and_status_prints_table() {
 
 #[test]
 fn list_fetches_all_pages() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let key = |number: usize| format!("page/{number:04}");
     set_many(&scene.node, (0..1234).map(key), "v");
     set_many(&scene.node, ["other".to_owned()], "v");
@@ -155,19 +155,19 @@ fn list_fetches_all_pages() {
 
 #[test]
 fn list_exits_quietly_when_stdout_is_closed() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     // The listing must exceed the pipe's capacity, so that `raft-ctl` writes to the closed pipe.
     set_many(&scene.node, (0..500).map(|number| format!("key/{number}")), &"x".repeat(1000));
     for arguments in [&["list"][..], &["--json", "list"]] {
-        let mut process = Process::start_read_by(scene.command(arguments), Reader::OneLine);
-        assert_eq!(process.ended().code(), Some(0));
+        let mut process = Process::start_with_read_mode(scene.command(arguments), ReadMode::OneLine);
+        assert_eq!(process.wait_for_exit().code(), Some(0));
         assert_eq!(process.err.text(), "");
     }
 }
 
 #[test]
 fn keys_with_special_characters_round_trip() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let keys = [
         "a/b/c",
         "a b",
@@ -201,30 +201,30 @@ fn keys_with_special_characters_round_trip() {
 
 #[test]
 fn value_from_stdin_is_stored_unchanged() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let text = "two\nlines, 日本 and no newline at the end";
     run_with(scene.command(&["set", "k", "-"]), text).expect(0);
     assert_eq!(scene.prints(&["get", "k"]), format!("{text}\n"));
     run_with(scene.command(&["cas", "k", text, "-"]), "new").expect(0);
     assert_eq!(scene.prints(&["get", "k"]), "new\n");
-    run_with(scene.command(&["set", "k", "-"]), b"\xff\xfe".as_slice()).expect(2).says(&["stdin", "UTF-8"]);
+    run_with(scene.command(&["set", "k", "-"]), b"\xff\xfe".as_slice()).expect(2).expect_stderr(&["stdin", "UTF-8"]);
     let too_large = ["a value has at most 1048576 bytes (1 MiB), and stdin has 2000000"];
-    run_with(scene.command(&["set", "k", "-"]), "v".repeat(2_000_000)).expect(5).says(&too_large);
+    run_with(scene.command(&["set", "k", "-"]), "v".repeat(2_000_000)).expect(5).expect_stderr(&too_large);
     run_with(scene.command(&["set", "k", "-"]), vec![b'x'; 1 << 20]).expect(0);
-    run_with(scene.command(&["set", "k", "-"]), vec![b'x'; (1 << 20) + 1]).expect(5).says(&["1048576 bytes"]);
+    run_with(scene.command(&["set", "k", "-"]), vec![b'x'; (1 << 20) + 1]).expect(5).expect_stderr(&["1048576 bytes"]);
     assert_eq!(scene.prints(&["get", "k"]).len(), (1 << 20) + 1);
 }
 
 #[test]
 fn key_of_invalid_length_is_usage_error() {
-    let scene = Scene::new();
-    scene.ctl(&["set", "", "v"]).expect(2).says(&["1 to 1024 bytes"]);
-    scene.ctl(&["get", &"k".repeat(1025)]).expect(2).says(&["1 to 1024 bytes"]);
+    let scene = Fixture::new();
+    scene.ctl(&["set", "", "v"]).expect(2).expect_stderr(&["1 to 1024 bytes"]);
+    scene.ctl(&["get", &"k".repeat(1025)]).expect(2).expect_stderr(&["1 to 1024 bytes"]);
 }
 
 #[test]
 fn negative_number_is_parsed_as_value_not_flag() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     scene.prints(&["set", "temperature", "-5"]);
     assert_eq!(scene.prints(&["get", "temperature"]), "-5\n");
 }
@@ -243,11 +243,11 @@ fn unreachable_and_no_leader_are_distinct_errors() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     for arguments in [&["get", "k"][..], &["set", "k", "v"], &["leader"], &["bench"]] {
         let mut command = raft_ctl();
         command.args(["--json", "--timeout", "300ms", "--nodes", &node.addr.to_string()]).args(arguments);
-        let event = run(command).expect(3).says(&["no leader"]).json();
+        let event = run(command).expect(3).expect_stderr(&["no leader"]).json();
         assert_eq!(event["kind"], "no_leader", "{arguments:?}: {event}");
     }
     let mut command = raft_ctl();
@@ -261,23 +261,24 @@ fn unreachable_error_suggests_nodes_option() {
     for arguments in [&["get", "k"][..], &["set", "k", "v"], &["list"], &["status"], &["leader"], &["bench"]] {
         let mut command = raft_ctl();
         command.args(["--nodes", "127.0.0.1:1"]).args(arguments);
-        run(command).expect(3).says(&["--nodes"]);
+        run(command).expect(3).expect_stderr(&["--nodes"]);
     }
 }
 
 #[test]
 fn members_command_skips_node_outside_cluster() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n4");
     command.args(["--join", "127.0.0.1:1"]);
-    let outside = Node::start(command);
+    let outside = TestNode::start(command);
     let outside = outside.addr.to_string();
-    let ended = scene.ctl(&["--nodes", &outside, "members"]).expect(3).says(&["n4 is not in a cluster", "--nodes"]);
+    let ended =
+        scene.ctl(&["--nodes", &outside, "members"]).expect(3).expect_stderr(&["n4 is not in a cluster", "--nodes"]);
     assert_eq!(ended.stdout, "");
     let event = scene.ctl(&["--nodes", &outside, "members", "--json"]).expect(3).json();
     assert_eq!(event["kind"], "no_leader", "{event}");
-    scene.ctl(&["--nodes", &outside, "members", "--stale"]).expect(3).says(&["knows no members", "--nodes"]);
+    scene.ctl(&["--nodes", &outside, "members", "--stale"]).expect(3).expect_stderr(&["knows no members", "--nodes"]);
     let nodes = format!("{outside},{}", scene.node.addr);
     let table = scene.prints(&["--nodes", &nodes, "members"]);
     assert_eq!(table.lines().nth(1).unwrap().split_whitespace().next(), Some("n1"), "{table}");
@@ -286,22 +287,22 @@ fn members_command_skips_node_outside_cluster() {
 
 #[test]
 fn members_add_prints_command_to_start_new_node() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let at = scene.node.addr.to_string();
     let start = format!("raft-node --id n2 --listen 127.0.0.1:1 --join {at}");
     for said in ["added n2 at 127.0.0.1:1\n", "n2 is a member, at 127.0.0.1:1\n"] {
-        let ended = scene.ctl(&["members", "add", "n2=127.0.0.1:1"]).expect(0).says(&[&start]);
+        let ended = scene.ctl(&["members", "add", "n2=127.0.0.1:1"]).expect(0).expect_stderr(&[&start]);
         assert_eq!(ended.stdout, said);
     }
     let ended = scene.ctl(&["members", "add", "n2=127.0.0.1:1", "--quiet"]).expect(0);
     assert_eq!(ended.stderr, "");
-    scene.ctl(&["members", "add", "n3=127.0.0.1:1"]).expect(5).says(&["127.0.0.1:1 is the address of n2"]);
-    scene.ctl(&["members", "remove", "n9"]).expect(1).says(&["not a member"]);
+    scene.ctl(&["members", "add", "n3=127.0.0.1:1"]).expect(5).expect_stderr(&["127.0.0.1:1 is the address of n2"]);
+    scene.ctl(&["members", "remove", "n9"]).expect(1).expect_stderr(&["not a member"]);
 }
 
 #[test]
 fn unreachable_node_is_skipped() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let nodes = format!("127.0.0.1:1,{}", scene.node.addr);
     scene.prints(&["--nodes", &nodes, "set", "k", "v"]);
     assert_eq!(scene.prints(&["--nodes", &nodes, "get", "k"]), "v\n");
@@ -309,7 +310,7 @@ fn unreachable_node_is_skipped() {
 }
 
 /// Starts a server that reads one request and disconnects without responding. The thread returns the request in lower case.
-fn hangs_up_once() -> (std::net::SocketAddr, std::thread::JoinHandle<String>) {
+fn start_disconnecting_server() -> (std::net::SocketAddr, std::thread::JoinHandle<String>) {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
     let thread = std::thread::spawn(move || {
@@ -328,22 +329,22 @@ fn hangs_up_once() -> (std::net::SocketAddr, std::thread::JoinHandle<String>) {
 
 #[test]
 fn write_is_retried_on_next_node_with_idempotency_key() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     scene.prints(&["set", "before", "0"]); // the first write creates the client name for idempotency keys
-    let (addr, thread) = hangs_up_once();
+    let (addr, thread) = start_disconnecting_server();
     let nodes = format!("{addr},{}", scene.node.addr);
     assert_eq!(scene.prints(&["--nodes", &nodes, "set", "a", "1"]), "ok, version 2\n");
     assert!(thread.join().unwrap().contains("idempotency-key: raft-ctl-"));
-    let (addr, _) = hangs_up_once();
+    let (addr, _) = start_disconnecting_server();
     let ended = scene.ctl(&["--nodes", &addr.to_string(), "set", "a", "1"]).expect(124);
     assert!(ended.stderr.contains("may or may not"), "{ended:?}");
-    let (addr, _) = hangs_up_once();
+    let (addr, _) = start_disconnecting_server();
     let dead = format!("{addr},127.0.0.1:1");
     scene.ctl(&["--nodes", &dead, "set", "a", "1"]).expect(124); // the first node may have applied the write
 }
 
 /// Starts a fake node with no keys. The node disconnects on the first write request, and rejects all later writes with 503.
-fn loses_one_change_and_refuses_the_others() -> std::net::SocketAddr {
+fn start_failing_node() -> std::net::SocketAddr {
     use std::io::{Read, Write};
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
@@ -374,7 +375,7 @@ fn loses_one_change_and_refuses_the_others() -> std::net::SocketAddr {
 
 #[test]
 fn lost_write_has_unknown_outcome_even_if_retry_is_rejected() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     scene.prints(&["set", "k", "v"]);
     let backup = scene.dir.path().join("a.backup").to_str().unwrap().to_owned();
     scene.ctl(&["snapshot", "--out", &backup]).expect(0);
@@ -389,7 +390,7 @@ fn lost_write_has_unknown_outcome_even_if_retry_is_rejected() {
         &["restore", &backup],
     ];
     for row in rows {
-        let addr = loses_one_change_and_refuses_the_others().to_string();
+        let addr = start_failing_node().to_string();
         // List the address twice, to simulate a node that restarted or lost its leader between two attempts.
         let nodes = format!("{addr},{addr}");
         let ended = scene.ctl(&[&["--nodes", nodes.as_str(), "--timeout", "2s"][..], row].concat()).expect(124);
@@ -403,17 +404,17 @@ fn write_without_leader_reports_that_nothing_was_done() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1"]);
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     for row in [&["set", "a", "1"][..], &["cas", "a", "1", "2"], &["del", "a"]] {
         let mut command = raft_ctl();
         command.args(["--nodes", &node.addr.to_string(), "--timeout", "300ms"]).args(row);
-        run(command).expect(3).says(&["no leader", "nothing was done"]);
+        run(command).expect(3).expect_stderr(&["no leader", "nothing was done"]);
     }
 }
 
 #[test]
 fn only_sequential_calls_share_a_client_session() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let names = || {
         let metrics = scene.node.get("/metrics").text();
         let line = metrics.lines().find_map(|line| line.strip_prefix("netbelt_raft_sessions "));
@@ -448,10 +449,10 @@ fn only_sequential_calls_share_a_client_session() {
 
 #[test]
 fn retry_in_evicted_session_does_not_overwrite_newer_value() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let named = |name: &str, body: &str| {
         let mut connection = Http::connect(scene.node.addr).unwrap();
-        connection.ask("POST", "/kv", &[&format!("idempotency-key: {name}")], body.as_bytes()).unwrap()
+        connection.request("POST", "/kv", &[&format!("idempotency-key: {name}")], body.as_bytes()).unwrap()
     };
     let old = http::set_body("k", "old");
     named("forgotten:1", &old).expect(200);
@@ -463,7 +464,7 @@ fn retry_in_evicted_session_does_not_overwrite_newer_value() {
                 for number in 0..200 {
                     let name = format!("idempotency-key: other-{share}-{number}:1");
                     let body = http::set_body("other", "v");
-                    connection.ask("POST", "/kv", &[&name], body.as_bytes()).unwrap().expect(200);
+                    connection.request("POST", "/kv", &[&name], body.as_bytes()).unwrap().expect(200);
                 }
             });
         }
@@ -486,7 +487,7 @@ fn retry_in_evicted_session_does_not_overwrite_newer_value() {
 }
 
 /// Returns a command that runs `raft-ctl` on a pseudo-terminal, using `script`.
-fn on_a_terminal(scene: &Scene, arguments: &[&str]) -> Command {
+fn on_a_terminal(scene: &Fixture, arguments: &[&str]) -> Command {
     let words = arguments.iter().map(|word| format!("'{word}'")).collect::<Vec<_>>().join(" ");
     let mut command = Command::new("script");
     let line = format!("'{}' {words}", env!("CARGO_BIN_EXE_raft-ctl"));
@@ -497,7 +498,7 @@ fn on_a_terminal(scene: &Scene, arguments: &[&str]) -> Command {
 
 #[test]
 fn control_characters_are_escaped_in_output() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let (key, value) = ("user/\x1b[2J\n7", "two\nlines\t\x1b]0;title\x07\\ \u{9b}é");
     let (shown_key, shown) = (r"user/\x1b[2J\n7", r"two\nlines\t\x1b]0;title\x07\\ \u{9b}é");
     let mut watch = Process::start(scene.command(&["watch", "--after", "0", "--count", "2"]));
@@ -509,18 +510,18 @@ fn control_characters_are_escaped_in_output() {
     let on_screen = run(on_a_terminal(&scene, &["get", key])).expect(0).stdout;
     assert_eq!(on_screen, "two\r\nlines\t\\x1b]0;title\\x07\\ \\u{9b}é\r\n", "lines stay lines");
     let failed = scene.ctl(&["cas", key, "old", "new"]).expect(1);
-    assert!(failed.says(&[shown_key, shown]).stderr.matches('\n').count() == 1);
+    assert!(failed.expect_stderr(&[shown_key, shown]).stderr.matches('\n').count() == 1);
     assert_eq!(scene.prints(&["del", key]), format!("deleted {shown_key}\n"));
     for arguments in [["get", key], ["del", key]] {
         assert_eq!(scene.ctl(&arguments).expect(1).stderr, format!("raft-ctl: key not found: {shown_key}\n"));
     }
-    assert_eq!(watch.ended().code(), Some(0));
+    assert_eq!(watch.wait_for_exit().code(), Some(0));
     assert_eq!(watch.out.text(), format!("1\tset\t{shown_key}\t{shown}\n2\tdelete\t{shown_key}\n"));
 }
 
 #[test]
 fn status_watch_survives_node_crash_and_ends_with_summary() {
-    let mut scene = Scene::new();
+    let mut scene = Fixture::new();
     let mut text = Process::start(scene.command(&["status", "--watch", "--interval", "20ms"]));
     let mut json = Process::start(scene.command(&["--json", "status", "--watch", "--interval", "20ms"]));
     json.out.line_with(r#""state":"leader""#);
@@ -530,7 +531,7 @@ fn status_watch_survives_node_crash_and_ends_with_summary() {
     text.out.line_with("down");
     json.signal("INT");
     text.signal("INT");
-    assert_eq!((json.ended().code(), text.ended().code()), (Some(130), Some(130)));
+    assert_eq!((json.wait_for_exit().code(), text.wait_for_exit().code()), (Some(130), Some(130)));
     assert_eq!((json.err.text(), text.err.text()), (String::new(), String::new()));
     let events = json.out.events();
     let (summary, rounds) = events.split_last().unwrap();
@@ -547,7 +548,7 @@ fn status_watch_survives_node_crash_and_ends_with_summary() {
 
 #[test]
 fn status_watch_redraws_in_place_on_terminal() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let screen = Process::start(on_a_terminal(&scene, &["status", "--watch", "--interval", "20ms"]));
     eventually("three drawings", || {
         let text = screen.out.text();
@@ -573,7 +574,7 @@ fn status_times_out_quickly_on_paused_node() {
             if took < Duration::from_secs(4) { Ok(ended) } else { Err(format!("{took:?}")) }
         });
         if nodes == addr {
-            ended.expect(3).says(&["no node answers"]);
+            ended.expect(3).expect_stderr(&["no node answers"]);
             continue;
         }
         let table = ended.expect(0).stdout;
@@ -589,7 +590,7 @@ fn status_times_out_quickly_on_paused_node() {
 struct Paused(u32);
 
 impl Paused {
-    fn new(node: &Node) -> Self {
+    fn new(node: &TestNode) -> Self {
         node.process.signal("STOP");
         Self(node.process.pid())
     }
@@ -606,7 +607,7 @@ fn status_warns_about_disconnected_member() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1"]);
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     let mut command = raft_ctl();
     command.args(["status", "--nodes", &node.addr.to_string()]);
     let table = run(command).expect(0).stdout;
@@ -625,13 +626,13 @@ fn response_from_non_raft_server_exits_5() {
     });
     let mut command = raft_ctl();
     command.args(["--nodes", &addr, "get", "k"]);
-    run(command).expect(5).says(&[&addr, "is not a raft-node"]);
+    run(command).expect(5).expect_stderr(&[&addr, "is not a raft-node"]);
     greeter.join().unwrap();
 }
 
 #[test]
 fn bench_prints_exactly_one_summary() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let load =
         ["bench", "--clients", "4", "--duration", "300ms", "--warm-up", "100ms", "--value", "64", "--keys", "50"];
     let summary = scene.ctl(&[&["--json"], &load[..]].concat()).expect(0).json();
@@ -654,12 +655,12 @@ fn bench_prints_exactly_one_summary() {
 
 #[test]
 fn interrupted_bench_still_prints_summary() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let command = scene.command(&["--json", "bench", "--clients", "2", "--duration", "60s", "--warm-up", "0s"]);
     let mut process = Process::start(command);
     wait_until(|| !http::listing(scene.node.addr, "&prefix=bench").unwrap().is_empty());
     process.signal("INT");
-    assert_eq!(process.ended().code(), Some(130));
+    assert_eq!(process.wait_for_exit().code(), Some(130));
     let out = process.out.text();
     let events: Vec<Value> = out.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let summaries: Vec<_> = events.iter().filter(|event| event["event"] == "summary").collect();
@@ -669,14 +670,14 @@ fn interrupted_bench_still_prints_summary() {
 
 #[test]
 fn bench_prints_interval_report_on_sigusr1() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let mut process =
         Process::start(scene.command(&["--json", "bench", "--clients", "2", "--duration", "60s", "--warm-up", "0s"]));
     wait_until(|| !http::listing(scene.node.addr, "&prefix=bench").unwrap().is_empty());
     process.signal("USR1");
     process.out.line_with(r#""event":"interval""#);
     process.signal("TERM");
-    assert_eq!(process.ended().code(), Some(143));
+    assert_eq!(process.wait_for_exit().code(), Some(143));
 }
 
 #[test]
@@ -684,11 +685,11 @@ fn waiting_command_exits_on_sigint() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     let mut command = raft_ctl();
     command.args(["--timeout", "60s", "--nodes", &node.addr.to_string(), "get", "k"]);
     let mut process = Process::start(command);
     wait_until(|| node.get("/metrics").text().contains("netbelt_raft_requests_in_hand 1"));
     process.signal("INT");
-    assert_eq!(process.ended().code(), Some(130));
+    assert_eq!(process.wait_for_exit().code(), Some(130));
 }

@@ -12,16 +12,16 @@ use netbelt::raft::Record;
 use netbelt::wire::Wire;
 use serde_json::json;
 
-use crate::common::http::{Answer, Http, listing, set_body};
-use crate::common::saboteur::Saboteur;
-use crate::common::{Node, eventually, node_in};
+use crate::common::fault_injector::FaultInjector;
+use crate::common::http::{Http, Response, listing, set_body};
+use crate::common::{TestNode, eventually, node_in};
 
 /// Writes keys until a write fails. Returns the number of acknowledged writes.
-fn write_until_refused(node: &Node) -> usize {
+fn write_until_failure(node: &TestNode) -> usize {
     let mut connection = Http::connect(node.addr).unwrap();
     for number in 0..1000 {
         let body = set_body(&format!("key/{number}"), &format!("value {number}"));
-        match connection.ask("POST", "/kv?timeout=5s", &[], body.as_bytes()) {
+        match connection.request("POST", "/kv?timeout=5s", &[], body.as_bytes()) {
             Ok(answer) if answer.status == 200 => {}
             Ok(answer) => {
                 assert!(matches!(answer.status, 503 | 504), "{answer:?}");
@@ -35,9 +35,9 @@ fn write_until_refused(node: &Node) -> usize {
 
 /// Sends a request and returns the response and the elapsed time.
 #[expect(clippy::disallowed_methods, reason = "how long it took is what the test is about")]
-fn timed(node: &Node, method: &str, path: &str, body: &str) -> (Answer, Duration) {
+fn timed(node: &TestNode, method: &str, path: &str, body: &str) -> (Response, Duration) {
     let began = Instant::now();
-    let answer = node.ask(method, path, body);
+    let answer = node.request(method, path, body);
     (answer, began.elapsed())
 }
 
@@ -46,10 +46,10 @@ fn timed(node: &Node, method: &str, path: &str, body: &str) -> (Answer, Duration
 #[expect(clippy::disallowed_methods, reason = "how long it took is what the test is about")]
 fn stalled_disk_does_not_delay_requests_beyond_timeout() {
     let dir = tempfile::tempdir().unwrap();
-    let mut node = Node::alone(dir.path());
+    let mut node = TestNode::alone(dir.path());
     node.set("before", "1");
     node.get("/health").expect(200);
-    let Some(saboteur) = Saboteur::attach(&node, "fdatasync:delay_enter=600000000") else { return };
+    let Some(injector) = FaultInjector::attach(&node, "fdatasync:delay_enter=600000000") else { return };
     let soon = REQUEST_TIMEOUT; // a request that ignored its own timeout would take at least this long
 
     let (answer, took) = timed(&node, "POST", "/kv?timeout=300ms", &set_body("stuck", "2"));
@@ -74,16 +74,17 @@ fn stalled_disk_does_not_delay_requests_beyond_timeout() {
     assert!(node.get("/status").expect(200).json()["health"].to_string().contains("the disk has not finished"));
     node.get("/livez").expect(200);
     let metrics = node.get("/metrics").expect(200).text();
-    let in_hand = metrics.lines().find_map(|line| line.strip_prefix("netbelt_raft_fsync_in_hand_seconds ")).unwrap();
-    assert!(in_hand.parse::<f64>().unwrap() >= 1.0, "{in_hand}");
+    let pending_seconds =
+        metrics.lines().find_map(|line| line.strip_prefix("netbelt_raft_fsync_in_hand_seconds ")).unwrap();
+    assert!(pending_seconds.parse::<f64>().unwrap() >= 1.0, "{pending_seconds}");
 
     let began = Instant::now();
     node.process.signal("TERM");
     node.process.err.line_with("so the node stops without waiting for it");
     assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
-    drop(saboteur); // the delayed disk thread cannot exit while strace is attached
-    assert_eq!(node.process.ended().code(), Some(6), "{}", node.process.err.text());
-    let node = Node::start(node_in(dir.path(), "n1"));
+    drop(injector); // the delayed disk thread cannot exit while strace is attached
+    assert_eq!(node.process.wait_for_exit().code(), Some(6), "{}", node.process.err.text());
+    let node = TestNode::start(node_in(dir.path(), "n1"));
     node.wait_healthy();
     assert_eq!(node.value("before").as_deref(), Some("1"));
 }
@@ -108,19 +109,19 @@ fn disk_error_stops_node_without_acknowledging_failed_write() {
 /// number of acknowledged writes, or `None` if strace is unavailable.
 fn acknowledged_with_failing_disk(call: &str, error: &str, at: usize) -> Option<usize> {
     let dir = tempfile::tempdir().unwrap();
-    let mut node = Node::alone(dir.path());
+    let mut node = TestNode::alone(dir.path());
     node.set("before", "the trouble");
-    let mut saboteur = Saboteur::attach(&node, &format!("{call}:error={error}:when={at}"))?;
-    let acknowledged = write_until_refused(&node);
-    let status = node.process.ended();
+    let mut injector = FaultInjector::attach(&node, &format!("{call}:error={error}:when={at}"))?;
+    let acknowledged = write_until_failure(&node);
+    let status = node.process.wait_for_exit();
     let said = node.process.err.text();
     assert_eq!(status.code(), Some(6), "{said}");
     let file = dir.path().join("n1/log/00000000000000000001.log");
     assert!(said.contains(file.to_str().unwrap()) && said.contains("Input/output error"), "{said}");
     assert!(node.process.out.line_with(r#""event":"error""#).contains(r#""kind":"local""#));
-    saboteur.0.ended();
+    injector.0.wait_for_exit();
 
-    let node = Node::start(node_in(dir.path(), "n1"));
+    let node = TestNode::start(node_in(dir.path(), "n1"));
     node.wait_healthy();
     assert_eq!(node.value("before").as_deref(), Some("the trouble"));
     for number in 0..acknowledged {
@@ -135,12 +136,12 @@ pub(crate) struct Mount(pub(crate) PathBuf);
 impl Mount {
     pub(crate) fn tmpfs(path: &Path, size: &str) -> Option<Self> {
         fs::create_dir_all(path).unwrap();
-        Self::made(path, Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={size}"), "tmpfs"]))
+        Self::run_mount(path, Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={size}"), "tmpfs"]))
     }
 
     /// Bind-mounts the directory `from` at `path`.
     pub(crate) fn bind(from: &Path, path: &Path) -> Option<Self> {
-        Self::made(path, Command::new("mount").arg("--bind").arg(from))
+        Self::run_mount(path, Command::new("mount").arg("--bind").arg(from))
     }
 
     /// Mounts an exFAT file system, which is case-insensitive.
@@ -165,10 +166,10 @@ impl Mount {
                 return None;
             }
         }
-        Self::made(path, Command::new("mount").args(["-t", kind, "-o", "loop"]).arg(&image))
+        Self::run_mount(path, Command::new("mount").args(["-t", kind, "-o", "loop"]).arg(&image))
     }
 
-    fn made(path: &Path, mount: &mut Command) -> Option<Self> {
+    fn run_mount(path: &Path, mount: &mut Command) -> Option<Self> {
         match mount.arg(path).output() {
             Ok(output) if output.status.success() => Some(Self(path.to_owned())),
             Ok(output) => {
@@ -199,13 +200,14 @@ fn node_on_full_disk_rejects_writes_and_recovers() {
     let dir = tempfile::tempdir().unwrap();
     // A log segment is 16 MiB, so only one segment fits on the disk.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "24m") else { return };
-    let mut node = Node::alone(&mount.0);
+    let mut node = TestNode::alone(&mount.0);
     let value = "x".repeat(900 << 10);
     let mut connection = Http::connect(node.addr).unwrap();
     let mut acknowledged = 0;
     let refused = loop {
         let body = set_body(&format!("key/{acknowledged}"), &value);
-        let answer = connection.ask("POST", "/kv", &[], body.as_bytes()).expect("a full disk is no reason to hang up");
+        let answer =
+            connection.request("POST", "/kv", &[], body.as_bytes()).expect("a full disk is no reason to hang up");
         if answer.status != 200 {
             break answer;
         }
@@ -223,7 +225,7 @@ fn node_on_full_disk_rejects_writes_and_recovers() {
     let why = health.as_str().expect("a reason");
     assert!(why.contains("no space left") && why.contains(mount.0.to_str().unwrap()), "{why}");
     for answer in
-        [node.ask("POST", "/kv", &set_body("a", "1")), node.get("/kv/key%2F0"), node.ask("DELETE", "/kv/a", "")]
+        [node.request("POST", "/kv", &set_body("a", "1")), node.get("/kv/key%2F0"), node.request("DELETE", "/kv/a", "")]
     {
         assert!(answer.clone().expect(503).error().contains("no space left"), "{answer:?}");
         assert!(answer.header("retry-after").is_some());
@@ -236,16 +238,16 @@ fn node_on_full_disk_rejects_writes_and_recovers() {
     let filler = mount.0.join("filler");
     let mut rest = File::create(&filler).unwrap();
     while rest.write_all(&[1; 4096]).is_ok() {}
-    let mut full = Node::start(node_in(&mount.0, "n1"));
+    let mut full = TestNode::start(node_in(&mount.0, "n1"));
     full.process.err.line_with("cannot record this start");
     assert_eq!(full.stop().code(), Some(0));
     fs::remove_file(filler).unwrap();
-    let assert_all_there = |node: &Node| {
+    let assert_all_there = |node: &TestNode| {
         let held = listing(node.addr, "&consistency=stale").unwrap();
         assert!((0..acknowledged).all(|number| held[&format!("key/{number}")].0 == value));
     };
     mount.grow("64m");
-    let node = Node::start(node_in(&mount.0, "n1"));
+    let node = TestNode::start(node_in(&mount.0, "n1"));
     node.wait_healthy();
     assert_all_there(&node);
     node.set("key/after", &value);
@@ -270,7 +272,7 @@ fn full_disk_during_snapshot_loses_no_acknowledged_write() {
     let dir = tempfile::tempdir().unwrap();
     // 25 MiB of data need two segments of 16 MiB. A snapshot needs two more segments, but the disk holds only three.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "56m") else { return };
-    let mut node = Node::alone(&mount.0);
+    let mut node = TestNode::alone(&mount.0);
     let value = "x".repeat(1 << 20);
     (0..25).for_each(|number| node.set(&format!("before/{number}"), &value));
     let addr = node.addr;
@@ -278,14 +280,14 @@ fn full_disk_during_snapshot_loses_no_acknowledged_write() {
         let mut connection = Http::connect(addr).unwrap();
         for number in 0.. {
             let body = set_body(&format!("during/{number}"), "y");
-            let answer = connection.ask("POST", "/kv", &[], body.as_bytes()).expect("it does not hang up");
+            let answer = connection.request("POST", "/kv", &[], body.as_bytes()).expect("it does not hang up");
             if answer.status != 200 {
                 return number;
             }
         }
         unreachable!("the disk fills up")
     });
-    let refused = node.ask("POST", "/snapshot", "");
+    let refused = node.request("POST", "/snapshot", "");
     assert!(refused.clone().expect(503).error().contains("no space left"), "{refused:?}");
     let acknowledged: u64 = writer.join().unwrap();
     let status = node.get("/status").expect(200).json();
@@ -297,19 +299,19 @@ fn full_disk_during_snapshot_loses_no_acknowledged_write() {
     let log = mount.0.join("n1/log");
     let broken_off = snapshots_in(&log);
     assert!(broken_off.starts_with("{..") && !broken_off.contains('}'), "{broken_off:?}");
-    let assert_all_there = |node: &Node| {
+    let assert_all_there = |node: &TestNode| {
         let held = listing(node.addr, "&consistency=stale").unwrap();
         assert!((0..25).all(|number| held[&format!("before/{number}")].0 == value));
         assert!((0..acknowledged).all(|number| held[&format!("during/{number}")].0 == "y"));
     };
-    let mut node = Node::start(node_in(&mount.0, "n1"));
+    let mut node = TestNode::start(node_in(&mount.0, "n1"));
     node.wait_healthy();
     assert_all_there(&node);
-    node.ask("POST", "/snapshot", "").expect(200);
+    node.request("POST", "/snapshot", "").expect(200);
     assert_eq!(node.stop().code(), Some(0));
     let whole = snapshots_in(&log);
     assert!(whole.starts_with("{..") && whole.ends_with('}') && whole.matches('{').count() == 1, "{whole:?}");
-    let node = Node::start(node_in(&mount.0, "n1"));
+    let node = TestNode::start(node_in(&mount.0, "n1"));
     node.wait_healthy();
     assert_all_there(&node);
 }
@@ -321,7 +323,7 @@ fn node_on_full_disk_uses_reserve_to_compact_log() {
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "68m") else { return };
     let mut command = node_in(&mount.0, "n1");
     command.args(["--snapshot-every", "1GiB"]); // prevents periodic snapshots
-    let mut node = Node::start(command);
+    let mut node = TestNode::start(command);
     node.wait_healthy();
     let reserve = mount.0.join("n1/log/reserve");
     let kept = || fs::metadata(&reserve).map_or(0, |file| file.len());
@@ -331,7 +333,7 @@ fn node_on_full_disk_uses_reserve_to_compact_log() {
     let mut connection = Http::connect(node.addr).unwrap();
     let mut write = |number: usize| {
         let body = set_body(&format!("key/{}", number % 3), &format!("{number} {value}"));
-        connection.ask("POST", "/kv", &[], body.as_bytes()).unwrap().expect(200);
+        connection.request("POST", "/kv", &[], body.as_bytes()).unwrap().expect(200);
     };
     // Write nearly twice the size of the disk.
     (0..400).for_each(&mut write);
@@ -359,7 +361,7 @@ fn node_on_full_disk_uses_reserve_to_compact_log() {
     assert!(said() > before, "it was full");
     assert_eq!(node.stop().code(), Some(0));
     fs::remove_file(filler).unwrap();
-    let node = Node::start(node_in(&mount.0, "n1"));
+    let node = TestNode::start(node_in(&mount.0, "n1"));
     node.wait_healthy();
     let number = last - 1;
     assert_eq!(node.value(&format!("key/{}", number % 3)), Some(format!("{number} {value}")));

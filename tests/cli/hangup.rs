@@ -47,6 +47,6 @@ fn server_without_nohup_exits_on_sighup() {
         let shown = format!("{command:?}");
         let mut server = Server::start(command);
         server.process.signal("HUP");
-        assert_eq!(server.process.ended().signal(), Some(1), "{shown}");
+        assert_eq!(server.process.wait_for_exit().signal(), Some(1), "{shown}");
     }
 }

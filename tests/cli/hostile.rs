@@ -14,15 +14,15 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use tempfile::TempDir;
 
 use crate::common::http::{self, Http, request, set_body};
-use crate::common::{Node, eventually, node_in, prefer, raft_ctl, run, until_something_is_printed};
+use crate::common::{TestNode, eventually, node_in, raft_ctl, raise_priority, run, wait_for_output};
 
-fn alone() -> (Node, TempDir) {
+fn alone() -> (TestNode, TempDir) {
     let dir = tempfile::tempdir().unwrap();
-    (Node::alone(dir.path()), dir)
+    (TestNode::alone(dir.path()), dir)
 }
 
 /// Sends `bytes` and shuts down the write half. Returns all data received until the node closes the connection.
-fn shout(node: &Node, bytes: &[u8]) -> Vec<u8> {
+fn send_raw(node: &TestNode, bytes: &[u8]) -> Vec<u8> {
     let mut connection = Http::connect(node.addr).unwrap();
     // Sending may fail, because the node may close the connection early.
     let _ = connection.send(bytes);
@@ -32,14 +32,14 @@ fn shout(node: &Node, bytes: &[u8]) -> Vec<u8> {
 
 /// Asserts that a write and a read succeed.
 #[track_caller]
-fn assert_serves(node: &Node) {
+fn assert_serves(node: &TestNode) {
     node.set("still", "serving");
     assert_eq!(node.value("still").as_deref(), Some("serving"));
 }
 
 /// Sends `bytes` followed by a valid request, and returns all data received. Shuts down the write half only after a read times out, because
 /// a client that shuts down at once may get no response.
-fn shout_and_wait(node: &Node, bytes: &[u8]) -> Vec<u8> {
+fn send_raw_and_wait(node: &TestNode, bytes: &[u8]) -> Vec<u8> {
     let mut connection = Http::connect_with(node.addr, Duration::from_millis(30)).unwrap();
     let _ = connection.send([bytes, &request("GET", "/health", &["connection: close"], b"")].concat());
     let mut answer = Vec::new();
@@ -59,7 +59,7 @@ fn status_of(answer: &[u8]) -> Option<u16> {
 fn non_http_input_is_rejected_or_disconnected() {
     let (node, _dir) = alone();
     let client_hello = b"\x16\x03\x01\x00\xc8\x01\x00\x00\xc4\x03\x03RANDOMRANDOMRANDOMRANDOMRANDOM12\x20";
-    let shouts: [&[u8]; 12] = [
+    let inputs: [&[u8]; 12] = [
         b"",
         b"\n",
         b"\r\n\r\n",
@@ -73,8 +73,8 @@ fn non_http_input_is_rejected_or_disconnected() {
         b"GET /status HTTP/9.9\r\n\r\n",
         b"GET http://[::1/ HTTP/1.1\r\n\r\n",
     ];
-    for bytes in shouts {
-        let answer = shout(&node, bytes);
+    for bytes in inputs {
+        let answer = send_raw(&node, bytes);
         let status = status_of(&answer);
         assert!(answer.is_empty() || status.is_some_and(|status| status < 500), "{bytes:?}: {answer:?}");
         assert_serves(&node);
@@ -84,15 +84,15 @@ fn non_http_input_is_rejected_or_disconnected() {
 #[test]
 fn malformed_request_gets_400_after_earlier_responses() {
     let (node, _dir) = alone();
-    assert_eq!(status_of(&shout_and_wait(&node, b"GARBAGE\r\n\r\n")), Some(400));
+    assert_eq!(status_of(&send_raw_and_wait(&node, b"GARBAGE\r\n\r\n")), Some(400));
     let mut connection = Http::connect(node.addr).unwrap();
     let write = request("POST", "/kv", &[], set_body("a", "1").as_bytes());
     connection.send([write.as_slice(), b"\0\0\r\n\r\n"].concat()).unwrap();
-    connection.answer(false).expect("the write took place, so it is acknowledged").expect(200);
-    connection.answer(false).unwrap().expect(400);
+    connection.read_response(false).expect("the write took place, so it is acknowledged").expect(200);
+    connection.read_response(false).unwrap().expect(400);
     let mut old = Http::connect(node.addr).unwrap();
     old.send("GET /health HTTP/1.0\r\n\r\nand more").unwrap();
-    old.answer(false).expect("an answer").expect(200);
+    old.read_response(false).expect("an answer").expect(200);
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn truncated_request_has_no_effect() {
     let (node, _dir) = alone();
     let whole = request("POST", "/kv", &[], set_body("half", "x").as_bytes());
     for end in 0..whole.len() {
-        let answer = shout(&node, &whole[..end]);
+        let answer = send_raw(&node, &whole[..end]);
         let status = status_of(&answer);
         assert!(answer.is_empty() || status.is_some_and(|status| (400..500).contains(&status)), "{end}: {answer:?}");
     }
@@ -121,7 +121,7 @@ fn oversized_request_head_is_rejected() {
         long,
     ];
     for head in heads {
-        let answer = shout(&node, head.as_bytes());
+        let answer = send_raw(&node, head.as_bytes());
         let status = status_of(&answer);
         let text = String::from_utf8_lossy(&answer);
         assert!(answer.is_empty() || status.is_some_and(|status| (400..500).contains(&status)), "{text}");
@@ -144,7 +144,7 @@ fn connections_beyond_open_file_limit_get_503() {
     let inner = node_in(dir.path(), "n1");
     let mut command = Command::new("sh");
     command.args(["-c", "ulimit -n 64; exec \"$@\"", "sh"]).arg(inner.get_program()).args(inner.get_args());
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     node.wait_healthy();
     let crowd: Vec<_> = (0..100).map(|_| Http::connect(node.addr).unwrap()).collect();
     let mut late = TcpStream::connect(node.addr).unwrap();
@@ -155,7 +155,7 @@ fn connections_beyond_open_file_limit_get_503() {
     drop(crowd);
     // The node needs a moment to notice the closed connections.
     eventually("room for others", || {
-        let answer = http::ask(node.addr, "GET", "/status", "").map_err(|error| error.to_string())?;
+        let answer = http::send_request(node.addr, "GET", "/status", "").map_err(|error| error.to_string())?;
         if answer.status == 200 { Ok(()) } else { Err(answer.status.to_string()) }
     });
     assert_serves(&node);
@@ -176,9 +176,10 @@ fn lacks_memory(addr: SocketAddr) -> io::Result<bool> {
 struct SlowReaders(Arc<AtomicBool>);
 
 impl SlowReaders {
-    fn of(node: &Node) -> Self {
+    fn of(node: &TestNode) -> Self {
         // This value produces the largest possible response for one key, 6 MiB.
-        node.ask("POST", "/kv", &format!(r#"{{"key":"large","value":"{}"}}"#, "\\u0000".repeat(1 << 20))).expect(200);
+        node.request("POST", "/kv", &format!(r#"{{"key":"large","value":"{}"}}"#, "\\u0000".repeat(1 << 20)))
+            .expect(200);
         let (addr, stops) = (node.addr, Arc::new(AtomicBool::new(false)));
         let stopped = stops.clone();
         thread::spawn(move || {
@@ -192,7 +193,7 @@ impl SlowReaders {
                         Some(reader)
                     }));
                 }
-                until_something_is_printed(Duration::from_millis(10));
+                wait_for_output(Duration::from_millis(10));
             }
         });
         let readers = Self(stops);
@@ -213,7 +214,7 @@ impl Drop for SlowReaders {
 #[test]
 fn applied_write_is_never_reported_as_overloaded() {
     let (node, _dir) = alone();
-    prefer(node.process.pid());
+    raise_priority(node.process.pid());
     let _readers = SlowReaders::of(&node);
     // Retry, because the node may briefly have free memory until the next slow reader connects.
     eventually("a read that is rejected", || match node.get("/kv/large") {
@@ -221,10 +222,10 @@ fn applied_write_is_never_reported_as_overloaded() {
         answer => Err(answer.status.to_string()),
     });
     let body = format!(r#"{{"key":"new","value":"{}","if_value":null}}"#, "\\u0000".repeat(1 << 20));
-    assert_eq!(node.ask("POST", "/kv", &body).expect(200).json()["value"].as_str().map(str::len), Some(1 << 20));
+    assert_eq!(node.request("POST", "/kv", &body).expect(200).json()["value"].as_str().map(str::len), Some(1 << 20));
     // The response reports the failed condition, but omits the current value because memory is short.
     let version = eventually("an answer without the value", || {
-        let again = node.ask("POST", "/kv", &body).expect(412).json();
+        let again = node.request("POST", "/kv", &body).expect(412).json();
         let version = again["version"].as_u64().expect("the key is there");
         let expected = serde_json::json!({
             "error": "condition failed", "key": "new", "value": null, "version": version, "omitted": true
@@ -234,11 +235,11 @@ fn applied_write_is_never_reported_as_overloaded() {
     eventually("the same from raft-ctl", || {
         let mut ctl = raft_ctl();
         ctl.args(["--nodes", &node.addr.to_string(), "set", "new", "x", "--if-absent"]);
-        let said = run(ctl).expect(1).says(&["condition failed", &format!("at version {version}")]).stderr;
+        let said = run(ctl).expect(1).expect_stderr(&["condition failed", &format!("at version {version}")]).stderr;
         if said.contains(&format!("new is at version {version}")) { Ok(()) } else { Err("it has the value") }
     });
-    node.ask("POST", "/kv", &set_body("small", "x")).expect(200);
-    node.ask("DELETE", "/kv/new", "").expect(200);
+    node.request("POST", "/kv", &set_body("small", "x")).expect(200);
+    node.request("DELETE", "/kv/new", "").expect(200);
 }
 
 #[test]
@@ -246,7 +247,7 @@ fn unfinished_large_bodies_do_not_starve_small_requests() {
     // 93 bodies of this size fill the node's 128 MiB for request bodies almost exactly.
     const SENT: usize = (128 << 20) / 93;
     let (node, _dir) = alone();
-    prefer(node.process.pid());
+    raise_priority(node.process.pid());
     let begin = r#"{"key":"large","value":"v""#;
     let (body, end) = (begin.to_owned() + &" ".repeat(SENT - begin.len()), "}");
     let head = format!("POST /kv HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n", body.len() + end.len());
@@ -265,7 +266,7 @@ fn unfinished_large_bodies_do_not_starve_small_requests() {
     let (mut finished, mut refused) = (0, 0);
     for connection in &mut unfinished {
         let _ = connection.send(end);
-        match connection.answer(false) {
+        match connection.read_response(false) {
             Ok(answer) if answer.status == 200 => finished += 1,
             Ok(answer) => {
                 assert!(answer.clone().expect(503).error().contains("overloaded"), "{answer:?}");
@@ -290,7 +291,7 @@ fn connection_limit_reserves_slots_for_peers_and_monitoring() {
             "n2=127.0.0.1:1",
             "--peers-have-no-data",
         ]);
-        let node = Node::start(command);
+        let node = TestNode::start(command);
         // Open more connections than the node has slots for, including its spare slots. Half of them send an incomplete peer request.
         let crowd = (0..files).map(|number| {
             let mut connection = Http::connect(node.addr).unwrap();
@@ -309,7 +310,7 @@ fn connection_limit_reserves_slots_for_peers_and_monitoring() {
         for path in ["/status", "/healthy", "/kv/x", "/peers"] {
             assert_eq!(node.get(path).expect(503).error(), "too many connections");
         }
-        assert_eq!(node.ask("POST", "/kv", &set_body("a", "b")).expect(503).error(), "too many connections");
+        assert_eq!(node.request("POST", "/kv", &set_body("a", "b")).expect(503).error(), "too many connections");
         drop(crowd);
         eventually("a place", || match node.get("/status").status {
             200 => Ok(()),
@@ -321,11 +322,11 @@ fn connection_limit_reserves_slots_for_peers_and_monitoring() {
 // Peer connections
 
 /// Starts a node whose only peer, `n2`, is not running.
-fn member() -> (Node, TempDir) {
+fn member() -> (TestNode, TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);
-    (Node::start(command), dir)
+    (TestNode::start(command), dir)
 }
 
 const UPGRADE: [&str; 4] = [
@@ -335,9 +336,9 @@ const UPGRADE: [&str; 4] = [
     "netbelt-starts: 1 0123456789abcdef",
 ];
 
-fn dial(node: &Node, headers: &[&str]) -> (Http, http::Answer) {
+fn dial(node: &TestNode, headers: &[&str]) -> (Http, http::Response) {
     let mut connection = Http::connect(node.addr).unwrap();
-    let answer = connection.ask("GET", "/peer", headers, b"").unwrap();
+    let answer = connection.request("GET", "/peer", headers, b"").unwrap();
     (connection, answer)
 }
 
@@ -459,8 +460,8 @@ fn templates() -> Vec<Vec<u8>> {
 }
 
 /// Randomly changes, removes, inserts or duplicates a few bytes.
-fn damaged(mut bytes: Vec<u8>, rng: &mut ChaCha8Rng) -> Vec<u8> {
-    const SPICES: [&[u8]; 10] = [
+fn mutate(mut bytes: Vec<u8>, rng: &mut ChaCha8Rng) -> Vec<u8> {
+    const INSERTIONS: [&[u8]; 10] = [
         b"\r\n",
         b"\0",
         b"\xff",
@@ -479,7 +480,9 @@ fn damaged(mut bytes: Vec<u8>, rng: &mut ChaCha8Rng) -> Vec<u8> {
             0 if !bytes.is_empty() => bytes[at] = rng.next_u32() as u8,
             1 if !bytes.is_empty() => bytes[at] ^= 1 << (rng.next_u32() % 8),
             2 => drop(bytes.drain(at..end)),
-            3 => bytes.splice(at..at, SPICES[rng.next_u32() as usize % SPICES.len()].iter().copied()).for_each(drop),
+            3 => bytes
+                .splice(at..at, INSERTIONS[rng.next_u32() as usize % INSERTIONS.len()].iter().copied())
+                .for_each(drop),
             4 => bytes.extend_from_within(at..end),
             _ => bytes.truncate(end),
         }
@@ -496,8 +499,8 @@ fn mutated_requests_never_cause_5xx() {
     let mut answered = 0;
     for number in 0..300 {
         let template = templates[rng.next_u32() as usize % templates.len()].clone();
-        let bytes = damaged(template, &mut rng);
-        let answer = shout_and_wait(&node, &bytes);
+        let bytes = mutate(template, &mut rng);
+        let answer = send_raw_and_wait(&node, &bytes);
         let text = String::from_utf8_lossy(&answer);
         let statuses: Vec<_> = text.split("HTTP/1.").skip(1).map(|rest| rest.get(2..5).unwrap_or("cut")).collect();
         assert!(

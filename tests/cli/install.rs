@@ -7,7 +7,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::common::{Ended, run, write_script};
+use crate::common::{ProcessResult, run, write_script};
 use crate::pool::terminal::Terminal;
 
 /// Returns the paths of all binaries of this build, one for each file in `src/bin`.
@@ -147,12 +147,12 @@ fn tab_key_completes_words_files_and_hosts() {
     fs::write(dir.path().join("notes.txt"), "").unwrap();
     fs::write(dir.path().join("hosts"), "192.0.2.7 echo.example\n").unwrap();
     let terminal = Terminal::open(dir.path());
-    terminal.types("HOSTFILE=$PWD/hosts\n");
+    terminal.send_keys("HOSTFILE=$PWD/hosts\n");
     for tool in ["tcp-echo", "raft-node", "worker-pool"] {
-        terminal.types(&format!(
+        terminal.send_keys(&format!(
             "{tool} --generate share && . share/bash-completion/completions/{tool} && echo {tool} $?\n"
         ));
-        terminal.shows(&format!("{tool} 0"));
+        terminal.wait_for(&format!("{tool} 0"));
     }
     for (typed, completed) in [
         ("tcp-echo serve --gr\t", "--greet "),
@@ -163,9 +163,9 @@ fn tab_key_completes_words_files_and_hosts() {
         ("raft-node --ready-file not\t", "notes.txt "),
         ("worker-pool -j 2 seq\t", "seq "),
     ] {
-        terminal.types(typed);
-        terminal.shows(completed);
-        terminal.types("\x15"); // empties the line
+        terminal.send_keys(typed);
+        terminal.wait_for(completed);
+        terminal.send_keys("\x15"); // empties the line
     }
 }
 
@@ -208,7 +208,7 @@ fn man_pages_list_environment_variables() {
 }
 
 /// Runs `scripts/install.sh`, which installs the binaries from the directory `binaries`.
-fn install(binaries: &Path, arguments: &[&str]) -> Ended {
+fn install(binaries: &Path, arguments: &[&str]) -> ProcessResult {
     let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/install.sh"));
     script.args(arguments).env("NETBELT_BIN", binaries);
     run(script)
@@ -258,7 +258,7 @@ fn uninstall_removes_only_what_install_created() {
     let left: Vec<_> = tree(&prefix).difference(&before).cloned().collect();
     assert_eq!(left, [prefix.join("bin"), prefix.join("bin/mine")]);
     assert!(before.is_subset(&tree(&prefix)), "nothing else is removed");
-    install(Path::new("/nowhere"), &["--uninstall", &option]).expect(1).says(&["found no installation"]);
+    install(Path::new("/nowhere"), &["--uninstall", &option]).expect(1).expect_stderr(&["found no installation"]);
 }
 
 #[test]
@@ -284,11 +284,11 @@ fn failed_install_reports_cause() {
     fs::write(&file, "").unwrap();
     let below = file.join("netbelt");
     let below = below.to_str().unwrap();
-    install(dir.path(), &["--prefix", below]).expect(1).says(&[below, "is not a directory"]);
-    install(dir.path(), &["--prefix", dir.path().to_str().unwrap()]).expect(1).says(&["is missing"]);
-    install(dir.path(), &["--prefix"]).expect(2).says(&["--prefix needs a directory"]);
-    install(dir.path(), &["--prefix="]).expect(2).says(&["--prefix needs a directory"]);
-    install(dir.path(), &["--frob"]).expect(2).says(&["--frob", "--help"]);
+    install(dir.path(), &["--prefix", below]).expect(1).expect_stderr(&[below, "is not a directory"]);
+    install(dir.path(), &["--prefix", dir.path().to_str().unwrap()]).expect(1).expect_stderr(&["is missing"]);
+    install(dir.path(), &["--prefix"]).expect(2).expect_stderr(&["--prefix needs a directory"]);
+    install(dir.path(), &["--prefix="]).expect(2).expect_stderr(&["--prefix needs a directory"]);
+    install(dir.path(), &["--frob"]).expect(2).expect_stderr(&["--frob", "--help"]);
     assert_eq!(tree(dir.path()), BTreeSet::from([file]), "nothing is installed");
 }
 
@@ -302,5 +302,5 @@ fn install_without_cargo_points_to_rustup() {
         .arg("--prefix")
         .arg(dir.path().join("netbelt"));
     script.env("PATH", dir.path()).env("HOME", dir.path()).env_remove("CARGO_HOME").env_remove("NETBELT_BIN");
-    run(script).expect(1).says(&["cargo is missing", "https://rustup.rs"]);
+    run(script).expect(1).expect_stderr(&["cargo is missing", "https://rustup.rs"]);
 }

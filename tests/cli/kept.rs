@@ -7,18 +7,18 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::common::http::{Http, listing};
-use crate::common::{Node, node_in, raft_ctl, raft_node, run};
+use crate::common::{TestNode, node_in, raft_ctl, raft_node, run};
 
 /// Preallocated size of a log segment.
 const SEGMENT_BYTES: u64 = 16 << 20;
 
-fn kept(name: &str) -> PathBuf {
+fn fixture_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/before-rooms").join(name)
 }
 
 /// Returns every key with its value and version, as listed by the earlier build.
 fn list() -> BTreeMap<String, (String, u64)> {
-    let lines = fs::read_to_string(kept("list.jsonl")).unwrap();
+    let lines = fs::read_to_string(fixture_path("list.jsonl")).unwrap();
     let text = |item: &Value, name: &str| item[name].as_str().unwrap().to_owned();
     let items = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     items.map(|item| (text(&item, "key"), (text(&item, "value"), item["version"].as_u64().unwrap()))).collect()
@@ -44,7 +44,7 @@ fn copy(from: &Path, to: &Path) {
 fn node_loads_all_data_from_directory_of_earlier_build() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("n1");
-    copy(&kept("n1"), &data);
+    copy(&fixture_path("n1"), &data);
     let file = |name: &str| fs::read_to_string(data.join(name)).unwrap();
     let (identity, peers) = (serde_json::from_str::<Value>(&file("netbelt.json")).unwrap(), file("peers.json"));
 
@@ -52,11 +52,14 @@ fn node_loads_all_data_from_directory_of_earlier_build() {
     let mut dump = raft_node();
     dump.args(["dump", "--data-dir"]).arg(&data).arg("--out").arg(&dumped);
     run(dump).expect(0);
-    assert!(fs::read(&dumped).unwrap() == fs::read(kept("whole.backup")).unwrap(), "the same state, byte for byte");
+    assert!(
+        fs::read(&dumped).unwrap() == fs::read(fixture_path("whole.backup")).unwrap(),
+        "the same state, byte for byte"
+    );
 
     let mut start = node_in(dir.path(), "n1");
     start.arg("--moved");
-    let node = Node::start(start);
+    let node = TestNode::start(start);
     node.wait_healthy();
     assert_eq!(listing(node.addr, "").unwrap(), list());
     let status = node.get("/status").expect(200).json();
@@ -89,10 +92,10 @@ fn node_loads_all_data_from_directory_of_earlier_build() {
         ("cafe:7", "POST", "/kv", tea, 200, r#"{"key":"tea","value":"grün ☕","version":6}"#),
     ] {
         let key = format!("idempotency-key: {name}");
-        let again = connection.ask(method, path, &[&key], body.as_bytes()).unwrap().expect(status);
+        let again = connection.request(method, path, &[&key], body.as_bytes()).unwrap().expect(status);
         assert_eq!(again.text().trim_end(), answer);
     }
-    connection.ask("POST", "/kv", &["idempotency-key: cafe:7"], order.as_bytes()).unwrap().expect(422);
+    connection.request("POST", "/kv", &["idempotency-key: cafe:7"], order.as_bytes()).unwrap().expect(422);
     assert_eq!(listing(node.addr, "").unwrap(), list(), "nothing was carried out again");
 
     // A watch can replay the changes after the snapshot, but not the changes that the snapshot covers.
@@ -101,9 +104,9 @@ fn node_loads_all_data_from_directory_of_earlier_build() {
         watch.send(format!("GET /watch?after={after} HTTP/1.0\r\n\r\n")).unwrap();
         watch
     };
-    let mut told = watch(7);
+    let mut replay = watch(7);
     for key in ["colour", "empty", "tail"] {
-        while !told.line().unwrap().contains(&format!(r#""key":"{key}""#)) {}
+        while !replay.line().unwrap().contains(&format!(r#""key":"{key}""#)) {}
     }
     let gone = String::from_utf8(watch(6).until_closed().unwrap()).unwrap();
     assert!(gone.contains("changes before version 8 are not stored"), "{gone}");
@@ -117,9 +120,9 @@ fn node_loads_all_data_from_directory_of_earlier_build() {
 #[test]
 fn backup_from_earlier_build_is_restored() {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::alone(dir.path());
+    let node = TestNode::alone(dir.path());
     let mut restore = raft_ctl();
-    restore.env("RAFT_NODES", node.addr.to_string()).arg("restore").arg(kept("whole.backup"));
+    restore.env("RAFT_NODES", node.addr.to_string()).arg("restore").arg(fixture_path("whole.backup"));
     assert_eq!(run(restore).expect(0).stdout, "5 keys restored\n");
     let values = |list: BTreeMap<_, (String, u64)>| list.into_iter().map(|(key, (value, _))| (key, value)).collect();
     let (restored, kept): (Vec<_>, Vec<_>) = (values(listing(node.addr, "").unwrap()), values(list()));

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use crate::common::{Ended, PATIENCE, netsim, run};
+use crate::common::{ProcessResult, WAIT_TIMEOUT, netsim, run};
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -41,7 +41,7 @@ fn free_ports() -> u16 {
 }
 
 /// Creates a temporary directory that mirrors the project root, so that the tutorial's commands do not write into the project.
-fn a_place_to_read_in() -> tempfile::TempDir {
+fn temp_project_root() -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     for name in ["docs", "scripts", "README.md"] {
         symlink(root().join(name), dir.path().join(name)).unwrap();
@@ -67,14 +67,14 @@ fn transcript(page: &str) -> Vec<(String, String)> {
 }
 
 /// Replaces digits with `#` and collapses whitespace, because the leader and the column widths vary between runs.
-fn shape(text: &str) -> String {
+fn normalise(text: &str) -> String {
     let digits = text.split_whitespace().map(|word| word.replace(|c: char| c.is_ascii_digit(), "#"));
     digits.collect::<Vec<_>>().join(" ")
 }
 
 #[test]
 fn raft_tutorial_commands_print_documented_output() {
-    let place = a_place_to_read_in();
+    let place = temp_project_root();
     let page = fs::read_to_string(root().join("docs/raft-in-five-minutes.md")).unwrap();
     let commands = transcript(&page);
     assert!(commands.len() >= 12, "{commands:?}");
@@ -85,7 +85,7 @@ fn raft_tutorial_commands_print_documented_output() {
     let mut command = shell(place.path());
     command.args(["-c", &lines]);
     let mut command = assert_cmd::Command::from_std(command);
-    let output = command.timeout(4 * PATIENCE).output().unwrap();
+    let output = command.timeout(4 * WAIT_TIMEOUT).output().unwrap();
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     let printed: Vec<_> = stdout.split('\u{1e}').collect();
     assert!(output.status.success(), "after {printed:#?}:\n{stderr}");
@@ -93,7 +93,7 @@ fn raft_tutorial_commands_print_documented_output() {
     for ((command, said), printed) in commands.iter().zip(&printed) {
         // Compare only the header of the status table, because the nodes learn about the leader at varying times.
         let lines = if command == "raft-ctl status" { 1 } else { usize::MAX };
-        let of = |text: &str| shape(&text.lines().take(lines).collect::<Vec<_>>().join("\n"));
+        let of = |text: &str| normalise(&text.lines().take(lines).collect::<Vec<_>>().join("\n"));
         assert_eq!(of(printed), of(said), "{command} printed\n{printed}");
     }
     let mut pictures = 0;
@@ -142,7 +142,7 @@ fn netsim_help_examples_draw_election_and_crash() {
 }
 
 /// Runs `raft-cluster.sh` with its directory below `dir`.
-fn cluster(dir: &Path, port: u16, arguments: &[&str]) -> Ended {
+fn cluster(dir: &Path, port: u16, arguments: &[&str]) -> ProcessResult {
     let mut command = shell(dir);
     command.arg(root().join("scripts/raft-cluster.sh")).args(arguments);
     command.env("RAFT_DIR", dir.join("new/deep")).env("RAFT_PORT", port.to_string());
@@ -150,9 +150,9 @@ fn cluster(dir: &Path, port: u16, arguments: &[&str]) -> Ended {
 }
 
 /// Stops a cluster on drop, even if the test fails.
-struct Stopped<'a>(&'a Path, u16);
+struct StopOnDrop<'a>(&'a Path, u16);
 
-impl Drop for Stopped<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         cluster(self.0, self.1, &["down"]); // fails harmlessly if no cluster is running
     }
@@ -171,10 +171,10 @@ fn failed_cluster_start_leaves_no_files_or_processes() {
     let dir = tempfile::tempdir().unwrap();
     let port = free_ports();
     let _taken = TcpListener::bind(("127.0.0.1", port + 2)).unwrap();
-    cluster(dir.path(), port, &["up", "3"]).expect(1).says(&["n3 did not start", &(port + 2).to_string()]);
+    cluster(dir.path(), port, &["up", "3"]).expect(1).expect_stderr(&["n3 did not start", &(port + 2).to_string()]);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "the directories it made are gone");
     assert_eq!(processes_in(dir.path()), [] as [&str; 0]);
-    cluster(dir.path(), port, &["up", "many"]).expect(1).says(&["'many' is no number of nodes"]);
+    cluster(dir.path(), port, &["up", "many"]).expect(1).expect_stderr(&["'many' is no number of nodes"]);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 }
 
@@ -182,11 +182,11 @@ fn failed_cluster_start_leaves_no_files_or_processes() {
 fn failed_cluster_restart_stops_nodes_and_keeps_data() {
     let dir = tempfile::tempdir().unwrap();
     let port = free_ports();
-    let _stopped = Stopped(dir.path(), port);
+    let _stopped = StopOnDrop(dir.path(), port);
     cluster(dir.path(), port, &["up", "3"]).expect(0);
     cluster(dir.path(), port, &["down"]).expect(0);
     let _taken = TcpListener::bind(("127.0.0.1", port + 2)).unwrap();
-    cluster(dir.path(), port, &["up"]).expect(1).says(&["n3 did not start"]);
+    cluster(dir.path(), port, &["up"]).expect(1).expect_stderr(&["n3 did not start"]);
     assert_eq!(processes_in(dir.path()), [] as [&str; 0]);
     for node in ["n1", "n2", "n3"] {
         assert!(dir.path().join("new/deep").join(node).is_dir(), "the data of {node} is there");
@@ -214,7 +214,7 @@ fn exercise_scripts_ask_question_before_showing_answer() {
 fn pre_vote_is_logged_as_pre_vote_not_as_candidacy() {
     let dir = tempfile::tempdir().unwrap();
     let port = free_ports();
-    let _stopped = Stopped(dir.path(), port);
+    let _stopped = StopOnDrop(dir.path(), port);
     cluster(dir.path(), port, &["up", "2"]).expect(0);
     let log = |node| fs::read_to_string(dir.path().join(format!("new/deep/{node}.log"))).unwrap();
     let logs = log("n1") + &log("n2");

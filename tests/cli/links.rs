@@ -37,10 +37,10 @@ fn link_local_address_needs_interface_in_every_tool() {
         ("[fe80::1]:7000", ["[fe80::1%INTERFACE]:7000", "lo, eth0"], 2),
         ("[fe80::1%eth7]:7000", ["no network interface 'eth7'", "lo, eth0"], 6),
     ] {
-        ask(with(tcp_echo(), &["send", bad, "x"])).expect(code).says(&words);
-        ask(with(tcp_echo(), &["serve", "--listen", bad])).expect(code).says(&words);
-        ask(with(udp_send(), &[bad, "x"])).expect(code).says(&words);
-        ask(with(udp_listen(), &["--listen", bad])).expect(code).says(&words);
+        ask(with(tcp_echo(), &["send", bad, "x"])).expect(code).expect_stderr(&words);
+        ask(with(tcp_echo(), &["serve", "--listen", bad])).expect(code).expect_stderr(&words);
+        ask(with(udp_send(), &[bad, "x"])).expect(code).expect_stderr(&words);
+        ask(with(udp_listen(), &["--listen", bad])).expect(code).expect_stderr(&words);
     }
 }
 
@@ -76,12 +76,16 @@ fn absent_host_is_reported_as_unreachable_not_as_timeout() {
     let silent = Server::start(net.on(2, &with(udp_listen(), &["--json", "--listen", "10.99.0.2:0"])));
     let mut command = udp_send();
     command.args([&silent.addr.to_string(), "anybody?", "--wait-reply", "300ms"]);
-    run(net.on(1, &command)).expect(124).says(&["no reply"]);
+    run(net.on(1, &command)).expect(124).expect_stderr(&["no reply"]);
     // The first loop times out while the kernel still resolves the address. The second loop waits until the kernel reports a failure.
     for nobody in ["10.99.0.66:9000", "[fd00:99::66]:9000"] {
         let mut command = udp_send();
         command.args([nobody, "anybody?", "--wait-reply", "200ms"]);
-        run(net.on(1, &command)).expect(3).says(&[nobody, "still not sent after 200ms", "no machine on the link"]);
+        run(net.on(1, &command)).expect(3).expect_stderr(&[
+            nobody,
+            "still not sent after 200ms",
+            "no machine on the link",
+        ]);
     }
     for nobody in ["10.99.0.77:9000", "[fd00:99::77]:9000"] {
         let mut command = udp_send();
@@ -91,7 +95,7 @@ fn absent_host_is_reported_as_unreachable_not_as_timeout() {
             let events = process.out.events();
             events.into_iter().find(|event| event["event"] == "error").ok_or("nothing yet")
         });
-        assert_eq!(process.ended().code(), Some(3), "{error}");
+        assert_eq!(process.wait_for_exit().code(), Some(3), "{error}");
         assert_eq!(error["kind"], "unreachable");
         let message = error["message"].as_str().unwrap();
         assert!(message.contains(&format!("cannot reach {nobody}")), "{message}");

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::common::cluster::reserve_port;
 use crate::common::http::{self, Http};
-use crate::common::{Node, PATIENCE, Process, Reader, eventually, node_in, raft_ctl, raft_node, run};
+use crate::common::{Process, ReadMode, TestNode, WAIT_TIMEOUT, eventually, node_in, raft_ctl, raft_node, run};
 
 fn temp() -> tempfile::TempDir {
     tempfile::tempdir().expect("a temporary directory")
@@ -38,7 +38,7 @@ fn json_ready_line_and_ready_file_contain_id_and_address() {
     let file = dir.path().join("ready.json");
     let mut command = node_in(dir.path(), "n1");
     command.arg("--ready-file").arg(&file);
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     let expected = json!({
         "event": "ready", "tool": "raft-node", "id": "n1", "addr": node.addr.to_string(), "pid": node.process.pid(),
     });
@@ -54,7 +54,7 @@ fn unwritable_ready_file_is_named_in_error() {
     let dir = temp();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--ready-file", "/nonexistent/ready"]);
-    run(command).expect(6).says(&["--ready-file", "/nonexistent/ready"]);
+    run(command).expect(6).expect_stderr(&["--ready-file", "/nonexistent/ready"]);
 }
 
 #[test]
@@ -62,10 +62,10 @@ fn node_notifies_systemd_when_ready_and_stopping() {
     let dir = temp();
     let path = dir.path().join("notify");
     let socket = UnixDatagram::bind(&path).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.env("NOTIFY_SOCKET", &path);
-    let mut node = Node::start(command);
+    let mut node = TestNode::start(command);
     let next = || {
         let mut message = [0; 100];
         let len = socket.recv(&mut message).expect("a message");
@@ -84,7 +84,7 @@ fn env_vars_configure_node() {
     command.arg("--json").current_dir(dir.path());
     command.envs([("NODE_ID", "alpha"), ("PEER_IDS", "beta=127.0.0.1:1,gamma.example:7002")]);
     command.env("PORT", port.to_string());
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     assert_eq!((node.id.as_str(), node.addr.port()), ("alpha", port));
     let members = node.get("/status").json()["members"].clone();
     let member = |number: usize| (members[number]["id"].as_str().unwrap(), members[number]["addr"].as_str().unwrap());
@@ -99,7 +99,7 @@ fn option_overrides_env_var() {
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:2"]);
     command.envs([("NODE_ID", "other"), ("PORT", "1"), ("PEER_IDS", "n3=127.0.0.1:3")]);
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     assert_eq!(node.id, "n1");
     assert_ne!(node.addr.port(), 1);
     let status = node.get("/status").json();
@@ -113,10 +113,10 @@ fn empty_env_var_counts_as_unset() {
     let mut command = node_in(dir.path(), "n1");
     let empty = ["PORT", "PEER_IDS", "LISTEN", "JOIN", "ADVERTISE", "DATA_DIR", "INSECURE"];
     command.envs(empty.map(|variable| (variable, "")));
-    Node::start(command).wait_healthy();
+    TestNode::start(command).wait_healthy();
     let mut nameless = raft_node();
     nameless.env("NODE_ID", "");
-    run(nameless).expect(2).says(&["--id <ID>"]);
+    run(nameless).expect(2).expect_stderr(&["--id <ID>"]);
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn env_vars_set_addresses_and_data_directory() {
     command.arg("--json").current_dir(dir.path());
     command.envs([("NODE_ID", "n1"), ("LISTEN", "http://127.0.0.1:0"), ("DATA_DIR", "here")]);
     command.envs([("ADVERTISE", "there.example:7001"), ("INSECURE", "0"), ("PORT", "1")]);
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     node.wait_healthy();
     assert!(node.addr.port() > 1, "LISTEN outranks PORT");
     assert!(dir.path().join("here").is_dir());
@@ -146,7 +146,7 @@ fn port_env_var_binds_loopback_unless_insecure_is_set() {
         let mut command = raft_node();
         command.args(["--id", "n1", "--json"]).current_dir(dir.path());
         command.envs([("PORT", reserve_port().to_string()), ("INSECURE", insecure.to_owned())]);
-        let node = Node::start(command);
+        let node = TestNode::start(command);
         if node.addr.ip().is_unspecified() {
             node.process.err.line_with("listens on all addresses of the machine");
         }
@@ -173,22 +173,22 @@ fn invalid_env_var_is_named_in_error() {
         ("INSECURE", "perhaps", "1 or 0"),
         ("PEER_IDS", "n2=a:1,n2=b:2", "n2 twice"),
     ] {
-        let ended = with(variable, value).expect(2).says(&[variable, word]);
+        let ended = with(variable, value).expect(2).expect_stderr(&[variable, word]);
         assert!(!ended.stderr.contains("for '--"), "{}", ended.stderr);
     }
     let mut elsewhere = raft_node();
     elsewhere.args(["--id", "n1", "--listen", "127.0.0.1:0"]).env("DATA_DIR", "/dev/null/x");
-    run(elsewhere).expect(6).says(&["DATA_DIR", "/dev/null/x"]);
+    run(elsewhere).expect(6).expect_stderr(&["DATA_DIR", "/dev/null/x"]);
     let mut nameless = raft_node();
     nameless.env("NODE_ID", "a/b");
-    run(nameless).expect(2).says(&["NODE_ID", "'a/b' cannot name a node"]);
+    run(nameless).expect(2).expect_stderr(&["NODE_ID", "'a/b' cannot name a node"]);
     let mut nodes = raft_ctl();
     nodes.args(["get", "k"]).env("RAFT_NODES", "here");
-    run(nodes).expect(2).says(&["RAFT_NODES", "here:7001"]);
+    run(nodes).expect(2).expect_stderr(&["RAFT_NODES", "here:7001"]);
     // An option overrides its environment variable, so the error names the option.
     let mut option = raft_node();
     option.args(["--id", "n1", "--peer", "n2"]).env("PEER_IDS", "n3");
-    let said = run(option).expect(2).says(&["--peer", "'n2' has no port"]).stderr;
+    let said = run(option).expect(2).expect_stderr(&["--peer", "'n2' has no port"]).stderr;
     assert!(!said.contains("PEER_IDS"), "{said}");
 }
 
@@ -196,7 +196,7 @@ fn invalid_env_var_is_named_in_error() {
 
 /// Writes five keys to a new node and stops the node. Returns the path of its log file.
 fn written_data(dir: &Path) -> PathBuf {
-    let mut node = Node::alone(dir);
+    let mut node = TestNode::alone(dir);
     for number in 0..5 {
         node.set(&format!("key{number}"), &format!("written-value-{number}"));
     }
@@ -204,7 +204,7 @@ fn written_data(dir: &Path) -> PathBuf {
     dir.join("n1/log/00000000000000000001.log")
 }
 
-fn assert_all_there(node: &Node) {
+fn assert_all_there(node: &TestNode) {
     node.wait_healthy();
     for number in 0..5 {
         assert_eq!(node.value(&format!("key{number}")), Some(format!("written-value-{number}")));
@@ -220,17 +220,17 @@ fn end_of_log(bytes: &[u8]) -> usize {
 fn restarted_node_keeps_its_data() {
     let dir = temp();
     written_data(dir.path());
-    assert_all_there(&Node::start(node_in(dir.path(), "n1")));
+    assert_all_there(&TestNode::start(node_in(dir.path(), "n1")));
 }
 
 #[test]
 fn data_directory_of_another_node_is_rejected() {
     let dir = temp();
-    drop(Node::start(node_in(dir.path(), "n1")));
+    drop(TestNode::start(node_in(dir.path(), "n1")));
     let path = dir.path().join("n1");
     let mut command = raft_node();
     command.args(["--id", "n2", "--listen", "127.0.0.1:0", "--data-dir"]).arg(&path);
-    run(command).expect(6).says(&[path.to_str().unwrap(), "belongs to raft-node n1", "--data-dir"]);
+    run(command).expect(6).expect_stderr(&[path.to_str().unwrap(), "belongs to raft-node n1", "--data-dir"]);
 }
 
 #[test]
@@ -238,31 +238,31 @@ fn member_restarted_without_peer_option_still_needs_quorum() {
     let dir = temp();
     let mut member = node_in(dir.path(), "n1");
     member.args(["--peer", "n2=127.0.0.1:1"]);
-    drop(Node::start(member));
-    let node = Node::start(node_in(dir.path(), "n1"));
+    drop(TestNode::start(member));
+    let node = TestNode::start(node_in(dir.path(), "n1"));
     node.process.err.line_with("cannot connect to n2 at 127.0.0.1:1");
     let status = node.get("/status").expect(200).json();
     assert_eq!((&status["members"][1]["id"], &status["members"][1]["voter"]), (&json!("n2"), &json!(true)), "{status}");
-    node.ask("POST", "/kv?timeout=2s", &http::set_body("a", "1")).expect(503);
+    node.request("POST", "/kv?timeout=2s", &http::set_body("a", "1")).expect(503);
 }
 
 /// The node refuses to start, because a mistake in `--peer` could otherwise split the cluster.
 #[test]
 fn peer_option_naming_non_member_is_rejected() {
     let dir = temp();
-    drop(Node::alone(dir.path()));
+    drop(TestNode::alone(dir.path()));
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1"]);
-    run(command).expect(6).says(&["n1, and --peer names n2", "--join", "--data-dir"]);
+    run(command).expect(6).expect_stderr(&["n1, and --peer names n2", "--join", "--data-dir"]);
 }
 
 #[test]
 fn existing_member_ignores_join_option() {
     let dir = temp();
-    drop(Node::alone(dir.path()));
+    drop(TestNode::alone(dir.path()));
     let mut command = node_in(dir.path(), "n1");
     command.args(["--join", "127.0.0.1:1"]);
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     node.process.err.line_with("--join has no effect, because n1 already belongs to a cluster");
     node.wait_healthy();
 }
@@ -272,16 +272,16 @@ fn failed_join_is_reported_and_does_not_create_cluster() {
     let dir = temp();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--join", "127.0.0.1:1"]);
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     node.process.err.line_with("cannot join the cluster of 127.0.0.1:1");
     node.process.err.line_with("still: cannot join the cluster of 127.0.0.1:1"); // the message is repeated later
     assert_eq!(node.process.out.text().lines().count(), 1, "it is ready, and not a member");
     let health = node.get("/health").expect(503).json()["status"].as_str().unwrap().to_owned();
     assert!(health.contains("127.0.0.1:1") && health.contains("refused"), "{health}");
-    node.ask("POST", "/kv?timeout=1s", &http::set_body("a", "1")).expect(503);
+    node.request("POST", "/kv?timeout=1s", &http::set_body("a", "1")).expect(503);
     drop(node);
     // Even after a restart without --join, the node does not form its own cluster.
-    let node = Node::start(node_in(dir.path(), "n1"));
+    let node = TestNode::start(node_in(dir.path(), "n1"));
     let health = node.get("/health").expect(503).json()["status"].as_str().unwrap().to_owned();
     assert!(health.contains("not a member of a cluster yet") && health.contains("--join"), "{health}");
 }
@@ -289,11 +289,11 @@ fn failed_join_is_reported_and_does_not_create_cluster() {
 #[test]
 fn joined_event_is_printed_after_join_and_after_restart() {
     let (dir, text) = (temp(), temp());
-    let first = Node::alone(dir.path());
+    let first = TestNode::alone(dir.path());
     let addr = first.addr.to_string();
     let mut command = node_in(dir.path(), "n2");
     command.args(["--join", &addr]);
-    let mut node = Node::start(command);
+    let mut node = TestNode::start(command);
     let joined = node.process.out.event("joined");
     let cluster = first.get("/status").json()["clusterId"].clone();
     assert_eq!(joined, json!({ "event": "joined", "id": "n2", "cluster": cluster }));
@@ -304,7 +304,7 @@ fn joined_event_is_printed_after_join_and_after_restart() {
     node.stop();
     let mut command = node_in(dir.path(), "n2");
     command.args(["--join", &addr]);
-    assert_eq!(Node::start(command).process.out.event("joined"), joined);
+    assert_eq!(TestNode::start(command).process.out.event("joined"), joined);
 
     let mut command = raft_node();
     command.args(["--id", "n3", "--listen", "127.0.0.1:0", "--join", "127.0.0.1:1"]).current_dir(text.path());
@@ -316,10 +316,10 @@ fn joined_event_is_printed_after_join_and_after_restart() {
 #[test]
 fn joining_node_reports_unreachable_advertised_address() {
     let dir = temp();
-    let first = Node::alone(dir.path());
+    let first = TestNode::alone(dir.path());
     let mut command = node_in(dir.path(), "n2");
     command.args(["--join", &first.addr.to_string(), "--advertise", "127.0.0.1:1"]);
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     node.process.err.line_with("Waiting for its leader to connect to 127.0.0.1:1 (--advertise");
     eventually("a health that says so", || {
         let health = node.get("/health").expect(503).json()["status"].as_str().unwrap().to_owned();
@@ -340,7 +340,7 @@ fn join_with_own_address_is_rejected() {
     let refused = |arguments: &[&str], own: &str| {
         let mut command = raft_node();
         command.args(["--id", "n1", "--json", "--data-dir"]).arg(dir.path().join("n1")).args(arguments);
-        run(command).expect(2).says(&[own, "this node itself", "without --join"]);
+        run(command).expect(2).expect_stderr(&[own, "this node itself", "without --join"]);
         assert!(!dir.path().join("n1").exists());
     };
     let port = reserve_port();
@@ -364,7 +364,7 @@ fn wildcard_listener_uses_advertised_or_source_address() {
         command.args(options);
         command
     };
-    let node = Node::start(with(&["--advertise", "here.example:7001"]));
+    let node = TestNode::start(with(&["--advertise", "here.example:7001"]));
     node.wait_healthy();
     assert_eq!(node.get("/members").expect(200).json()["members"][0]["addr"], "here.example:7001");
 
@@ -375,7 +375,7 @@ fn wildcard_listener_uses_advertised_or_source_address() {
             .args(["--id", id, "--listen", "0.0.0.0:0", "--insecure", "--json", "--data-dir"])
             .arg(dir)
             .args(options);
-        Node::start(command)
+        TestNode::start(command)
     };
     let n1 = start(first.path(), "n1", &[]);
     let at = format!("127.0.0.1:{}", n1.addr.port());
@@ -398,7 +398,7 @@ fn peer_option_overrides_stored_member_address() {
     for addr in ["127.0.0.1:1", "127.0.0.1:2"] {
         let mut member = node_in(dir.path(), "n1");
         member.args(["--peer", &format!("n2={addr}")]);
-        let node = Node::start(member);
+        let node = TestNode::start(member);
         assert_eq!(node.get("/members?consistency=stale").expect(200).json()["members"][1]["addr"], addr);
     }
 }
@@ -409,7 +409,7 @@ fn directory_with_unrelated_files_is_rejected_and_unchanged() {
     let path = dir.path().join("n1");
     fs::create_dir(&path).unwrap();
     fs::write(path.join("thesis.tex"), "x").unwrap();
-    run(node_in(dir.path(), "n1")).expect(6).says(&[path.to_str().unwrap(), "other files", "--data-dir"]);
+    run(node_in(dir.path(), "n1")).expect(6).expect_stderr(&[path.to_str().unwrap(), "other files", "--data-dir"]);
     assert_eq!(path.read_dir().unwrap().count(), 1);
 }
 
@@ -418,16 +418,20 @@ fn regular_file_as_data_directory_is_rejected() {
     let dir = temp();
     let path = dir.path().join("n1");
     fs::write(&path, "x").unwrap();
-    run(node_in(dir.path(), "n1")).expect(6).says(&[path.to_str().unwrap()]);
+    run(node_in(dir.path(), "n1")).expect(6).expect_stderr(&[path.to_str().unwrap()]);
     assert_eq!(fs::read(&path).unwrap(), b"x");
 }
 
 #[test]
 fn directory_in_use_is_rejected_and_first_node_keeps_running() {
     let dir = temp();
-    let node = Node::alone(dir.path());
+    let node = TestNode::alone(dir.path());
     let path = dir.path().join("n1");
-    run(node_in(dir.path(), "n1")).expect(6).says(&[path.to_str().unwrap(), "another process uses", "--data-dir"]);
+    run(node_in(dir.path(), "n1")).expect(6).expect_stderr(&[
+        path.to_str().unwrap(),
+        "another process uses",
+        "--data-dir",
+    ]);
     node.set("still", "here");
     assert_eq!(node.value("still").as_deref(), Some("here"));
 }
@@ -440,8 +444,11 @@ fn corrupt_log_is_rejected_with_file_and_offset() {
     let at = bytes.windows(15).position(|window| window == b"written-value-2").expect("the value is in the log");
     bytes[at + 3] ^= 0x10;
     fs::write(&file, &bytes).unwrap();
-    let ended =
-        run(node_in(dir.path(), "n1")).expect(6).says(&[file.to_str().unwrap(), "damaged at offset", "restore"]);
+    let ended = run(node_in(dir.path(), "n1")).expect(6).expect_stderr(&[
+        file.to_str().unwrap(),
+        "damaged at offset",
+        "restore",
+    ]);
     let offset = ended.stderr.split("at offset ").nth(1).and_then(|rest| rest.split(':').next()).expect("an offset");
     let offset: usize = offset.parse().unwrap_or_else(|_| panic!("{offset:?} is no offset"));
     assert!(offset <= at && at - offset < 200, "the flipped byte is at {at}, the message says {offset}");
@@ -458,14 +465,14 @@ fn torn_log_tail_is_truncated_without_data_loss() {
         *byte = (number * 31 + 7) as u8;
     }
     fs::write(&file, &bytes).unwrap();
-    let mut node = Node::start(node_in(dir.path(), "n1"));
+    let mut node = TestNode::start(node_in(dir.path(), "n1"));
     let said = node.process.err.line_with("removed an incomplete write from the end of the log");
     assert!(said.contains(file.to_str().unwrap()) && said.contains(&format!("offset={end}")), "{said}");
     assert_all_there(&node);
     node.set("key5", "after the cut");
     assert_eq!(node.stop().code(), Some(0));
     // A second restart truncates nothing, and keeps the write that followed the truncation.
-    let node = Node::start(node_in(dir.path(), "n1"));
+    let node = TestNode::start(node_in(dir.path(), "n1"));
     assert_all_there(&node);
     assert_eq!(node.value("key5").as_deref(), Some("after the cut"));
     assert!(!node.process.err.text().contains("removed an incomplete write"));
@@ -477,7 +484,7 @@ fn log_file_without_trailing_zeros_is_accepted() {
     let file = written_data(dir.path());
     let bytes = fs::read(&file).unwrap();
     fs::write(&file, &bytes[..end_of_log(&bytes)]).unwrap();
-    let node = Node::start(node_in(dir.path(), "n1"));
+    let node = TestNode::start(node_in(dir.path(), "n1"));
     node.process.err.line_with("too short");
     assert_all_there(&node);
 }
@@ -485,16 +492,16 @@ fn log_file_without_trailing_zeros_is_accepted() {
 #[test]
 fn corrupt_identity_file_is_named_in_error() {
     let dir = temp();
-    drop(Node::start(node_in(dir.path(), "n1")));
+    drop(TestNode::start(node_in(dir.path(), "n1")));
     let file = dir.path().join("n1/netbelt.json");
     fs::write(&file, "{").unwrap();
-    run(node_in(dir.path(), "n1")).expect(6).says(&[file.to_str().unwrap(), "damaged"]);
+    run(node_in(dir.path(), "n1")).expect(6).expect_stderr(&[file.to_str().unwrap(), "damaged"]);
 }
 
 #[test]
 fn snapshot_in_newer_format_is_rejected_and_left_unchanged() {
     let dir = temp();
-    drop(Node::alone(dir.path()));
+    drop(TestNode::alone(dir.path()));
     let log = dir.path().join("n1/log");
     let snapshot = [
         Record::SnapshotBegin(Checkpoint {
@@ -511,7 +518,7 @@ fn snapshot_in_newer_format_is_rejected_and_left_unchanged() {
     disk.append(&mut batch).unwrap();
     drop(disk);
     let before = fs::read(log.join("00000000000000000001.log")).unwrap();
-    run(node_in(dir.path(), "n1")).expect(6).says(&[log.to_str().unwrap(), "snapshot", "254"]);
+    run(node_in(dir.path(), "n1")).expect(6).expect_stderr(&[log.to_str().unwrap(), "snapshot", "254"]);
     assert!(fs::read(log.join("00000000000000000001.log")).unwrap() == before, "a refused log stays as it was found");
 }
 
@@ -523,9 +530,9 @@ fn metadata_files_in_newer_format_are_rejected() {
         ("starts.json", r#"{"format":77,"number":1,"marks":[]}"#),
     ] {
         let dir = temp();
-        drop(Node::alone(dir.path()));
+        drop(TestNode::alone(dir.path()));
         fs::write(dir.path().join("n1").join(name), content).unwrap();
-        run(node_in(dir.path(), "n1")).expect(6).says(&["n1", "has format", "newer version of netbelt"]);
+        run(node_in(dir.path(), "n1")).expect(6).expect_stderr(&["n1", "has format", "newer version of netbelt"]);
     }
 }
 
@@ -535,21 +542,21 @@ fn metadata_files_in_newer_format_are_rejected() {
 fn node_exits_0_on_sigterm_or_sigint() {
     for name in ["TERM", "INT"] {
         let dir = temp();
-        let mut node = Node::alone(dir.path());
+        let mut node = TestNode::alone(dir.path());
         node.process.signal(name);
-        assert_eq!(node.process.ended().code(), Some(0), "{name}: {}", node.process.err.text());
+        assert_eq!(node.process.wait_for_exit().code(), Some(0), "{name}: {}", node.process.err.text());
     }
 }
 
 /// Starts a node whose only peer is not running, so no leader is elected.
-fn without_leader(dir: &Path) -> Node {
+fn without_leader(dir: &Path) -> TestNode {
     let mut command = node_in(dir, "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);
-    Node::start(command)
+    TestNode::start(command)
 }
 
 /// Waits until the node has one pending request.
-fn wait_until_in_hand(node: &Node) {
+fn wait_for_pending_request(node: &TestNode) {
     eventually("a request in hand", || {
         let metrics = node.get("/metrics").text();
         if metrics.contains("netbelt_raft_requests_in_hand 1") { Ok(()) } else { Err(metrics) }
@@ -562,11 +569,11 @@ fn pending_request_is_answered_before_shutdown() {
     let mut node = without_leader(dir.path());
     let mut waiting = Http::connect(node.addr).unwrap();
     waiting.send(http::request("GET", "/kv/a?timeout=2s", &[], b"")).unwrap();
-    wait_until_in_hand(&node);
+    wait_for_pending_request(&node);
     node.process.signal("TERM");
-    let answer = waiting.answer(false).expect("an answer").expect(503);
+    let answer = waiting.read_response(false).expect("an answer").expect(503);
     assert_eq!(answer.error(), "no leader");
-    assert_eq!(node.process.ended().code(), Some(0));
+    assert_eq!(node.process.wait_for_exit().code(), Some(0));
 }
 
 #[test]
@@ -575,17 +582,17 @@ fn second_signal_stops_node_immediately() {
     let mut node = without_leader(dir.path());
     let mut waiting = Http::connect(node.addr).unwrap();
     waiting.send(http::request("GET", "/kv/a?timeout=60s", &[], b"")).unwrap();
-    wait_until_in_hand(&node);
+    wait_for_pending_request(&node);
     node.process.signal("TERM");
     node.process.err.line_with("a second signal stops at once");
     node.process.signal("TERM");
-    assert_eq!(node.process.ended().code(), Some(143));
+    assert_eq!(node.process.wait_for_exit().code(), Some(143));
 }
 
 #[test]
 fn node_survives_stdout_closed_after_ready_line() {
     let dir = temp();
-    let mut process = Process::start_read_by(node_in(dir.path(), "n1"), Reader::OneLine);
+    let mut process = Process::start_with_read_mode(node_in(dir.path(), "n1"), ReadMode::OneLine);
     let ready: Value = serde_json::from_str(&process.out.line_with("ready")).unwrap();
     // With --json, the node prints its role after the ready line, so it writes to the closed pipe.
     let addr = ready["addr"].as_str().unwrap().parse().unwrap();
@@ -593,9 +600,9 @@ fn node_survives_stdout_closed_after_ready_line() {
         Ok(answer) if answer.status == 200 => Ok(()),
         other => Err(format!("{other:?}")),
     });
-    assert_eq!(http::ask(addr, "POST", "/kv", &http::set_body("a", "1")).unwrap().status, 200);
+    assert_eq!(http::send_request(addr, "POST", "/kv", &http::set_body("a", "1")).unwrap().status, 200);
     process.signal("TERM");
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
 }
 
 #[test]
@@ -604,7 +611,7 @@ fn node_survives_closed_stderr() {
     let inner = node_in(dir.path(), "n1");
     let mut command = Command::new("sh");
     command.args(["-c", "exec 2>&-; exec \"$@\"", "sh"]).arg(inner.get_program()).args(inner.get_args());
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     node.wait_healthy();
     node.set("a", "1");
 }
@@ -612,14 +619,14 @@ fn node_survives_closed_stderr() {
 #[test]
 fn logs_go_to_stderr_and_quiet_silences_them() {
     let dir = temp();
-    let node = Node::alone(dir.path());
+    let node = TestNode::alone(dir.path());
     node.process.err.line_with("leader in term 1");
     assert!(node.process.out.text().lines().all(|line| serde_json::from_str::<Value>(line).is_ok()), "JSON lines only");
     let role: Value = serde_json::from_str(&node.process.out.line_with(r#""event":"role""#)).unwrap();
     assert_eq!(role, json!({ "event": "role", "state": "leader", "term": 1, "leader": "n1" }));
     let mut quiet = node_in(dir.path(), "n2");
     quiet.arg("-q");
-    let mut quiet = Node::start(quiet);
+    let mut quiet = TestNode::start(quiet);
     quiet.wait_healthy();
     quiet.stop();
     assert_eq!(quiet.process.err.text(), "");

@@ -11,16 +11,16 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::http::{Answer, Http, set_body};
-use crate::common::{Node, Process, node_in, raft_ctl, run, within};
+use crate::common::http::{Http, Response, set_body};
+use crate::common::{Process, TestNode, node_in, raft_ctl, run, within};
 
-fn alone() -> (Node, TempDir) {
+fn alone() -> (TestNode, TempDir) {
     let dir = tempfile::tempdir().unwrap();
-    (Node::alone(dir.path()), dir)
+    (TestNode::alone(dir.path()), dir)
 }
 
 /// Sends a request with only the given headers and `content-length`.
-fn send(addr: SocketAddr, method: &str, path: &str, headers: &[&str], body: &str) -> Answer {
+fn send(addr: SocketAddr, method: &str, path: &str, headers: &[&str], body: &str) -> Response {
     let mut request = format!("{method} {path} HTTP/1.1\r\n");
     for header in headers {
         request += &format!("{header}\r\n");
@@ -28,7 +28,7 @@ fn send(addr: SocketAddr, method: &str, path: &str, headers: &[&str], body: &str
     request += &format!("content-length: {}\r\n\r\n{body}", body.len());
     let mut connection = Http::connect(addr).unwrap();
     connection.send(request).unwrap();
-    connection.answer(method == "HEAD").unwrap()
+    connection.read_response(method == "HEAD").unwrap()
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn loopback_node_rejects_unknown_host_name_with_421() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--advertise", "kv.example:7001"]);
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     node.wait_healthy();
     node.set("secret", "1");
     for host in
@@ -245,7 +245,7 @@ const PRINT: &str = "--dump-dom";
 const STAY: &str = "--remote-debugging-port=0";
 
 /// Opens `url` in headless Chromium, with all `.example` names resolving to 127.0.0.1. Returns `None` if Chromium is not installed.
-fn browse(profile: &Path, what_for: &str, url: &str) -> Option<Process> {
+fn browse(profile: &Path, mode_flag: &str, url: &str) -> Option<Process> {
     let browser = ["chromium", "chromium-browser"]
         .into_iter()
         .find(|name| Command::new(name).arg("--version").output().is_ok_and(|output| output.status.success()))?;
@@ -261,7 +261,7 @@ fn browse(profile: &Path, what_for: &str, url: &str) -> Option<Process> {
         "--disable-sync",
         "--host-resolver-rules=MAP *.example 127.0.0.1",
     ]);
-    command.arg(format!("--user-data-dir={}", profile.display())).arg(what_for).arg(url);
+    command.arg(format!("--user-data-dir={}", profile.display())).arg(mode_flag).arg(url);
     Some(Process::start(command))
 }
 

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 
 use regex::{Captures, Regex};
 
-use crate::common::PATIENCE;
+use crate::common::WAIT_TIMEOUT;
 
 /// A documentation page, and the extra setup that its transcript needs.
 #[derive(Default)]
@@ -28,7 +28,7 @@ struct Page {
 
 /// Start of every transcript script. It sets up a network without other hosts, and defines helper functions, for example to wait for a
 /// server.
-const AROUND: &str = r#"
+const PRELUDE: &str = r#"
 ip link set lo up
 ip link add eth0 type veth peer name eth1 && ip address add 192.168.1.1/24 dev eth0 && ip link set eth0 up && ip link set eth1 up
 set -m
@@ -98,12 +98,12 @@ const VARIES: &[&str] = &[
 const TABLE: &str = r"^n([0-9]) 127\.0\.0\.1:700([0-9]) (?:follower|leader) ([0-9]+) n([0-9]) ([0-9]+) ([0-9]+) ";
 
 /// Compiles the patterns of one page together with those in [`VARIES`].
-fn places(varies: &[&str]) -> Vec<Regex> {
+fn compile_patterns(varies: &[&str]) -> Vec<Regex> {
     varies.iter().chain(VARIES).map(|place| Regex::new(&format!("(?-u){place}")).unwrap()).collect()
 }
 
 /// Normalises a line: replaces the varying parts with `#`, removes histogram bars and collapses whitespace.
-fn shape(line: &str, varies: &[Regex]) -> String {
+fn normalise(line: &str, varies: &[Regex]) -> String {
     let line = line.replace(|c| matches!(c, '█'..='▏'), "");
     let mut shape = line.split_whitespace().collect::<Vec<_>>().join(" ");
     for place in varies {
@@ -121,11 +121,11 @@ fn groups(found: &Captures<'_>) -> Vec<Range<usize>> {
 }
 
 /// Returns the normalised lines that the page shows for a step. Joins wrapped lines if the joined line occurs in `printed`.
-fn shapes(step: &Step, varies: &[Regex], printed: &BTreeSet<String>) -> Vec<String> {
+fn expected_lines(step: &Step, varies: &[Regex], printed: &BTreeSet<String>) -> Vec<String> {
     let mut shapes = Vec::new();
     let mut lines = step.shown.as_slice();
     while !lines.is_empty() {
-        let joined = |end: usize| (end, shape(&lines[..end].join(" "), varies));
+        let joined = |end: usize| (end, normalise(&lines[..end].join(" "), varies));
         let whole = (1..=lines.len()).map(joined).find(|(_, whole)| printed.contains(whole));
         let (end, shape) = whole.unwrap_or_else(|| joined(1));
         shapes.push(shape);
@@ -140,9 +140,9 @@ fn differences(steps: &[Step], printed: &str, varies: &[Regex]) -> (Vec<String>,
     // Log lines start with a timestamp before the level, such as `INFO`. The pages omit the timestamp.
     let is_logged = |line: &&str| line.starts_with(char::is_uppercase);
     let without_time = |line: &str| line.strip_prefix("# ").filter(is_logged).unwrap_or(line).to_owned();
-    let printed: BTreeSet<_> = printed.lines().map(|line| without_time(&shape(line, varies))).collect();
+    let printed: BTreeSet<_> = printed.lines().map(|line| without_time(&normalise(line, varies))).collect();
     let shown = steps.iter().filter(|step| !is_left_out(&step.command));
-    let shown: BTreeSet<_> = shown.flat_map(|step| shapes(step, varies, &printed)).collect();
+    let shown: BTreeSet<_> = shown.flat_map(|step| expected_lines(step, varies, &printed)).collect();
     let missing = shown.difference(&printed).filter(|line| *line != "...").cloned().collect();
     let more = if shown.contains("...") { Vec::new() } else { printed.difference(&shown).cloned().collect() };
     (missing, more)
@@ -150,7 +150,7 @@ fn differences(steps: &[Step], printed: &str, varies: &[Regex]) -> (Vec<String>,
 
 /// Builds a shell script from the commands of a page, and adds waits where a command depends on an earlier one.
 fn script(page: &Page, steps: &[Step], dir: &Path) -> String {
-    let mut script = AROUND.to_owned() + page.before;
+    let mut script = PRELUDE.to_owned() + page.before;
     let mut ends_by_itself = false;
     for Step { command, shown } in steps {
         if let Some(file) = command.strip_prefix("cat ") {
@@ -214,7 +214,7 @@ fn runs_as_written(page: &Page) {
     let output = fs::File::create(&out).unwrap();
     let tools = Path::new(env!("CARGO_BIN_EXE_netsim")).parent().unwrap();
     let mut command = Command::new("timeout");
-    command.args(["-k", "1", &(4 * PATIENCE).as_secs().to_string(), "unshare"]).args(container);
+    command.args(["-k", "1", &(4 * WAIT_TIMEOUT).as_secs().to_string(), "unshare"]).args(container);
     command.args(["bash", "transcript.sh"]).current_dir(dir.path()).stdin(Stdio::null());
     command.env("PATH", format!("{}:{}", tools.display(), std::env::var("PATH").unwrap())).env("OUT", &out);
     command.env("NETBELT_BIN", tools).env("XDG_STATE_HOME", dir.path()).env("XDG_DATA_HOME", dir.path());
@@ -224,7 +224,7 @@ fn runs_as_written(page: &Page) {
     let printed = fs::read_to_string(&out).unwrap();
     assert!(ended.success(), "{ended}: the transcript of {} did not come to its end:\n{script}\n{printed}", page.path);
 
-    let (missing, more) = differences(&steps, &printed, &places(page.varies));
+    let (missing, more) = differences(&steps, &printed, &compile_patterns(page.varies));
     assert!(missing.is_empty(), "{} shows what nobody printed: {missing:#?}\nprinted: {printed}", page.path);
     if page.before.is_empty() && page.after.is_empty() {
         assert!(more.is_empty(), "{} does not show: {more:#?}", page.path);
@@ -234,7 +234,7 @@ fn runs_as_written(page: &Page) {
 #[test]
 fn wrong_number_in_a_page_is_reported() {
     let page = steps("    $ netsim raft --seeds 0..200\n    3022 leaders in 0.9 s\n");
-    let differences = |printed| differences(&page, printed, &places(&[]));
+    let differences = |printed| differences(&page, printed, &compile_patterns(&[]));
     assert_eq!(differences("3022 leaders in 1.4 s\n"), (vec![], vec![]));
     let (shown, printed) = ("3022 leaders in # s".to_owned(), "2229 leaders in # s".to_owned());
     assert_eq!(differences("2229 leaders in 0.9 s\n"), (vec![shown], vec![printed]));

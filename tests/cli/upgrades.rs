@@ -12,19 +12,19 @@ use netbelt::raft::{Checkpoint, Entry, HardState, Index, Payload, Position, Reco
 use netbelt::wire::Wire;
 
 use crate::common::http::{self, Http};
-use crate::common::{Node, node_in, run};
+use crate::common::{TestNode, node_in, run};
 
 /// The data directory of a stopped node, with the original contents of its files.
-struct Stopped {
+struct StoppedNode {
     root: tempfile::TempDir,
     dir: PathBuf,
     files: BTreeMap<PathBuf, Vec<u8>>,
 }
 
-impl Stopped {
+impl StoppedNode {
     fn new() -> Self {
         let root = tempfile::tempdir().unwrap();
-        let mut node = Node::alone(root.path());
+        let mut node = TestNode::alone(root.path());
         node.set("a", "1");
         node.stop();
         let dir = root.path().join("n1");
@@ -37,12 +37,13 @@ impl Stopped {
     /// Applies `forge` to `file`, and asserts that the node rejects the file as written by a newer version. Then restores the original
     /// files.
     #[track_caller]
-    fn refuses(&self, file: &str, forge: impl FnOnce(&Path)) {
+    fn assert_rejects(&self, file: &str, forge: impl FnOnce(&Path)) {
         let file = self.dir.join(file);
         forge(&file);
         let name = file.to_str().unwrap().trim_end_matches("/netbelt.json");
-        let ended =
-            run(node_in(self.root.path(), "n1")).expect(6).says(&["written by a newer version of netbelt", name]);
+        let ended = run(node_in(self.root.path(), "n1"))
+            .expect(6)
+            .expect_stderr(&["written by a newer version of netbelt", name]);
         for wrong in ["damaged", "give it its name back", "restore", "remove", "replace"] {
             assert!(!ended.stderr.contains(wrong), "{wrong:?} is bad advice:\n{}", ended.stderr);
         }
@@ -71,12 +72,13 @@ fn encoded(record: &Record) -> Vec<u8> {
 
 #[test]
 fn file_from_newer_version_is_reported_as_newer_not_damaged() {
-    let stopped = Stopped::new();
+    let stopped = StoppedNode::new();
     let first = "log/00000000000000000001.log";
     for file in ["netbelt.json", "peers.json", "starts.json"] {
-        stopped.refuses(file, |path| fs::write(path, r#"{"format":77,"all":["else","is"],"new":true}"#).unwrap());
+        stopped
+            .assert_rejects(file, |path| fs::write(path, r#"{"format":77,"all":["else","is"],"new":true}"#).unwrap());
     }
-    stopped.refuses(first, |path| {
+    stopped.assert_rejects(first, |path| {
         let mut bytes = fs::read(path).unwrap();
         bytes[8] = 77;
         fs::write(path, bytes).unwrap();
@@ -87,16 +89,18 @@ fn file_from_newer_version_is_reported_as_newer_not_damaged() {
         "log/00000000000000000002.log2",
         "log/00000000000000000002-0000000001.log",
     ] {
-        stopped.refuses(name, |path| fs::write(path, "").unwrap());
+        stopped.assert_rejects(name, |path| fs::write(path, "").unwrap());
     }
-    stopped.refuses("log/00000000000000000001-0000000064.first", |path| fs::write(path, "more than a name").unwrap());
+    stopped.assert_rejects("log/00000000000000000001-0000000064.first", |path| {
+        fs::write(path, "more than a name").unwrap()
+    });
 
     // Put an unknown record type, an unknown command type and an unknown snapshot format into the log.
-    stopped.refuses("log", |_| stopped.append(&[200, 1, 2, 3]));
+    stopped.assert_rejects("log", |_| stopped.append(&[200, 1, 2, 3]));
     let position = Position { index: Index(1), term: Term(1) };
     let unknown = Entry { position, payload: Payload::Command(Bytes::from_static(&[77, 1, 2])) };
-    stopped.refuses("log", |_| stopped.append(&encoded(&Record::Append(vec![unknown]))));
-    stopped.refuses("log", |_| {
+    stopped.assert_rejects("log", |_| stopped.append(&encoded(&Record::Append(vec![unknown]))));
+    stopped.assert_rejects("log", |_| {
         let checkpoint =
             Checkpoint { hard_state: HardState::default(), last: position, configuration: [].into_iter().collect() };
         stopped.append(&encoded(&Record::SnapshotBegin(checkpoint)));
@@ -104,22 +108,22 @@ fn file_from_newer_version_is_reported_as_newer_not_damaged() {
         stopped.append(&encoded(&Record::SnapshotEnd));
     });
 
-    let node = Node::start(node_in(stopped.root.path(), "n1"));
+    let node = TestNode::start(node_in(stopped.root.path(), "n1"));
     node.wait_healthy();
     assert_eq!(node.value("a").as_deref(), Some("1"));
 }
 
 #[test]
 fn renamed_log_file_is_not_reported_as_newer() {
-    let stopped = Stopped::new();
+    let stopped = StoppedNode::new();
     fs::write(stopped.dir.join("log/old.log"), "").unwrap();
-    let ended = run(node_in(stopped.root.path(), "n1")).expect(6).says(&["old.log", "give it its name back"]);
+    let ended = run(node_in(stopped.root.path(), "n1")).expect(6).expect_stderr(&["old.log", "give it its name back"]);
     assert!(!ended.stderr.contains("newer"), "{}", ended.stderr);
 }
 
 #[test]
 fn directory_in_older_format_is_upgraded_at_start() {
-    let stopped = Stopped::new();
+    let stopped = StoppedNode::new();
     let file = stopped.dir.join("netbelt.json");
     let mut identity: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
     let (format, incarnation) = (identity["format"].clone(), identity["incarnation"].clone());
@@ -128,7 +132,7 @@ fn directory_in_older_format_is_upgraded_at_start() {
         identity.as_object_mut().unwrap().remove(field).unwrap();
     }
     fs::write(&file, identity.to_string()).unwrap();
-    let mut node = Node::start(node_in(stopped.root.path(), "n1"));
+    let mut node = TestNode::start(node_in(stopped.root.path(), "n1"));
     node.wait_healthy();
     let status = node.get("/status").json();
     assert_eq!((&status["netbelt"], &status["dataFormat"]), (&json!(env!("CARGO_PKG_VERSION")), &format));
@@ -137,7 +141,7 @@ fn directory_in_older_format_is_upgraded_at_start() {
     let now: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
     assert_eq!((&now["format"], &now["netbelt"]), (&format, &json!(env!("CARGO_PKG_VERSION"))));
     assert_eq!(now["protocol"], json!(2));
-    let node = Node::start(node_in(stopped.root.path(), "n1"));
+    let node = TestNode::start(node_in(stopped.root.path(), "n1"));
     node.wait_healthy();
     assert_eq!(node.value("a").as_deref(), Some("1"));
 }
@@ -145,7 +149,7 @@ fn directory_in_older_format_is_upgraded_at_start() {
 #[test]
 fn peer_handshake_requires_a_common_protocol_version() {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::alone(dir.path());
+    let node = TestNode::alone(dir.path());
     let dial = |protocols: &str| {
         let mut connection = Http::connect(node.addr).unwrap();
         let upgrade = format!("upgrade: {protocols}");
@@ -158,7 +162,7 @@ fn peer_handshake_requires_a_common_protocol_version() {
             "netbelt-to: n9",
         ];
         connection.send(http::request("GET", "/peer", &headers, b"")).unwrap();
-        connection.answer(false).unwrap()
+        connection.read_response(false).unwrap()
     };
     let answer = dial("netbelt-raft/3").expect(426);
     assert_eq!(answer.header("upgrade"), Some("netbelt-raft/2"));

@@ -5,17 +5,17 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::common::{
-    Ended, Node, bully_elect, dht_get, dht_node, dht_put, netsim, node_in, raft_ctl, raft_node, replica_node, run,
-    sync_peer, tcp_echo, udp_listen, udp_send, worker_pool,
+    ProcessResult, TestNode, bully_elect, dht_get, dht_node, dht_put, netsim, node_in, raft_ctl, raft_node,
+    replica_node, run, sync_peer, tcp_echo, udp_listen, udp_send, worker_pool,
 };
 
-fn node(arguments: &[&str]) -> Ended {
+fn node(arguments: &[&str]) -> ProcessResult {
     let mut command = raft_node();
     command.args(["--id", "n1"]).args(arguments);
     run(command)
 }
 
-fn ctl(arguments: &[&str]) -> Ended {
+fn ctl(arguments: &[&str]) -> ProcessResult {
     let mut command = raft_ctl();
     command.args(arguments);
     run(command)
@@ -94,39 +94,39 @@ fn every_tool_writes_its_completions_and_man_pages() {
     }
     let mut beside = raft_ctl();
     beside.args(["--generate", "/tmp", "status"]);
-    run(beside).expect(2).says(&["--generate", "other arguments"]);
+    run(beside).expect(2).expect_stderr(&["--generate", "other arguments"]);
     let mut nowhere = tcp_echo();
     nowhere.args(["--generate", "/dev/null/x"]);
-    run(nowhere).expect(6).says(&["/dev/null/x"]);
+    run(nowhere).expect(6).expect_stderr(&["/dev/null/x"]);
 }
 
 #[test]
 fn unknown_option_error_names_option_and_suggests_help() {
     for ended in [node(&["--frob"]), ctl(&["--frob", "status"])] {
-        let ended = ended.expect(2).says(&["--frob", "--help"]);
+        let ended = ended.expect(2).expect_stderr(&["--frob", "--help"]);
         assert_eq!(ended.stdout, "");
     }
-    node(&["--electon-timeout", "1s..2s"]).expect(2).says(&["--election-timeout"]);
+    node(&["--electon-timeout", "1s..2s"]).expect(2).expect_stderr(&["--election-timeout"]);
 }
 
 #[test]
 fn missing_or_invalid_node_id_is_usage_error() {
-    run(raft_node()).expect(2).says(&["--id"]);
+    run(raft_node()).expect(2).expect_stderr(&["--id"]);
     let mut empty = raft_node();
     empty.args(["--id", ""]);
-    run(empty).expect(2).says(&["cannot name a node"]);
+    run(empty).expect(2).expect_stderr(&["cannot name a node"]);
     let mut spaced = raft_node();
     spaced.args(["--id", "a b"]);
-    run(spaced).expect(2).says(&["'a b' cannot name a node", "without spaces"]);
+    run(spaced).expect(2).expect_stderr(&["'a b' cannot name a node", "without spaces"]);
 }
 
 #[test]
 fn invalid_address_error_shows_valid_example() {
     for bad in [&["--peer", "n2"], &["--peer", "n2=localhost"], &["--peer", "n2=127.0.0.1:99999"], &["--peer", "n2=:1"]]
     {
-        node(bad).expect(2).says(&["--peer", bad[1].trim_start_matches("n2="), "HOST:PORT"]);
+        node(bad).expect(2).expect_stderr(&["--peer", bad[1].trim_start_matches("n2="), "HOST:PORT"]);
     }
-    node(&["--peer", "a/b=127.0.0.1:7002"]).expect(2).says(&["--peer", "'a/b' cannot name a node"]);
+    node(&["--peer", "a/b=127.0.0.1:7002"]).expect(2).expect_stderr(&["--peer", "'a/b' cannot name a node"]);
     for (bad, good) in [
         ("7001", "127.0.0.1:7001"),
         ("localhost", "localhost:7001"),
@@ -135,13 +135,13 @@ fn invalid_address_error_shows_valid_example() {
         ("https://n1:7001", "http://n1:7001"),
         ("http://n1:7001/kv", "http://n1:7001"),
     ] {
-        node(&["--listen", bad]).expect(2).says(&["--listen", bad, good]);
+        node(&["--listen", bad]).expect(2).expect_stderr(&["--listen", bad, good]);
     }
     for option in ["--join", "--advertise"] {
-        node(&[option, "nowhere"]).expect(2).says(&[option, "nowhere", "nowhere:7001"]);
+        node(&[option, "nowhere"]).expect(2).expect_stderr(&[option, "nowhere", "nowhere:7001"]);
     }
-    node(&["--snapshot-every", "1KiB"]).expect(2).says(&["--snapshot-every", "at least 4096 bytes"]);
-    node(&["--peer", "n2=127.0.0.1:1", "--peer", "n2=127.0.0.1:2"]).expect(2).says(&[
+    node(&["--snapshot-every", "1KiB"]).expect(2).expect_stderr(&["--snapshot-every", "at least 4096 bytes"]);
+    node(&["--peer", "n2=127.0.0.1:1", "--peer", "n2=127.0.0.1:2"]).expect(2).expect_stderr(&[
         "n2 twice",
         "127.0.0.1:1",
         "127.0.0.1:2",
@@ -150,13 +150,19 @@ fn invalid_address_error_shows_valid_example() {
 
 #[test]
 fn invalid_durations_are_rejected_with_reason() {
-    node(&["--heartbeat", "50"]).expect(2).says(&["--heartbeat", "'50'", "500ms"]);
-    node(&["--heartbeat", "0s"]).expect(2).says(&["--heartbeat", "above zero"]);
-    node(&["--heartbeat", "100ms"]).expect(2).says(&["heartbeat (100ms)", "150ms", "raise --election-timeout"]);
-    node(&["--election-timeout", "150ms"]).expect(2).says(&["--election-timeout", "150ms..300ms"]);
-    node(&["--election-timeout", "300ms..150ms"]).expect(2).says(&["300ms..150ms", "shorter duration comes first"]);
-    node(&["--election-timeout", "200ms..200ms"]).expect(2).says(&["must be a range", "150ms..300ms"]);
-    node(&["--busy-poll", "often"]).expect(2).says(&["--busy-poll"]);
+    node(&["--heartbeat", "50"]).expect(2).expect_stderr(&["--heartbeat", "'50'", "500ms"]);
+    node(&["--heartbeat", "0s"]).expect(2).expect_stderr(&["--heartbeat", "above zero"]);
+    node(&["--heartbeat", "100ms"]).expect(2).expect_stderr(&[
+        "heartbeat (100ms)",
+        "150ms",
+        "raise --election-timeout",
+    ]);
+    node(&["--election-timeout", "150ms"]).expect(2).expect_stderr(&["--election-timeout", "150ms..300ms"]);
+    node(&["--election-timeout", "300ms..150ms"])
+        .expect(2)
+        .expect_stderr(&["300ms..150ms", "shorter duration comes first"]);
+    node(&["--election-timeout", "200ms..200ms"]).expect(2).expect_stderr(&["must be a range", "150ms..300ms"]);
+    node(&["--busy-poll", "often"]).expect(2).expect_stderr(&["--busy-poll"]);
 }
 
 #[test]
@@ -164,7 +170,7 @@ fn usage_error_with_json_is_also_printed_as_event() {
     // The argument parser detects the first error. Later validation detects the second error.
     for (arguments, word) in [(["--json", "--heartbeat", "50"], "'50'"), (["--json", "--heartbeat", "1s"], "heartbeat")]
     {
-        let event = node(&arguments).expect(2).says(&[word]).json();
+        let event = node(&arguments).expect(2).expect_stderr(&[word]).json();
         assert_eq!((&event["event"], &event["kind"]), (&"error".into(), &"usage".into()), "{event}");
         assert!(event["message"].as_str().is_some_and(|message| message.contains(word)), "{event}");
     }
@@ -172,17 +178,17 @@ fn usage_error_with_json_is_also_printed_as_event() {
 
 #[test]
 fn non_loopback_address_requires_insecure_flag() {
-    let refused = node(&["--listen", "0.0.0.0:0"]).expect(2).says(&["0.0.0.0:0", "--insecure"]);
+    let refused = node(&["--listen", "0.0.0.0:0"]).expect(2).expect_stderr(&["0.0.0.0:0", "--insecure"]);
     assert_eq!(refused.stdout, "");
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--insecure"]).env("PORT", "1");
-    assert!(Node::start(command).addr.ip().is_loopback());
+    assert!(TestNode::start(command).addr.ip().is_loopback());
     let mut anywhere = raft_node();
     anywhere
         .args(["--id", "n1", "--json", "--listen", "0.0.0.0:0", "--insecure", "--data-dir"])
         .arg(dir.path().join("x"));
-    assert!(Node::start(anywhere).addr.ip().is_unspecified());
+    assert!(TestNode::start(anywhere).addr.ip().is_unspecified());
 }
 
 #[test]
@@ -192,21 +198,21 @@ fn port_in_use_is_reported_and_no_directory_is_created() {
     let addr = taken.local_addr().unwrap().to_string();
     let mut command = raft_node();
     command.args(["--id", "n1", "--json", "--listen", &addr]).current_dir(dir.path());
-    let event = run(command).expect(6).says(&[&addr, "--listen"]).json();
+    let event = run(command).expect(6).expect_stderr(&[&addr, "--listen"]).json();
     assert_eq!(event["kind"], "local", "{event}");
     assert_eq!(dir.path().read_dir().unwrap().count(), 0, "a node that cannot serve makes no data directory");
 }
 
 #[test]
 fn raft_ctl_rejects_invalid_arguments() {
-    ctl(&[]).expect(2).says(&["Usage:", "set", "get"]);
-    ctl(&["get"]).expect(2).says(&["<KEY>"]);
-    ctl(&["set", "k"]).expect(2).says(&["<VALUE>"]);
-    ctl(&["--nodes", "localhost", "get", "k"]).expect(2).says(&["--nodes", "HOST:PORT"]);
-    ctl(&["--timeout", "2h", "get", "k"]).expect(2).says(&["--timeout", "at most 60s"]);
-    ctl(&["bench", "--reads", "2"]).expect(2).says(&["--reads", "from 0 to 1"]);
-    ctl(&["bench", "--clients", "0"]).expect(2).says(&["--clients"]);
-    ctl(&["set", "k", "v", "--if-absent", "--if-version", "1"]).expect(2).says(&["--if-version"]);
+    ctl(&[]).expect(2).expect_stderr(&["Usage:", "set", "get"]);
+    ctl(&["get"]).expect(2).expect_stderr(&["<KEY>"]);
+    ctl(&["set", "k"]).expect(2).expect_stderr(&["<VALUE>"]);
+    ctl(&["--nodes", "localhost", "get", "k"]).expect(2).expect_stderr(&["--nodes", "HOST:PORT"]);
+    ctl(&["--timeout", "2h", "get", "k"]).expect(2).expect_stderr(&["--timeout", "at most 60s"]);
+    ctl(&["bench", "--reads", "2"]).expect(2).expect_stderr(&["--reads", "from 0 to 1"]);
+    ctl(&["bench", "--clients", "0"]).expect(2).expect_stderr(&["--clients"]);
+    ctl(&["set", "k", "v", "--if-absent", "--if-version", "1"]).expect(2).expect_stderr(&["--if-version"]);
     let event = ctl(&["--json", "get"]).expect(2).json();
     assert_eq!(event["kind"], "usage");
 }
@@ -214,7 +220,7 @@ fn raft_ctl_rejects_invalid_arguments() {
 #[test]
 fn raft_ctl_accepts_options_before_or_after_subcommand() {
     for arguments in [["--nodes", "127.0.0.1:1", "get", "k"], ["get", "k", "--nodes", "127.0.0.1:1"]] {
-        ctl(&arguments).expect(3).says(&["127.0.0.1:1"]);
+        ctl(&arguments).expect(3).expect_stderr(&["127.0.0.1:1"]);
     }
 }
 
@@ -235,14 +241,14 @@ fn bare_port_or_port_option_gets_hint_with_correct_syntax() {
     for (tool, arguments, tip) in cases {
         let mut command = tool();
         command.args(arguments);
-        run(command).expect(2).says(&[tip]);
+        run(command).expect(2).expect_stderr(&[tip]);
     }
 }
 
 #[test]
 fn raft_ctl_put_sets_a_key_as_in_etcdctl() {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::alone(dir.path());
+    let node = TestNode::alone(dir.path());
     ctl(&["--nodes", &node.addr.to_string(), "put", "a", "1"]).expect(0);
     assert_eq!(node.value("a").as_deref(), Some("1"));
 }

@@ -11,11 +11,11 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 
 use crate::common::http::{self, Http};
-use crate::common::{Node, Process, Reader, prefer, raft_ctl, run};
+use crate::common::{Process, ReadMode, TestNode, raft_ctl, raise_priority, run};
 
-fn alone() -> (Node, tempfile::TempDir) {
+fn alone() -> (TestNode, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
-    (Node::alone(dir.path()), dir)
+    (TestNode::alone(dir.path()), dir)
 }
 
 /// A connection that receives server-sent events.
@@ -23,7 +23,7 @@ struct Stream(Http);
 
 impl Stream {
     /// Opens a watch with HTTP/1.0, so that the events arrive without chunked encoding.
-    fn open(node: &Node, path: &str, headers: &str) -> Self {
+    fn open(node: &TestNode, path: &str, headers: &str) -> Self {
         let mut connection = Http::connect(node.addr).unwrap();
         connection.send(format!("GET {path} HTTP/1.0\r\n{headers}\r\n")).unwrap();
         let mut head = Vec::new();
@@ -58,8 +58,8 @@ fn watch_sends_each_change_with_version_as_id() {
     let mut stream = Stream::open(&node, "/watch", "");
     assert_eq!(stream.next(), ["id: 1"], "the place to go on from, at once");
     node.set("a", "1\n2");
-    node.ask("DELETE", "/kv/a", "").expect(200);
-    node.ask("DELETE", "/kv/a", "").expect(200);
+    node.request("DELETE", "/kv/a", "").expect(200);
+    node.request("DELETE", "/kv/a", "").expect(200);
     node.set("a", "3");
     let data = r#"data: {"key":"a","value":"1\n2","version":2}"#;
     assert_eq!(stream.next(), ["id: 2", "event: set", data]);
@@ -92,8 +92,8 @@ fn invalid_version_gets_400_and_wrong_method_gets_405() {
     assert!(node.get("/watch?after=x").expect(400).error().contains("a version"));
     node.get("/watch?limit=1").expect(400);
     let mut connection = Http::connect(node.addr).unwrap();
-    connection.ask("GET", "/watch?after=1", &["last-event-id: -1"], b"").unwrap().expect(400);
-    assert_eq!(node.ask("POST", "/watch", "x").expect(405).header("allow"), Some("GET, HEAD"));
+    connection.request("GET", "/watch?after=1", &["last-event-id: -1"], b"").unwrap().expect(400);
+    assert_eq!(node.request("POST", "/watch", "x").expect(405).header("allow"), Some("GET, HEAD"));
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn watch_from_expired_version_gets_gone_event() {
     assert!((2..=34).contains(&oldest) && data["error"].as_str().unwrap().contains("not stored"), "{data}");
     assert_eq!(stream.next(), ["id: gone"]);
     assert_eq!(stream.0.until_closed().unwrap(), b"");
-    run(ctl(&node, &["watch", "--after", "0"])).expect(1).says(&["are not stored", "list"]);
+    run(ctl(&node, &["watch", "--after", "0"])).expect(1).expect_stderr(&["are not stored", "list"]);
     let after = (oldest - 1).to_string();
     let kept = run(ctl(&node, &["watch", "--after", &after, "-n", "1", "--json"])).expect(0);
     assert!(kept.stdout.contains(&format!(r#""version":{oldest}"#)), "what is kept is told");
@@ -133,7 +133,7 @@ fn read_change(lines: &[String]) -> (bool, u64) {
 fn reconnect_after_gone_event_gets_204() {
     let (node, _dir) = alone();
     let mut connection = Http::connect(node.addr).unwrap();
-    let answer = connection.ask("GET", "/watch?prefix=a&after=0", &["last-event-id: gone"], b"").unwrap();
+    let answer = connection.request("GET", "/watch?prefix=a&after=0", &["last-event-id: gone"], b"").unwrap();
     assert_eq!((answer.status, answer.body), (204, vec![]));
     node.get("/watch?after=gone").expect(400);
     // A new EventSource sends no `Last-Event-ID`, so it gets a normal stream.
@@ -148,16 +148,16 @@ const LATEST: u64 = 140;
 /// Returns the node, its directory, the prompt watcher, the last version sent to the slow watcher, and the oldest stored version. Returns
 /// `None` if the machine was so busy that the node disconnected the slow watcher first.
 #[expect(clippy::disallowed_methods, reason = "the node disconnects a client that reads nothing for a time")]
-fn missed_changes() -> Option<(Node, tempfile::TempDir, Stream, u64, u64)> {
+fn missed_changes() -> Option<(TestNode, tempfile::TempDir, Stream, u64, u64)> {
     // Use tmpfs if available. On a slow disk, writing 40 MiB takes so long that the node would disconnect the slow watcher.
     let memory = Path::new("/dev/shm");
     let dir = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() }.unwrap();
-    let node = Node::alone(dir.path());
-    prefer(node.process.pid());
+    let node = TestNode::alone(dir.path());
+    raise_priority(node.process.pid());
     let mut slow = Stream::open(&node, "/watch", "");
     let mut attentive = Stream::open(&node, "/watch?prefix=k", "");
     assert_eq!((slow.next(), attentive.next()), (vec!["id: 0".to_owned()], vec!["id: 0".to_owned()]));
-    slow.0.keep_little();
+    slow.0.shrink_receive_buffer();
     // Write enough to fill the slow watcher's buffer, and then enough to exceed the node's change history (32 MiB).
     let (small, large) = ("v".repeat(15 << 10), "v".repeat(1 << 20));
     let begun = Instant::now();
@@ -215,21 +215,21 @@ fn watcher_stalled_within_large_event_is_disconnected() {
     let (node, _dir) = alone();
     let mut slow = Stream::open(&node, "/watch", "");
     assert_eq!(slow.next(), ["id: 0"]);
-    slow.0.keep_little();
+    slow.0.shrink_receive_buffer();
     let value = "v".repeat(1 << 20);
     (0..40).for_each(|_| node.set("k", &value));
     let error = slow.try_next().expect_err("the first event is larger than what is kept for it, and gone by now");
     assert!(matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::UnexpectedEof), "{error}");
     let mut again = Stream::open(&node, "/watch", "Last-Event-ID: 0\r\n");
     assert_eq!((again.next(), again.next()[0].clone()), (vec!["id: 0".to_owned()], "event: gone".to_owned()));
-    run(ctl(&node, &["watch", "--after", "0"])).expect(1).says(&["are not stored", "list"]);
+    run(ctl(&node, &["watch", "--after", "0"])).expect(1).expect_stderr(&["are not stored", "list"]);
 }
 
 /// The node must check for space before it builds a page of events for a watcher. Otherwise, 400 watchers and one large value need 2.5 GB.
 #[test]
 fn stalled_watchers_use_little_memory_and_block_no_requests() {
     let (node, _dir) = alone();
-    let deaf: Vec<_> = (0..400).map(|_| Stream::open(&node, "/watch", "")).collect();
+    let stalled: Vec<_> = (0..400).map(|_| Stream::open(&node, "/watch", "")).collect();
     let before = node.peak_memory();
     // JSON escapes each of these control characters as six bytes.
     let values = (0..8).map(|number| char::from(number).to_string().repeat(1 << 20));
@@ -238,11 +238,11 @@ fn stalled_watchers_use_little_memory_and_block_no_requests() {
     }
     let mut connection = Http::connect(node.addr).unwrap();
     let body = http::set_body("new", &"v".repeat(100 << 10));
-    connection.ask("POST", "/kv", &["if-none-match: *"], body.as_bytes()).unwrap().expect(200);
+    connection.request("POST", "/kv", &["if-none-match: *"], body.as_bytes()).unwrap().expect(200);
     assert_eq!(node.get("/kv?prefix=large").expect(200).json()["items"].as_array().unwrap().len(), 1);
     let grown = node.peak_memory() - before;
     assert!(grown < 128 << 20, "{} MiB more", grown >> 20);
-    drop(deaf);
+    drop(stalled);
 }
 
 /// Reads and discards the data on all `streams` until `stop` is set.
@@ -263,7 +263,7 @@ fn read_all(streams: &[Stream], stop: &AtomicBool) {
 #[test]
 fn write_rate_stays_high_with_1000_watchers() {
     let (node, _dir) = alone();
-    prefer(node.process.pid());
+    raise_priority(node.process.pid());
     let writes = || {
         let load = ["bench", "--clients", "16", "--reads", "0", "--warm-up", "0s", "--duration", "1s", "--json"];
         let said = run(ctl(&node, &load)).expect(0).stdout;
@@ -301,7 +301,7 @@ fn watchers_are_limited_and_disconnect_frees_a_slot() {
     assert_eq!(refused.error(), "too many watchers");
     assert!(refused.header("retry-after").is_some());
     streams.pop();
-    crate::common::eventually("a free place", || match node.ask("HEAD", "/watch", "").status {
+    crate::common::eventually("a free place", || match node.request("HEAD", "/watch", "").status {
         200 => Ok(()),
         status => Err(status),
     });
@@ -320,14 +320,14 @@ fn watcher_disconnect_is_detected_before_next_event() {
     let mut waits = Http::connect(node.addr).unwrap();
     waits.send(http::request("GET", "/kv?stale=no", &[], b"")).unwrap();
     waits.finish_sending().unwrap();
-    waits.answer(false).unwrap().expect(400);
+    waits.read_response(false).unwrap().expect(400);
     let mut waits = Http::connect(node.addr).unwrap();
     waits.send(http::request("GET", "/kv", &[], b"")).unwrap();
     waits.finish_sending().unwrap();
-    waits.answer(false).unwrap().expect(200);
+    waits.read_response(false).unwrap().expect(200);
 }
 
-fn ctl(node: &Node, arguments: &[&str]) -> Command {
+fn ctl(node: &TestNode, arguments: &[&str]) -> Command {
     let mut command = raft_ctl();
     command.env("RAFT_NODES", node.addr.to_string()).args(arguments);
     command
@@ -338,7 +338,7 @@ fn raft_ctl_watch_prints_changes_and_summary_on_sigint() {
     let (node, _dir) = alone();
     node.set("user/1", "ada");
     node.set("colour", "green");
-    node.ask("DELETE", "/kv/user%2F1", "").expect(200);
+    node.request("DELETE", "/kv/user%2F1", "").expect(200);
     let text = run(ctl(&node, &["watch", "user/", "--after", "0", "-n", "2"])).expect(0);
     assert_eq!(text.stdout, "1\tset\tuser/1\tada\n3\tdelete\tuser/1\n");
 
@@ -348,7 +348,7 @@ fn raft_ctl_watch_prints_changes_and_summary_on_sigint() {
     let set = watch.out.event("set");
     assert_eq!(set, json!({ "event": "set", "key": "user/2", "value": "bob", "version": 4 }));
     watch.signal("INT");
-    assert_eq!(watch.ended().code(), Some(130));
+    assert_eq!(watch.wait_for_exit().code(), Some(130));
     let summary = watch.out.event("summary");
     assert_eq!(summary, json!({ "event": "summary", "changes": 2, "version": 4, "interrupted": true }));
 }
@@ -357,8 +357,8 @@ fn raft_ctl_watch_prints_changes_and_summary_on_sigint() {
 fn idle_raft_ctl_watch_exits_when_stdout_is_closed() {
     let (node, _dir) = alone();
     node.set("k", "v");
-    let mut watch = Process::start_read_by(ctl(&node, &["watch", "--after", "0"]), Reader::OneLine);
-    assert_eq!(watch.ended().code(), Some(0));
+    let mut watch = Process::start_with_read_mode(ctl(&node, &["watch", "--after", "0"]), ReadMode::OneLine);
+    assert_eq!(watch.wait_for_exit().code(), Some(0));
     assert_eq!((watch.out.text().as_str(), watch.err.text().as_str()), ("1\tset\tk\tv\n", ""));
 }
 

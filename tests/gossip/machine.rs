@@ -20,20 +20,20 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 const PERIOD: RangeInclusive<Duration> = Duration::from_millis(80)..=Duration::from_millis(120);
 
 /// The gossip machine without bugs. `R` is its record type: `NoRecord` without a disk, or `Largest` with a disk.
-pub(crate) type Gossip<R = NoRecord> = Node<NO_BUG, R>;
+pub(crate) type Gossip<R = NoRecord> = GossipNode<NO_BUG, R>;
 
 /// Value of the `BUG` parameter for a correct node. The other values inject bugs, to prove that the checker can fail.
 pub(crate) const NO_BUG: u8 = 0;
 /// Bug: the node discards its number when it receives a smaller number.
-pub(crate) const FALLS: u8 = 1;
+pub(crate) const BUG_FORGETS: u8 = 1;
 /// Bug: the node sends a number that no application requested.
-pub(crate) const INVENTS: u8 = 2;
+pub(crate) const BUG_INVENTS: u8 = 2;
 /// Bug: the node sends no messages.
-pub(crate) const SILENT: u8 = 3;
+pub(crate) const BUG_SENDS_NOTHING: u8 = 3;
 
 /// The gossip machine. `BUG` selects the bug to inject, if any.
 #[derive(Clone, Debug)]
-pub(crate) struct Node<const BUG: u8, R = NoRecord> {
+pub(crate) struct GossipNode<const BUG: u8, R = NoRecord> {
     others: Vec<SocketAddr>,
     largest: u64,
     rng: ChaCha8Rng,
@@ -41,17 +41,17 @@ pub(crate) struct Node<const BUG: u8, R = NoRecord> {
 }
 
 /// A record type for the machine. `of` returns the record to persist for a new number, or `None` if the node has no disk.
-pub(crate) trait Kept: Clone + Debug {
+pub(crate) trait GossipRecord: Clone + Debug {
     fn of(largest: u64) -> Option<Self>;
 }
 
-impl Kept for NoRecord {
+impl GossipRecord for NoRecord {
     fn of(_: u64) -> Option<Self> {
         None
     }
 }
 
-impl Kept for Largest {
+impl GossipRecord for Largest {
     fn of(largest: u64) -> Option<Self> {
         Some(Self(largest))
     }
@@ -71,12 +71,12 @@ pub(crate) struct Raised(pub(crate) u64);
 
 /// Timer for the next gossip round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Tell;
+pub(crate) struct GossipTimer;
 
-impl<const BUG: u8> Node<BUG> {
+impl<const BUG: u8> GossipNode<BUG> {
     /// Creates a node with the peers `others`. `seed` determines the random choice of a peer in each round.
     pub(crate) fn new(others: impl IntoIterator<Item = SocketAddr>, seed: u64) -> Self {
-        Self::knowing(0, others, seed)
+        Self::with_number(0, others, seed)
     }
 }
 
@@ -87,12 +87,12 @@ impl Gossip<Largest> {
         others: impl IntoIterator<Item = SocketAddr>,
         seed: u64,
     ) -> Self {
-        Self::knowing(records.map(|Largest(largest)| largest).max().unwrap_or(0), others, seed)
+        Self::with_number(records.map(|Largest(largest)| largest).max().unwrap_or(0), others, seed)
     }
 }
 
-impl<const BUG: u8, R: Kept> Node<BUG, R> {
-    fn knowing(largest: u64, others: impl IntoIterator<Item = SocketAddr>, seed: u64) -> Self {
+impl<const BUG: u8, R: GossipRecord> GossipNode<BUG, R> {
+    fn with_number(largest: u64, others: impl IntoIterator<Item = SocketAddr>, seed: u64) -> Self {
         let (others, rng) = (others.into_iter().collect(), ChaCha8Rng::seed_from_u64(seed));
         Self { others, largest, rng, record: PhantomData }
     }
@@ -112,40 +112,40 @@ impl<const BUG: u8, R: Kept> Node<BUG, R> {
         }
     }
 
-    fn tell_one(&mut self, out: &mut Effects<Self>) {
+    fn run_round(&mut self, out: &mut Effects<Self>) {
         if let Some(count) = u64::try_from(self.others.len()).ok().filter(|count| *count > 0) {
             let one = self.others[(self.rng.next_u64() % count) as usize];
-            self.tell(one, out);
+            self.send_number(one, out);
         }
-        out.set_timer(Tell, PERIOD);
+        out.set_timer(GossipTimer, PERIOD);
     }
 
-    fn tell(&self, peer: SocketAddr, out: &mut Effects<Self>) {
+    fn send_number(&self, peer: SocketAddr, out: &mut Effects<Self>) {
         match BUG {
-            SILENT => {}
-            INVENTS => out.send(peer, Largest(self.largest + 1_000_000)),
+            BUG_SENDS_NOTHING => {}
+            BUG_INVENTS => out.send(peer, Largest(self.largest + 1_000_000)),
             _ => out.send(peer, Largest(self.largest)),
         }
     }
 }
 
-impl<const BUG: u8, R: Kept> Protocol for Node<BUG, R> {
+impl<const BUG: u8, R: GossipRecord> Protocol for GossipNode<BUG, R> {
     type Peer = SocketAddr;
     type Message = Largest;
     type Command = Raise;
-    type Timer = Tell;
+    type Timer = GossipTimer;
     type Record = R;
     type Event = Raised;
 
     fn step(&mut self, _now: Time, input: Input<Self>, out: &mut Effects<Self>) {
         match input {
-            Input::Started => out.set_timer(Tell, PERIOD),
-            Input::Elapsed(Tell) => self.tell_one(out),
+            Input::Started => out.set_timer(GossipTimer, PERIOD),
+            Input::Elapsed(GossipTimer) => self.run_round(out),
             Input::Requested(Raise(to)) => self.raise(to, out),
             Input::Received { from, message: Largest(theirs) } => {
                 if theirs < self.largest {
-                    self.largest = if BUG == FALLS { 0 } else { self.largest };
-                    self.tell(from, out);
+                    self.largest = if BUG == BUG_FORGETS { 0 } else { self.largest };
+                    self.send_number(from, out);
                 }
                 self.raise(theirs, out);
             }

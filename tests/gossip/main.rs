@@ -14,7 +14,7 @@ use netbelt::host::{Host, Output};
 use netbelt::protocol::{Input, Time};
 
 /// Maximum time that a test waits for an event.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[test]
 fn node_responds_to_smaller_number_with_its_own() {

@@ -21,9 +21,9 @@ use rand_chacha::rand_core::Rng;
 use serde::Serialize;
 use serde_json::json;
 
-use super::machine::{FALLS, Gossip, INVENTS, Largest, NO_BUG, Node, Raise, SILENT};
+use super::machine::{BUG_FORGETS, BUG_INVENTS, BUG_SENDS_NOTHING, Gossip, GossipNode, Largest, NO_BUG, Raise};
 
-impl<const BUG: u8> Observable for Node<BUG> {
+impl<const BUG: u8> Observable for GossipNode<BUG> {
     fn looks(&self, _: impl Fn(SocketAddr) -> usize) -> Vec<Look> {
         vec![Look::new("role", facts([("largest", json!(self.largest()))]))]
     }
@@ -39,11 +39,11 @@ struct Rumours<const BUG: u8> {
     peers: Vec<SocketAddr>,
     next_at: Option<Time>,
     /// All numbers that the scenario has issued, plus the initial zero.
-    raised: BTreeSet<u64>,
+    issued_numbers: BTreeSet<u64>,
     /// The last number observed on each node since its latest boot.
-    seen: BTreeMap<SocketAddr, u64>,
+    last_numbers: BTreeMap<SocketAddr, u64>,
     /// The largest number on any node when the faults ended.
-    held: u64,
+    largest_at_heal: u64,
     figures: Figures,
 }
 
@@ -73,7 +73,7 @@ impl<const BUG: u8> fmt::Display for Rumours<BUG> {
 }
 
 impl<const BUG: u8> Scenario for Rumours<BUG> {
-    type Machine = Node<BUG>;
+    type Machine = GossipNode<BUG>;
     type Figures = Figures;
 
     const RECOVERY: Duration = Duration::from_secs(3);
@@ -84,9 +84,9 @@ impl<const BUG: u8> Scenario for Rumours<BUG> {
             draws: Draws::new(rng, plan),
             peers: (1..=plan.nodes).map(|number| SocketAddr::from(([10, 0, 0, number as u8], 1))).collect(),
             next_at: Some(Time::ZERO),
-            raised: BTreeSet::from([0]),
-            seen: BTreeMap::new(),
-            held: 0,
+            issued_numbers: BTreeSet::from([0]),
+            last_numbers: BTreeMap::new(),
+            largest_at_heal: 0,
             figures: Figures::default(),
         }
     }
@@ -99,9 +99,9 @@ impl<const BUG: u8> Scenario for Rumours<BUG> {
         self.peers.clone()
     }
 
-    fn spawn(&self) -> Spawn<Node<BUG>> {
+    fn spawn(&self) -> Spawn<GossipNode<BUG>> {
         let peers = self.peers.clone();
-        Box::new(move |peer, seed, _| Node::new(peers.iter().copied().filter(|other| *other != peer), seed))
+        Box::new(move |peer, seed, _| GossipNode::new(peers.iter().copied().filter(|other| *other != peer), seed))
     }
 
     fn next_at(&self) -> Option<Time> {
@@ -109,27 +109,31 @@ impl<const BUG: u8> Scenario for Rumours<BUG> {
     }
 
     /// Gives a random number to a random node. The number can exceed the largest number so far by up to 19.
-    fn act(&mut self, world: &mut World<Node<BUG>>) {
+    fn act(&mut self, world: &mut World<GossipNode<BUG>>) {
         let pause = draw_within(world.rng(), &(Duration::ZERO..=Duration::from_millis(400)));
         self.next_at = Some(world.now() + pause);
-        let number = world.rng().next_u64() % (self.raised.last().expect("there is zero") + 20);
+        let number = world.rng().next_u64() % (self.issued_numbers.last().expect("there is zero") + 20);
         let node = pick(world.rng(), &self.peers);
-        self.raised.insert(number);
+        self.issued_numbers.insert(number);
         self.figures.told += u64::from(world.request(node, Raise(number)));
     }
 
-    fn on_occurrence(&mut self, world: &mut World<Node<BUG>>, occurrence: Occurrence<Node<BUG>>) -> Result<(), String> {
+    fn on_occurrence(
+        &mut self,
+        world: &mut World<GossipNode<BUG>>,
+        occurrence: Occurrence<GossipNode<BUG>>,
+    ) -> Result<(), String> {
         match occurrence {
             Occurrence::Emitted { .. } => self.figures.learned += 1,
-            Occurrence::Crashed { node } => _ = self.seen.remove(&node),
+            Occurrence::Crashed { node } => _ = self.last_numbers.remove(&node),
             Occurrence::Restarted { .. } | Occurrence::Durable { .. } => {}
         }
         for peer in &self.peers {
-            let Some(number) = world.machine(*peer).map(Node::largest) else { continue };
-            if !self.raised.contains(&number) {
+            let Some(number) = world.machine(*peer).map(GossipNode::largest) else { continue };
+            if !self.issued_numbers.contains(&number) {
                 return Err(format!("truth: {peer} knows {number}, which nobody was told"));
             }
-            match self.seen.insert(*peer, number) {
+            match self.last_numbers.insert(*peer, number) {
                 Some(before) if number < before => {
                     return Err(format!("order: {peer} knew {before}, and now {number}"));
                 }
@@ -139,20 +143,20 @@ impl<const BUG: u8> Scenario for Rumours<BUG> {
         Ok(())
     }
 
-    fn on_healed(&mut self, world: &mut World<Node<BUG>>) {
+    fn on_healed(&mut self, world: &mut World<GossipNode<BUG>>) {
         self.next_at = None;
-        self.held = world.machines().map(Node::largest).max().unwrap_or_default();
+        self.largest_at_heal = world.machines().map(GossipNode::largest).max().unwrap_or_default();
     }
 
     /// All nodes are running at this point. They may agree on more than `largest_at_heal`, because a larger number may have been in flight.
-    fn has_recovered(&self, world: &World<Node<BUG>>) -> bool {
-        let numbers: BTreeSet<_> = world.machines().map(Node::largest).collect();
-        numbers.len() == 1 && numbers.first() >= Some(&self.held)
+    fn has_recovered(&self, world: &World<GossipNode<BUG>>) -> bool {
+        let numbers: BTreeSet<_> = world.machines().map(GossipNode::largest).collect();
+        numbers.len() == 1 && numbers.first() >= Some(&self.largest_at_heal)
     }
 
-    fn missing(&self, world: &World<Node<BUG>>) -> String {
-        let numbers: Vec<_> = world.machines().map(Node::largest).collect();
-        format!("they know {numbers:?}, and {} was known", self.held)
+    fn missing(&self, world: &World<GossipNode<BUG>>) -> String {
+        let numbers: Vec<_> = world.machines().map(GossipNode::largest).collect();
+        format!("they know {numbers:?}, and {} was known", self.largest_at_heal)
     }
 
     fn figures(&self) -> Figures {
@@ -191,7 +195,7 @@ fn traces_are_equal_only_for_same_seed() {
 }
 
 /// Renders a trace as SVG with `netsim draw`.
-fn picture(nodes: usize, trace: &[Moment]) -> String {
+fn draw_svg(nodes: usize, trace: &[Moment]) -> String {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("gossip.jsonl");
     jsonl::write(&mut std::fs::File::create(&path).unwrap(), nodes, false, trace).unwrap();
@@ -206,7 +210,7 @@ fn picture(nodes: usize, trace: &[Moment]) -> String {
 fn diagram_uses_gossip_labels_and_no_raft_labels() {
     let plan = Plan { faults_for: Duration::from_secs(2), nodes: 3, keep: Keep::Moments, ..plan() };
     let report = run::<Rumours<NO_BUG>>(7, &plan).unwrap_or_else(|violation| panic!("{violation}"));
-    let svg = picture(plan.nodes, &report.trace);
+    let svg = draw_svg(plan.nodes, &report.trace);
     for part in ["largest from n1 to n2: number ", "n3: largest ", ">largest<tspan", "all faults end"] {
         assert!(svg.contains(part), "no {part} in:\n{svg}");
     }
@@ -233,9 +237,9 @@ fn message_to_unused_address_is_lost() {
     let nobody = 5 - later; // the two peers are numbered 2 and 3, in order of first appearance
     let count = |which: &dyn Fn(&What) -> bool| trace.iter().filter(|moment| which(&moment.what)).count();
     let lost = |node| count(&|what| matches!(what, What::Lost(f, Loss::Down) if (f.from, f.to) == (own, node)));
-    let told = |node| count(&|what| matches!(what, What::Delivered(f) if f.to == node));
-    assert!(lost(nobody) > 3 && told(nobody) == 0 && lost(later) > 0 && told(later) > 0, "{trace:?}");
-    let svg = picture(1, &trace);
+    let delivered = |node| count(&|what| matches!(what, What::Delivered(f) if f.to == node));
+    assert!(lost(nobody) > 3 && delivered(nobody) == 0 && lost(later) > 0 && delivered(later) > 0, "{trace:?}");
+    let svg = draw_svg(1, &trace);
     assert!(svg.contains(&format!("largest from n{own} to n{nobody}: number 0: the receiver is down")), "{svg}");
 }
 
@@ -245,9 +249,11 @@ fn each_injected_bug_violates_expected_property() {
     fn found<const BUG: u8>() -> Violation {
         run::<Rumours<BUG>>(0, &plan()).map(|_| ()).expect_err("a bug is found")
     }
-    for (violation, property) in
-        [(found::<FALLS>(), "order: "), (found::<INVENTS>(), "truth: "), (found::<SILENT>(), "liveness: ")]
-    {
+    for (violation, property) in [
+        (found::<BUG_FORGETS>(), "order: "),
+        (found::<BUG_INVENTS>(), "truth: "),
+        (found::<BUG_SENDS_NOTHING>(), "liveness: "),
+    ] {
         assert!(violation.what.starts_with(property), "{violation} is no {property}");
     }
 }

@@ -21,17 +21,17 @@ use tokio::task::{JoinSet, yield_now};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::PATIENCE;
+use crate::TIMEOUT;
 use crate::machine::{Gossip, Largest, Raise, Raised};
 
-struct Node {
+struct TcpNode {
     handle: Handle<Gossip<Largest>>,
-    raised: mpsc::UnboundedReceiver<Raised>,
+    events: mpsc::UnboundedReceiver<Raised>,
     tasks: JoinSet<()>,
     _links: Links<SocketAddr>,
 }
 
-impl Node {
+impl TcpNode {
     /// Starts a node on `listener`, and recovers its number from the log in `dir` if the log exists.
     async fn start(dir: &Path, listener: TcpListener, all: &[SocketAddr], seed: u64) -> Self {
         let own = listener.local_addr().unwrap();
@@ -58,7 +58,7 @@ impl Node {
             link::keep_up(&addr, &outbox, dial).await;
         });
         handle.start().await.unwrap();
-        Self { handle, raised, tasks, _links: links }
+        Self { handle, events: raised, tasks, _links: links }
     }
 
     async fn raise(&self, to: u64) {
@@ -66,8 +66,8 @@ impl Node {
     }
 
     /// Waits until the node's number increases, and returns the event.
-    async fn hears(&mut self) -> Raised {
-        timeout(PATIENCE, self.raised.recv()).await.expect("it hears of it").unwrap()
+    async fn next_event(&mut self) -> Raised {
+        timeout(TIMEOUT, self.events.recv()).await.expect("it hears of it").unwrap()
     }
 
     /// Stops the node abruptly, like a crash, and frees its port.
@@ -95,7 +95,7 @@ fn bind(addr: SocketAddr) -> TcpListener {
 }
 
 /// Waits until all disk threads of this process have exited. A disk thread exits shortly after its node stops.
-async fn disks_at_rest() {
+async fn wait_for_disk_threads() {
     let comms = || fs::read_dir("/proc/self/task").unwrap().map(|task| task.unwrap().path().join("comm"));
     let is_disk = |comm| fs::read_to_string(comm).is_ok_and(|name| name == "disk\n");
     let at_rest = async {
@@ -103,7 +103,7 @@ async fn disks_at_rest() {
             yield_now().await;
         }
     };
-    timeout(PATIENCE, at_rest).await.expect("a disk without a node has nothing to do");
+    timeout(TIMEOUT, at_rest).await.expect("a disk without a node has nothing to do");
 }
 
 #[tokio::test]
@@ -113,23 +113,23 @@ async fn killed_node_recovers_number_and_sends_it_to_wiped_node() {
     let addrs = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
     let mut nodes = Vec::new();
     for ((listener, dir), seed) in listeners.into_iter().zip(&dirs).zip(1..) {
-        nodes.push(Node::start(dir.path(), listener, &addrs, seed).await);
+        nodes.push(TcpNode::start(dir.path(), listener, &addrs, seed).await);
     }
     nodes[0].raise(7).await;
     for node in &mut nodes {
-        assert_eq!(node.hears().await, Raised(7));
+        assert_eq!(node.next_event().await, Raised(7));
     }
     for node in nodes {
         node.kill().await;
     }
-    disks_at_rest().await;
+    wait_for_disk_threads().await;
 
-    let mut kept = Node::start(dirs[2].path(), bind(addrs[2]), &addrs, 4).await;
-    let largest = kept.handle.inspect(Gossip::largest).await.unwrap();
+    let mut recovered = TcpNode::start(dirs[2].path(), bind(addrs[2]), &addrs, 4).await;
+    let largest = recovered.handle.inspect(Gossip::largest).await.unwrap();
     assert_eq!(largest, 7, "there is nobody who could have told it");
     let empty = tempfile::tempdir().unwrap();
-    let mut anew = Node::start(empty.path(), bind(addrs[0]), &addrs, 5).await;
-    assert_eq!(anew.hears().await, Raised(7));
-    anew.raise(8).await;
-    assert_eq!(kept.hears().await, Raised(8));
+    let mut wiped = TcpNode::start(empty.path(), bind(addrs[0]), &addrs, 5).await;
+    assert_eq!(wiped.next_event().await, Raised(7));
+    wiped.raise(8).await;
+    assert_eq!(recovered.next_event().await, Raised(8));
 }

@@ -15,17 +15,17 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::PATIENCE;
+use crate::TIMEOUT;
 use crate::machine::{Gossip, Largest, Raise, Raised};
 
-struct Node {
+struct UdpNode {
     handle: Handle<Gossip>,
-    raised: mpsc::UnboundedReceiver<Raised>,
+    events: mpsc::UnboundedReceiver<Raised>,
     metrics: UdpMetrics,
     tasks: JoinSet<()>,
 }
 
-impl Node {
+impl UdpNode {
     async fn start(udp: Udp, others: impl IntoIterator<Item = SocketAddr>, seed: u64) -> Self {
         let (events, raised) = mpsc::unbounded_channel();
         let metrics = udp.metrics().clone();
@@ -37,7 +37,7 @@ impl Node {
         tasks.spawn(async move { driver.run(CancellationToken::new()).await.expect("there is no disk to fail") });
         tasks.spawn(async move { udp.receive(&receiver).await.expect("the socket works") });
         handle.start().await.unwrap();
-        Self { handle, raised, metrics, tasks }
+        Self { handle, events: raised, metrics, tasks }
     }
 
     async fn raise(&self, to: u64) {
@@ -45,12 +45,12 @@ impl Node {
     }
 
     /// Waits until the node's number increases, and returns the event.
-    async fn hears(&mut self) -> Raised {
-        timeout(PATIENCE, self.raised.recv()).await.expect("it hears of it").unwrap()
+    async fn next_event(&mut self) -> Raised {
+        timeout(TIMEOUT, self.events.recv()).await.expect("it hears of it").unwrap()
     }
 
     /// Stops the node abruptly, like a crash, and frees its port.
-    async fn drop(mut self) {
+    async fn kill(mut self) {
         self.tasks.shutdown().await;
     }
 }
@@ -74,27 +74,27 @@ async fn number_reaches_all_nodes_including_restarted_node() {
     let others = |own: SocketAddr| addrs.clone().into_iter().filter(move |addr| *addr != own);
     let mut nodes = Vec::new();
     for ((udp, addr), seed) in sockets.into_iter().zip(1..) {
-        nodes.push(Node::start(udp, others(addr), seed).await);
+        nodes.push(UdpNode::start(udp, others(addr), seed).await);
     }
     nodes[0].raise(7).await;
     for node in &mut nodes {
-        assert_eq!(node.hears().await, Raised(7));
+        assert_eq!(node.next_event().await, Raised(7));
     }
 
-    nodes.pop().unwrap().drop().await;
+    nodes.pop().unwrap().kill().await;
     let (udp, addr) = bind(&addrs[4].to_string());
-    let mut anew = Node::start(udp, others(addr), 6).await;
-    assert_eq!(anew.hears().await, Raised(7), "it had forgotten, and is told");
-    anew.raise(8).await;
+    let mut restarted = UdpNode::start(udp, others(addr), 6).await;
+    assert_eq!(restarted.next_event().await, Raised(7), "it had forgotten, and is told");
+    restarted.raise(8).await;
     for node in &mut nodes {
-        assert_eq!(node.hears().await, Raised(8));
+        assert_eq!(node.next_event().await, Raised(8));
     }
 }
 
 #[tokio::test]
 async fn malformed_datagrams_are_ignored_and_counted() {
     let (udp, addr) = bind("127.0.0.1:0");
-    let mut node = Node::start(udp, [], 1).await;
+    let mut node = UdpNode::start(udp, [], 1).await;
     let outside = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let long = [[9; 8].as_slice(), &[0; 2000]].concat();
     for garbage in [&[][..], b"garbage", b"nine long", &long] {
@@ -102,12 +102,12 @@ async fn malformed_datagrams_are_ignored_and_counted() {
     }
     // Loopback keeps datagrams in order, so the node processes this valid datagram after all the malformed ones.
     outside.send_to(&datagram(Largest(7)), addr).await.unwrap();
-    assert_eq!(node.hears().await, Raised(7), "and of nothing before");
+    assert_eq!(node.next_event().await, Raised(7), "and of nothing before");
     assert_eq!((node.metrics.bad.get(), node.metrics.unsent.get()), (4, 0));
 
     outside.send_to(&datagram(Largest(5)), addr).await.unwrap();
     let mut answer = [0; 64];
-    let (len, from) = timeout(PATIENCE, outside.recv_from(&mut answer)).await.expect("it goes on").unwrap();
+    let (len, from) = timeout(TIMEOUT, outside.recv_from(&mut answer)).await.expect("it goes on").unwrap();
     assert_eq!((&answer[..len], from), (&datagram(Largest(7))[..], addr));
 }
 
@@ -118,14 +118,14 @@ async fn dual_stack_socket_works_with_ipv4_and_ipv6_peers() {
     let (six, at_six) = bind("[::1]:0");
     let port = addr.port();
     let mut all = [
-        Node::start(everywhere, [at_four, at_six], 1).await,
-        Node::start(four, [SocketAddr::from(([127, 0, 0, 1], port))], 2).await,
-        Node::start(six, [SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], port))], 3).await,
+        UdpNode::start(everywhere, [at_four, at_six], 1).await,
+        UdpNode::start(four, [SocketAddr::from(([127, 0, 0, 1], port))], 2).await,
+        UdpNode::start(six, [SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], port))], 3).await,
     ];
     for (from, to) in [(1, 1), (2, 2), (0, 3)] {
         all[from].raise(to).await;
         for node in &mut all {
-            assert_eq!(node.hears().await, Raised(to));
+            assert_eq!(node.next_event().await, Raised(to));
         }
     }
     assert!(all.iter().all(|node| node.metrics.bad.get() + node.metrics.unsent.get() == 0));
@@ -135,7 +135,7 @@ async fn dual_stack_socket_works_with_ipv4_and_ipv6_peers() {
 async fn unsendable_datagrams_are_dropped_and_counted() {
     let (mut udp, _) = bind("127.0.0.1:0");
     let (listener, here) = bind("127.0.0.1:0");
-    let mut receives = Node::start(listener, [], 1).await;
+    let mut receives = UdpNode::start(listener, [], 1).await;
     let mut send = |to: &[&str]| {
         for to in to {
             Transport::<Gossip>::put(&mut udp, to.parse().unwrap(), &Largest(7));
@@ -146,5 +146,5 @@ async fn unsendable_datagrams_are_dropped_and_counted() {
     assert_eq!(send(&["127.0.0.1:9"]), 0, "nobody listens there, which nobody says");
     // The socket is IPv4-only, so the three IPv6 datagrams fail. The IPv4 datagram must still be sent.
     assert_eq!(send(&["[::1]:9", "[::1]:9", &here.to_string(), "[::1]:9"]), 3);
-    assert_eq!(receives.hears().await, Raised(7));
+    assert_eq!(receives.next_event().await, Raised(7));
 }

@@ -1,6 +1,6 @@
 //! Checks the structure of the code: no dependency cycles between files, no I/O in protocols, and no unused or overlong files.
 
-mod circles;
+mod cycles;
 mod pages;
 mod source;
 
@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use circles::{Circle, Crate};
-use source::{File, reached_from};
+use cycles::{Crate, Cycle};
+use source::{File, load_module_tree};
 
 /// The directories of the crates, relative to the repository's root.
 const CRATES: &[&str] = &["", "crates/machines", "crates/net", "crates/sync"];
@@ -51,7 +51,7 @@ const IMPURE: &[&str] = &[
 ];
 
 /// Maximum number of lines in a file. A longer file probably has more than one job.
-const LONGEST: usize = 700;
+const MAX_LINES: usize = 700;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -74,7 +74,7 @@ fn files(dir: &Path, extension: &str) -> Vec<PathBuf> {
 
 /// Returns the library files, except `lib.rs`, of one crate in [`CRATES`]. `with_tests` includes `#[cfg(test)]` code.
 fn library_of(folder: &str, with_tests: bool) -> Vec<File> {
-    let mut files = reached_from(&root().join(folder).join("src/lib.rs"), &[], with_tests);
+    let mut files = load_module_tree(&root().join(folder).join("src/lib.rs"), &[], with_tests);
     files.remove(0);
     for file in &mut files {
         file.path = file.path.strip_prefix(root()).unwrap().to_owned();
@@ -96,7 +96,7 @@ fn is_pure(file: &File) -> bool {
 #[test]
 fn files_have_no_dependency_cycles() {
     let circles = |folder: &&str| -> Vec<String> {
-        Crate::new(&library_of(folder, false)).circles().iter().map(Circle::to_string).collect()
+        Crate::new(&library_of(folder, false)).cycles().iter().map(Cycle::to_string).collect()
     };
     let wrong: Vec<_> = CRATES.iter().flat_map(circles).collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -108,7 +108,7 @@ fn pure_code_touches_no_clock_disk_network_or_hash_map() {
     let mut pure = 0;
     for file in library(false).iter().filter(|file| is_pure(file)) {
         pure += 1;
-        let names = file.names(&BTreeSet::new());
+        let names = file.paths(&BTreeSet::new());
         for bad in IMPURE {
             let path: Vec<_> = bad.split("::").collect();
             let words = file.tokens.iter().filter(|token| token.text == *bad).map(|token| token.line);
@@ -128,7 +128,7 @@ fn standard_streams_are_used_only_through_stdio() {
     let mut wrong = Vec::new();
     for path in files(&root().join("src"), "rs") {
         let text = fs::read_to_string(&path).unwrap();
-        let only_asks = |found: &regex::Captures| {
+        let is_allowed = |found: &regex::Captures| {
             matches!(found.get(1).map(|call| call.as_str()), Some("Blocking" | "fstat" | "tcflush" | "with_interest"))
                 || matches!(found.get(2).map(|method| method.as_str()), Some(".is_terminal" | ".as_fd"))
                 || text[..found.get_match().start()].ends_with("colours(&")
@@ -136,7 +136,7 @@ fn standard_streams_are_used_only_through_stdio() {
         wrong.extend(
             stream
                 .captures_iter(&text)
-                .filter(|found| !only_asks(found))
+                .filter(|found| !is_allowed(found))
                 .map(|found| format!("{path:?}: {}", &found[0])),
         );
     }
@@ -169,7 +169,7 @@ fn every_source_file_is_declared_as_module() {
     }
     let tops = tops.iter().filter(|top| top.extension().is_some_and(|extension| extension == "rs") && top.exists());
     let named: BTreeSet<_> =
-        tops.flat_map(|top| reached_from(top, &[], true)).map(|file| file.path.canonicalize().unwrap()).collect();
+        tops.flat_map(|top| load_module_tree(top, &[], true)).map(|file| file.path.canonicalize().unwrap()).collect();
     let mut stray = all;
     let elsewhere = root().join("tests/interop"); // a separate package with its own crate roots
     stray.retain(|path| !path.starts_with(&elsewhere) && !named.contains(&path.canonicalize().unwrap()));
@@ -200,8 +200,8 @@ fn test_script_names_every_test_crate() {
 fn no_file_exceeds_line_limit() {
     let lines = |path: &Path| fs::read_to_string(path).unwrap().lines().count();
     let all = ["src", "tests", "benches", "crates"].into_iter().flat_map(|dir| files(&root().join(dir), "rs"));
-    let long: Vec<_> = all.filter(|path| lines(path) > LONGEST).collect();
-    assert!(long.is_empty(), "more than {LONGEST} lines: {long:#?}");
+    let long: Vec<_> = all.filter(|path| lines(path) > MAX_LINES).collect();
+    assert!(long.is_empty(), "more than {MAX_LINES} lines: {long:#?}");
 }
 
 #[test]

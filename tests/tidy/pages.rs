@@ -5,7 +5,7 @@ use std::fs;
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
-use crate::source::{File, Named, Token, is_word};
+use crate::source::{File, PathRef, Token, is_word};
 use crate::{files, library, root};
 
 /// A word in the documentation that starts with one of these folders is a path relative to the repository's root.
@@ -65,7 +65,7 @@ fn pages() -> Vec<PathBuf> {
 }
 
 /// Returns the names of external crates: the dependencies in `Cargo.toml`, plus `core` and `std`.
-fn foreign() -> BTreeSet<String> {
+fn external_crates() -> BTreeSet<String> {
     let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
     let tables = manifest.split("\n[").filter(|table| table.split(']').next().unwrap().ends_with("dependencies"));
     let crates = tables.flat_map(str::lines).filter_map(|line| line.split_once(" = "));
@@ -80,22 +80,22 @@ fn path(word: &str) -> Option<Vec<&str>> {
 }
 
 /// Returns true if `file` defines or re-exports `name`.
-fn offers(file: &File, name: &str) -> bool {
-    let handed_on = |named: &Named| named.handed_on && named.alias.as_deref() == Some(name);
+fn exports(file: &File, name: &str) -> bool {
+    let is_reexport = |named: &PathRef| named.is_reexport && named.alias.as_deref() == Some(name);
     file.defines(name)
-        || file.tokens.iter().any(|token| token.text == name) && file.names(&BTreeSet::new()).iter().any(handed_on)
+        || file.tokens.iter().any(|token| token.text == name) && file.paths(&BTreeSet::new()).iter().any(is_reexport)
 }
 
 /// Returns true if `item` seems to be a member of the type `of`: it occurs in a file that defines the type or has an `impl` for it.
-fn has(of: &str, item: &str, library: &[File]) -> bool {
-    let homes = library.iter().filter(|file| file.defines(of) || file.extended().contains(of));
-    let is_told = |two: &[Token]| two[1].text == item && !matches!(two[0].text.as_str(), "." | "::");
-    homes.into_iter().any(|file| file.tokens.windows(2).any(is_told))
+fn has_member(of: &str, item: &str, library: &[File]) -> bool {
+    let homes = library.iter().filter(|file| file.defines(of) || file.impl_types().contains(of));
+    let is_declaration = |two: &[Token]| two[1].text == item && !matches!(two[0].text.as_str(), "." | "::");
+    homes.into_iter().any(|file| file.tokens.windows(2).any(is_declaration))
 }
 
 /// Returns true if `path` resolves to a module, to an item that a module defines or re-exports, or to a member of such an item. The longest
 /// possible prefix is treated as modules. The path may start at any module or at a type.
-fn leads_somewhere(path: &[&str], library: &[File], foreign: &BTreeSet<String>) -> bool {
+fn resolves(path: &[&str], library: &[File], foreign: &BTreeSet<String>) -> bool {
     if foreign.contains(path[0]) {
         return true;
     }
@@ -114,16 +114,16 @@ fn leads_somewhere(path: &[&str], library: &[File], foreign: &BTreeSet<String>) 
     ends.retain(|(of, _)| *of == long);
     let item = path.get(long);
     let is_there = item.is_none_or(|item| match ends.as_slice() {
-        [] => library.iter().any(|file| offers(file, item)),
-        ends => ends.iter().any(|(_, file)| offers(file, item)),
+        [] => library.iter().any(|file| exports(file, item)),
+        ends => ends.iter().any(|(_, file)| exports(file, item)),
     });
-    is_there && path[long..].windows(2).all(|two| has(two[0], two[1], library))
+    is_there && path[long..].windows(2).all(|two| has_member(two[0], two[1], library))
 }
 
 #[test]
 fn paths_and_links_in_docs_exist() {
     let tree = tree();
-    let (library, foreign) = (library(true), foreign());
+    let (library, foreign) = (library(true), external_crates());
     let mut wrong = Vec::new();
     for at in pages() {
         let page = fs::read_to_string(&at).unwrap();
@@ -140,7 +140,7 @@ fn paths_and_links_in_docs_exist() {
             if is_source && !tree.iter().any(|file| Path::new(file).ends_with(word)) {
                 missing.insert(word.to_owned());
             }
-            if path(word).is_some_and(|path| !leads_somewhere(&path, &library, &foreign)) {
+            if path(word).is_some_and(|path| !resolves(&path, &library, &foreign)) {
                 missing.insert(word.to_owned());
             }
         }
@@ -164,8 +164,8 @@ fn paths_and_links_in_docs_exist() {
 
 #[test]
 fn unresolvable_rust_path_is_detected() {
-    let (library, foreign) = (library(true), foreign());
-    let leads = |word: &str| leads_somewhere(&path(word).unwrap(), &library, &foreign);
+    let (library, foreign) = (library(true), external_crates());
+    let leads = |word: &str| resolves(&path(word).unwrap(), &library, &foreign);
     let there =
         ["net::driver", "net::disk::Log", "driver::Handle", "raft::Raft::step", "Log::append", "tokio::net::Any"];
     for word in there {

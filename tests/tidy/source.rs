@@ -21,14 +21,14 @@ pub(crate) struct File {
 
 /// A path that occurs in a file. Paths within the crate are made absolute.
 #[derive(Debug)]
-pub(crate) struct Named {
+pub(crate) struct PathRef {
     pub(crate) line: usize,
     /// Segments of the path. The first segment is `crate` or the name of another crate.
     pub(crate) path: Vec<String>,
     /// The local name, if the path comes from a `use`.
     pub(crate) alias: Option<String>,
     /// True for a `pub use`, which does not imply that the file itself uses the item.
-    pub(crate) handed_on: bool,
+    pub(crate) is_reexport: bool,
 }
 
 /// Splits Rust source into tokens, and omits comments and white space. `::` is one token.
@@ -41,7 +41,7 @@ pub(crate) fn tokens(text: &str) -> Vec<Token> {
         let length = match bytes[at] {
             byte if byte.is_ascii_whitespace() => 1,
             b'/' if rest.starts_with("//") => rest.find('\n').unwrap_or(rest.len()),
-            b'"' => quoted(rest),
+            b'"' => string_literal_len(rest),
             b'\'' => match rest[1..].chars().next() {
                 Some('\\') => 4 + rest[3..].find('\'').expect("a character ends"),
                 Some(char) if rest[1 + char.len_utf8()..].starts_with('\'') => 2 + char.len_utf8(),
@@ -72,7 +72,7 @@ pub(crate) fn tokens(text: &str) -> Vec<Token> {
 }
 
 /// Returns the length of the string literal at the start of `text`.
-fn quoted(text: &str) -> usize {
+fn string_literal_len(text: &str) -> usize {
     let mut escaped = false;
     for (at, byte) in text.bytes().enumerate().skip(1) {
         match byte {
@@ -88,7 +88,7 @@ fn starts_with(tokens: &[Token], words: &[&str]) -> bool {
 }
 
 /// Returns the number of tokens from the opening bracket `tokens[0]` up to and including the matching closing bracket.
-fn closed(tokens: &[Token]) -> usize {
+fn group_len(tokens: &[Token]) -> usize {
     let mut depth = 0;
     for (at, token) in tokens.iter().enumerate() {
         match token.text.as_str() {
@@ -118,10 +118,10 @@ pub(crate) fn without_tests(tokens: &[Token]) -> Vec<Token> {
             match tokens[at].text.as_str() {
                 ";" => break,
                 "{" => {
-                    at += closed(&tokens[at..]) - 1;
+                    at += group_len(&tokens[at..]) - 1;
                     break;
                 }
-                "(" | "[" => at += closed(&tokens[at..]),
+                "(" | "[" => at += group_len(&tokens[at..]),
                 _ => at += 1,
             }
         }
@@ -131,7 +131,7 @@ pub(crate) fn without_tests(tokens: &[Token]) -> Vec<Token> {
 }
 
 /// Loads the file at `path` and, recursively, the files of its `mod` declarations. `with_tests` includes `#[cfg(test)]` code.
-pub(crate) fn reached_from(path: &Path, module: &[String], with_tests: bool) -> Vec<File> {
+pub(crate) fn load_module_tree(path: &Path, module: &[String], with_tests: bool) -> Vec<File> {
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let all = tokens(&text);
     let tokens = if with_tests { all } else { without_tests(&all) };
@@ -151,7 +151,7 @@ pub(crate) fn reached_from(path: &Path, module: &[String], with_tests: bool) -> 
             None => dir.join(format!("{name}.rs")),
         };
         let module: Vec<_> = module.iter().chain([name]).cloned().collect();
-        below.extend(reached_from(&path, &module, with_tests));
+        below.extend(load_module_tree(&path, &module, with_tests));
     }
     let mut files = vec![File { path: path.to_owned(), module: module.to_vec(), tokens }];
     files.append(&mut below);
@@ -160,7 +160,7 @@ pub(crate) fn reached_from(path: &Path, module: &[String], with_tests: bool) -> 
 
 impl File {
     /// Returns all paths in this file, from both `use` declarations and code. `modules` lists all modules of the crate.
-    pub(crate) fn names(&self, modules: &BTreeSet<Vec<String>>) -> Vec<Named> {
+    pub(crate) fn paths(&self, modules: &BTreeSet<Vec<String>>) -> Vec<PathRef> {
         let mut used = Vec::new();
         let mut code = Vec::new();
         // The enclosing inline modules, each with the brace depth at which it ends.
@@ -179,8 +179,12 @@ impl File {
                     inner.push((here[1].text.clone(), depth));
                 }
                 "use" if !starts_with(&here[1..], &["<"]) => {
-                    let mut tree =
-                        Tree { tokens: here, at: 1, inner: &inner, handed_on: before == "pub" || before == ")" };
+                    let mut tree = UseTreeParser {
+                        tokens: here,
+                        at: 1,
+                        inner: &inner,
+                        is_reexport: before == "pub" || before == ")",
+                    };
                     tree.read(&[], &mut used);
                     at += tree.at;
                     continue;
@@ -195,7 +199,7 @@ impl File {
                     }
                     if path.len() > 1 && is_word(&path[0]) {
                         let inner = inner.len();
-                        code.push((inner, Named { line: here[0].line, path, alias: None, handed_on: false }));
+                        code.push((inner, PathRef { line: here[0].line, path, alias: None, is_reexport: false }));
                     }
                 }
                 _ => {}
@@ -241,7 +245,7 @@ impl File {
     }
 
     /// Returns true if `word` occurs in the file outside of `use` declarations.
-    pub(crate) fn says(&self, word: &str) -> bool {
+    pub(crate) fn mentions(&self, word: &str) -> bool {
         let mut in_use = false;
         self.tokens.windows(2).any(|two| {
             in_use = two[0].text == "use" || in_use && two[0].text != ";";
@@ -263,14 +267,14 @@ impl File {
     }
 
     /// Returns the unqualified names of the types for which this file has an `impl`.
-    pub(crate) fn extended(&self) -> BTreeSet<&str> {
+    pub(crate) fn impl_types(&self) -> BTreeSet<&str> {
         let starts = self.tokens.iter().enumerate().filter(|(_, token)| token.text == "impl");
-        starts.filter_map(|(at, _)| implemented(&self.tokens[at + 1..])).collect()
+        starts.filter_map(|(at, _)| impl_type(&self.tokens[at + 1..])).collect()
     }
 }
 
 /// Returns the unqualified name of the type of an `impl` block. `tokens` start after the `impl` keyword.
-fn implemented(tokens: &[Token]) -> Option<&str> {
+fn impl_type(tokens: &[Token]) -> Option<&str> {
     let mut angles = 0;
     let mut name = None;
     for (at, token) in tokens.iter().enumerate() {
@@ -291,16 +295,16 @@ pub(crate) fn is_word(text: &str) -> bool {
 }
 
 /// A parser for the tree of paths in a `use` declaration.
-struct Tree<'a> {
+struct UseTreeParser<'a> {
     tokens: &'a [Token],
     at: usize,
     inner: &'a [(String, usize)],
-    handed_on: bool,
+    is_reexport: bool,
 }
 
-impl Tree<'_> {
+impl UseTreeParser<'_> {
     /// Parses one branch of the tree and advances past it. Appends its paths to `found`, each prefixed with `stem`.
-    fn read(&mut self, stem: &[String], found: &mut Vec<(usize, Named)>) {
+    fn read(&mut self, stem: &[String], found: &mut Vec<(usize, PathRef)>) {
         let mut path = stem.to_vec();
         let line = self.tokens[self.at].line;
         loop {
@@ -330,6 +334,6 @@ impl Tree<'_> {
             alias = Some(self.tokens[self.at + 1].text.clone());
             self.at += 2;
         }
-        found.push((self.inner.len(), Named { line, path, alias, handed_on: self.handed_on }));
+        found.push((self.inner.len(), PathRef { line, path, alias, is_reexport: self.is_reexport }));
     }
 }

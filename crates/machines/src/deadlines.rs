@@ -9,25 +9,25 @@ use crate::protocol::{Effects, Protocol, Time};
 #[derive(Clone, Debug)]
 pub struct Deadlines<T> {
     timer: T,
-    rings_at: Option<Time>,
+    fires_at: Option<Time>,
 }
 
 impl<T: Copy> Deadlines<T> {
     /// Creates an empty set of deadlines that uses `timer`.
     pub const fn on(timer: T) -> Self {
-        Self { timer, rings_at: None }
+        Self { timer, fires_at: None }
     }
 
     /// Registers a deadline: makes the timer fire no later than `at`.
     pub fn set<P: Protocol<Timer = T>>(&mut self, now: Time, at: Time, out: &mut Effects<P>) {
-        if self.rings_at.is_none_or(|rings_at| at < rings_at) {
-            self.ring(now, at, out);
+        if self.fires_at.is_none_or(|rings_at| at < rings_at) {
+            self.arm(now, at, out);
         }
     }
 
     /// Makes the timer fire as soon as all queued inputs have been processed, even if no deadline is due.
     pub fn ring_soon<P: Protocol<Timer = T>>(&mut self, out: &mut Effects<P>) {
-        self.ring(Time::ZERO, Time::ZERO, out);
+        self.arm(Time::ZERO, Time::ZERO, out);
     }
 
     /// Returns the keys of the expired `deadlines` in input order, and sets the timer for the earliest remaining deadline. Call this when
@@ -50,14 +50,14 @@ impl<T: Copy> Deadlines<T> {
         deadlines: impl Iterator<Item = Time>,
         out: &mut Effects<P>,
     ) {
-        self.rings_at = None;
+        self.fires_at = None;
         if let Some(earliest) = deadlines.min() {
-            self.ring(now, earliest, out);
+            self.arm(now, earliest, out);
         }
     }
 
-    fn ring<P: Protocol<Timer = T>>(&mut self, now: Time, at: Time, out: &mut Effects<P>) {
-        self.rings_at = Some(at);
+    fn arm<P: Protocol<Timer = T>>(&mut self, now: Time, at: Time, out: &mut Effects<P>) {
+        self.fires_at = Some(at);
         let left = at.since(now);
         out.set_timer(self.timer, left..=left);
     }
@@ -126,15 +126,15 @@ mod tests {
         assert_eq!(set(&mut bench, 'c', 5), None);
         assert_eq!(set(&mut bench, 'd', 3), Some(3));
         bench.step(Input::Received { from: 0, message: 'd' });
-        bench.pass(Duration::from_secs(3));
+        bench.advance_time(Duration::from_secs(3));
         let early = bench.fire(());
-        assert_eq!((early.told, early.timers[&()].end().as_secs()), (vec![], 2));
+        assert_eq!((early.events, early.timers[&()].end().as_secs()), (vec![], 2));
         assert_eq!(set(&mut bench, 'b', 9), None, "moved");
-        bench.pass(Duration::from_secs(4));
-        assert_eq!(bench.fire(()).told, ['a', 'c']);
-        bench.pass(Duration::from_secs(5));
+        bench.advance_time(Duration::from_secs(4));
+        assert_eq!(bench.fire(()).events, ['a', 'c']);
+        bench.advance_time(Duration::from_secs(5));
         let last = bench.fire(());
-        assert_eq!((last.told, last.timers.len()), (vec!['b'], 0));
+        assert_eq!((last.events, last.timers.len()), (vec!['b'], 0));
         assert_eq!(set(&mut bench, 'b', 1), Some(1), "it does not run any more");
     }
 
@@ -143,12 +143,12 @@ mod tests {
         let mut bench = Alarms::start();
         set(&mut bench, 'a', 1);
         set(&mut bench, 'b', 5);
-        bench.pass(Duration::from_secs(1));
+        bench.advance_time(Duration::from_secs(1));
         let first = bench.fire(());
-        assert_eq!((first.told, first.timers[&()].end().as_secs()), (vec!['a'], 4));
+        assert_eq!((first.events, first.timers[&()].end().as_secs()), (vec!['a'], 4));
         assert_eq!(set(&mut bench, 'c', 2), Some(2));
-        bench.pass(Duration::from_secs(4));
-        assert_eq!(bench.fire(()).told, ['b', 'c']);
+        bench.advance_time(Duration::from_secs(4));
+        assert_eq!(bench.fire(()).events, ['b', 'c']);
         assert_eq!(set(&mut bench, 'd', 9), Some(9), "nothing was left");
     }
 }

@@ -31,7 +31,7 @@ pub struct Introduction {
 
 /// The meaning of a peer's introduction for a new node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Word {
+pub enum Verdict {
     /// The peer knows this node under its current incarnation.
     Vouched,
     /// The peer is new too, and has not yet stored this node's incarnation.
@@ -40,27 +40,33 @@ pub enum Word {
     HasData,
 }
 
+/// Deprecated: renamed to [`Verdict`].
+#[doc(hidden)]
+pub use Verdict as Word;
+
 /// Returns whether a peer's introduction vouches for a new node with the incarnation `own`.
-pub fn word(own: u64, said: &Introduction) -> Word {
-    match (said.knows, said.has_begun) {
-        (Some(known), _) if known == own => Word::Vouched,
-        (_, false) => Word::NotYet,
-        (_, true) => Word::HasData,
+pub fn verdict(own: u64, introduction: &Introduction) -> Verdict {
+    match (introduction.knows, introduction.has_begun) {
+        (Some(known), _) if known == own => Verdict::Vouched,
+        (_, false) => Verdict::NotYet,
+        (_, true) => Verdict::HasData,
     }
 }
+crate::renamed!(word(own: u64, introduction: &Introduction) -> Verdict => verdict);
 
 /// Returns true if this node accepts the sender of `introduction` as a peer. If so, the caller must store the sender's incarnation.
 ///
 /// `has_begun` is the state of this node. `known` is the incarnation that this node remembers for the peer. `is_awaited` is true if an
 /// operator has declared that the peer never had data.
-pub fn takes(has_begun: bool, known: Option<u64>, is_awaited: bool, said: &Introduction) -> bool {
+pub fn accepts_peer(has_begun: bool, known: Option<u64>, is_awaited: bool, introduction: &Introduction) -> bool {
     match known {
         _ if !has_begun || mutant!("wiped_node_taken") => true,
-        Some(known) => known == said.incarnation,
+        Some(known) => known == introduction.incarnation,
         // Other nodes have vouched for a peer that has begun. That peer may have become a member without ever meeting this node.
-        None => said.has_begun || is_awaited,
+        None => introduction.has_begun || is_awaited,
     }
 }
+crate::renamed!(takes(has_begun: bool, known: Option<u64>, is_awaited: bool, introduction: &Introduction) -> bool => accepts_peer);
 
 /// Returns true if every peer has vouched for this new node. Each pair holds the incarnation that this node remembers for a peer, and the
 /// incarnation with which that peer vouched. The two must be equal.
@@ -78,20 +84,24 @@ mod tests {
     #[test]
     fn peer_vouches_only_if_it_knows_current_incarnation() {
         for said in [NEW, BEGUN] {
-            assert_eq!(word(1, &Introduction { knows: Some(1), ..said }), Word::Vouched);
+            assert_eq!(verdict(1, &Introduction { knows: Some(1), ..said }), Verdict::Vouched);
         }
         for knows in [None, Some(7)] {
-            assert_eq!(word(1, &Introduction { knows, ..NEW }), Word::NotYet);
-            assert_eq!(word(1, &Introduction { knows, ..BEGUN }), Word::HasData);
+            assert_eq!(verdict(1, &Introduction { knows, ..NEW }), Verdict::NotYet);
+            assert_eq!(verdict(1, &Introduction { knows, ..BEGUN }), Verdict::HasData);
         }
     }
 
     #[test]
     fn wiped_peer_is_accepted_only_by_new_node() {
-        assert!(takes(false, Some(7), false, &NEW) && takes(false, None, false, &BEGUN));
-        assert!(takes(true, Some(2), false, &NEW) && takes(true, Some(2), false, &BEGUN));
-        assert!(!takes(true, Some(7), true, &NEW) && !takes(true, Some(7), false, &BEGUN));
-        assert!(!takes(true, None, false, &NEW) && takes(true, None, true, &NEW) && takes(true, None, false, &BEGUN));
+        assert!(accepts_peer(false, Some(7), false, &NEW) && accepts_peer(false, None, false, &BEGUN));
+        assert!(accepts_peer(true, Some(2), false, &NEW) && accepts_peer(true, Some(2), false, &BEGUN));
+        assert!(!accepts_peer(true, Some(7), true, &NEW) && !accepts_peer(true, Some(7), false, &BEGUN));
+        assert!(
+            !accepts_peer(true, None, false, &NEW)
+                && accepts_peer(true, None, true, &NEW)
+                && accepts_peer(true, None, false, &BEGUN)
+        );
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub struct Host<P: Protocol> {
     /// The queued outputs, each with the value that `durable` must reach before the output is released. These values never decrease.
     outputs: VecDeque<(u64, Output<P>)>,
     /// Outputs that do not wait for any record to become durable.
-    at_once: VecDeque<Output<P>>,
+    immediate: VecDeque<Output<P>>,
 }
 
 /// An effect that the driver must carry out.
@@ -64,7 +64,7 @@ impl<P: Protocol> Host<P> {
             durable: 0,
             taken_at: Time::ZERO,
             outputs: VecDeque::new(),
-            at_once: VecDeque::new(),
+            immediate: VecDeque::new(),
         }
     }
 
@@ -87,10 +87,10 @@ impl<P: Protocol> Host<P> {
                 Effect::Emit(event) => self.outputs.push_back((self.persisted, Output::Emit(event))),
                 Effect::Meanwhile { to, message } => {
                     if self.durable < self.persisted {
-                        self.at_once.push_back(Output::Send { to, message });
+                        self.immediate.push_back(Output::Send { to, message });
                     }
                 }
-                Effect::EmitAtOnce(event) => self.at_once.push_back(Output::Emit(event)),
+                Effect::EmitAtOnce(event) => self.immediate.push_back(Output::Emit(event)),
                 Effect::SetTimer(timer, length) => {
                     self.timers.insert(timer, now + draw(&mut self.jitter, &length));
                 }
@@ -149,7 +149,7 @@ impl<P: Protocol> Host<P> {
 
     /// Returns the next output that does not have to wait for the disk, in the order in which the machine produced the outputs.
     pub fn next_output(&mut self) -> Option<Output<P>> {
-        if let Some(output) = self.at_once.pop_front() {
+        if let Some(output) = self.immediate.pop_front() {
             return Some(output);
         }
         let (needs, _) = self.outputs.front()?;

@@ -26,6 +26,7 @@ pub mod protocol;
 pub mod quorum;
 pub mod raft;
 pub mod raft_kv;
+mod renamed;
 pub mod replica;
 pub mod sim;
 pub mod wire;

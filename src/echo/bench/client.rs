@@ -39,19 +39,19 @@ pub(super) struct Shared {
     pub(super) tallies: Vec<Mutex<Tally>>,
     pub(super) started: Instant,
     /// For each client, the due time of its oldest unanswered message, in nanoseconds since the start. 0 if no message is pending.
-    pub(super) waiting: Vec<AtomicU64>,
+    pub(super) oldest_pending: Vec<AtomicU64>,
     pub(super) measuring: AtomicBool,
     /// Number of retransmitted segments on connections that are already closed.
     pub(super) retransmits: AtomicU64,
     /// Bytes that the server has reported as read during the measurement.
-    pub(super) reported: AtomicU64,
+    pub(super) reported_bytes: AtomicU64,
     pub(super) registry: Registry,
     pub(super) connecting: Semaphore,
 }
 
 /// The reason why a connection of the benchmark failed.
 #[derive(Debug, Error)]
-enum Trouble {
+enum ClientError {
     #[error("cannot connect: {0}")]
     Connect(io::Error),
     #[error("the connection failed: {0}")]
@@ -61,15 +61,15 @@ enum Trouble {
     #[error("no reply within {}", humantime::format_duration(*.0))]
     TimedOut(Duration),
     #[error("the server read nothing for {}", humantime::format_duration(*.0))]
-    Stuck(Duration),
+    WriteTimedOut(Duration),
     #[error(
         "the server sent a reply, but --one-way requires a server that sends none, such as tcp-echo serve --discard"
     )]
-    Answered,
+    UnexpectedReply,
     #[error("the server does not support --reverse and --server-result, which require tcp-echo serve --discard")]
     Unsupported,
     #[error("the server sent nothing for {}", humantime::format_duration(*.0))]
-    Silent(Duration),
+    ReadTimedOut(Duration),
     #[error("the reply differs from the message: {0:?}")]
     Different(String),
 }
@@ -93,17 +93,17 @@ impl Client {
         let schedule = self.shared.load.rate.map(|rate| Schedule::new(rate, self.shared.load.connections, self.number));
         let mut schedule = match schedule.transpose() {
             Ok(schedule) => schedule,
-            Err(error) => return self.trouble(&error.into()),
+            Err(error) => return self.record_error(&error.into()),
         };
         loop {
             let ended = match self.shared.load.exchange {
-                Exchange::Echo => self.load(schedule.as_mut()).await,
-                Exchange::Reconnect => self.connect_ask_close(schedule.as_mut()).await,
+                Exchange::Echo => self.run_echo(schedule.as_mut()).await,
+                Exchange::Reconnect => self.echo_on_new_connection(schedule.as_mut()).await,
                 Exchange::OneWay | Exchange::Counted => Box::pin(self.send_only(schedule.as_mut())).await,
                 Exchange::Reverse => Box::pin(self.receive_only()).await,
             };
             if let Err(trouble) = ended {
-                self.trouble(&trouble);
+                self.record_error(&trouble);
                 tokio::time::sleep(BENCH_PAUSE).await;
             }
         }
@@ -113,14 +113,14 @@ impl Client {
         lock(&self.shared.tallies[self.number % self.shared.tallies.len()])
     }
 
-    fn trouble(&self, trouble: &Trouble) {
+    fn record_error(&self, trouble: &ClientError) {
         let measuring = self.shared.measuring.load(Ordering::Relaxed);
         let mut tally = self.tally();
         tally.errors += u64::from(measuring);
         tally.first_error.get_or_insert_with(|| trouble.to_string());
     }
 
-    fn measured(&self, due: Instant, now: Instant) {
+    fn record_latency(&self, due: Instant, now: Instant) {
         if self.shared.measuring.load(Ordering::Relaxed) {
             let mut tally = self.tally();
             tally.latency.saturating_record(nanoseconds(now.duration_since(due)));
@@ -129,42 +129,42 @@ impl Client {
     }
 
     /// Records the due time of this client's oldest unanswered message.
-    fn waits_since(&self, due: Option<Instant>) {
+    fn set_oldest_pending(&self, due: Option<Instant>) {
         let since = due.map_or(0, |due| nanoseconds(due.duration_since(self.shared.started)).max(1));
-        self.shared.waiting[self.number].store(since, Ordering::Relaxed);
+        self.shared.oldest_pending[self.number].store(since, Ordering::Relaxed);
     }
 
     /// Like `set_oldest_pending`, but keeps an existing time, so that a reply lost with a failed connection still counts as pending.
-    fn still_waits_since(&self, due: Instant) {
-        if self.shared.waiting[self.number].load(Ordering::Relaxed) == 0 {
-            self.waits_since(Some(due));
+    fn set_oldest_pending_if_unset(&self, due: Instant) {
+        if self.shared.oldest_pending[self.number].load(Ordering::Relaxed) == 0 {
+            self.set_oldest_pending(Some(due));
         }
     }
 
-    async fn connect(&self) -> Result<TcpStream, Trouble> {
+    async fn connect(&self) -> Result<TcpStream, ClientError> {
         let Load { route, timeout, .. } = &self.shared.load;
         let _turn = self.shared.connecting.acquire().await.expect("it is never closed");
         let connected = tokio::time::timeout(*timeout, route.connect()).await;
-        connected.map_err(|_| Trouble::TimedOut(*timeout))?.map_err(Trouble::Connect)
+        connected.map_err(|_| ClientError::TimedOut(*timeout))?.map_err(ClientError::Connect)
     }
 
     /// Adds the retransmits of a connection to the total, and removes the connection from the registry.
-    fn ended(&self, watched: &Watched) {
+    fn unregister(&self, watched: &Watched) {
         let retransmits = TcpInfo::of(watched.stream()).map_or(0, |info| info.retransmits);
         self.shared.retransmits.fetch_add(retransmits, Ordering::Relaxed);
         self.shared.registry.remove(watched);
     }
 
     /// Connects, sends `request`, and waits until the server confirms it.
-    async fn connect_with(&self, request: &[u8]) -> Result<TcpStream, Trouble> {
+    async fn connect_with(&self, request: &[u8]) -> Result<TcpStream, ClientError> {
         let mut stream = self.connect().await?;
         stream.write_all(request).await?;
         let mut reply = [0; one_way::ACCEPTED.len()];
         match tokio::time::timeout(self.shared.load.timeout, stream.read_exact(&mut reply)).await {
             Ok(Ok(_)) if reply == one_way::ACCEPTED => Ok(stream),
-            Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => Err(Trouble::Closed),
+            Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => Err(ClientError::Closed),
             Ok(Err(error)) => Err(error.into()),
-            Ok(Ok(_)) | Err(_) => Err(Trouble::Unsupported),
+            Ok(Ok(_)) | Err(_) => Err(ClientError::Unsupported),
         }
     }
 
@@ -178,14 +178,14 @@ impl Client {
     }
 
     /// Receives on one connection until it fails.
-    async fn receive_only(&self) -> Result<(), Trouble> {
+    async fn receive_only(&self) -> Result<(), ClientError> {
         let Shared { load, registry, .. } = &*self.shared;
         let (mut input, output) = self.connect_with(one_way::SEND).await?.into_split();
         let watched = registry.add(output);
         let mut rest = 0;
         let ended = loop {
             match connection::discard(&mut input, &watched).await {
-                Ok(0) => break Trouble::Closed,
+                Ok(0) => break ClientError::Closed,
                 Ok(read) => {
                     self.count(((rest + read) / load.size) as u64);
                     rest = (rest + read) % load.size;
@@ -193,28 +193,28 @@ impl Client {
                 Err(error) => break error.into(),
             }
         };
-        self.ended(&watched);
-        Err(if watched.timed_out() { Trouble::Silent(load.timeout) } else { ended })
+        self.unregister(&watched);
+        Err(if watched.timed_out() { ClientError::ReadTimedOut(load.timeout) } else { ended })
     }
 
     /// Adds up the counts that the server reports, until the connection fails.
-    async fn read_reports(&self, input: &mut OwnedReadHalf) -> Trouble {
+    async fn read_reports(&self, input: &mut OwnedReadHalf) -> ClientError {
         let mut before = 0;
         loop {
             let total = match input.read_u64().await {
                 Ok(total) => total,
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Trouble::Closed,
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return ClientError::Closed,
                 Err(error) => return error.into(),
             };
             if self.shared.measuring.load(Ordering::Relaxed) {
-                self.shared.reported.fetch_add(total.saturating_sub(before), Ordering::Relaxed);
+                self.shared.reported_bytes.fetch_add(total.saturating_sub(before), Ordering::Relaxed);
             }
             before = total;
         }
     }
 
     /// Sends on one connection until it fails. The messages have no replies.
-    async fn send_only(&self, mut schedule: Option<&mut Schedule>) -> Result<(), Trouble> {
+    async fn send_only(&self, mut schedule: Option<&mut Schedule>) -> Result<(), ClientError> {
         let Shared { load, message, registry, .. } = &*self.shared;
         let is_counted = load.exchange == Exchange::Counted;
         let stream = if is_counted { self.connect_with(one_way::COUNT).await? } else { self.connect().await? };
@@ -237,8 +237,8 @@ impl Client {
                 return Err(self.read_reports(&mut input).await);
             }
             match input.read(&mut [0]).await? {
-                0 => Err(Trouble::Closed),
-                _ => Err(Trouble::Answered),
+                0 => Err(ClientError::Closed),
+                _ => Err(ClientError::UnexpectedReply),
             }
         };
         let ended = tokio::select! {
@@ -246,12 +246,12 @@ impl Client {
             ended = read => ended,
             ended = write => ended,
         };
-        self.ended(&watched);
-        if watched.timed_out() { Err(Trouble::Stuck(load.timeout)) } else { ended }
+        self.unregister(&watched);
+        if watched.timed_out() { Err(ClientError::WriteTimedOut(load.timeout)) } else { ended }
     }
 
     /// Sends messages and checks their echoes on one connection, until the connection fails.
-    async fn load(&self, schedule: Option<&mut Schedule>) -> Result<(), Trouble> {
+    async fn run_echo(&self, schedule: Option<&mut Schedule>) -> Result<(), ClientError> {
         let Shared { load, message, block, registry, .. } = &*self.shared;
         let (mut input, output) = self.connect().await?.into_split();
         let watched = registry.add(output);
@@ -259,50 +259,50 @@ impl Client {
             client: self,
             watched: &watched,
             block,
-            message: message.len(),
+            message_len: message.len(),
             due: VecDeque::with_capacity(load.window),
             unsent: 0,
-            sent: 0,
-            received: 0,
+            write_offset: 0,
+            read_offset: 0,
             schedule,
         };
         let ended = poll_fn(|cx| flow.poll(&mut input, cx)).await;
-        self.ended(&watched);
-        self.still_waits_since(Instant::now()); // the wait for a reply continues during the reconnect
-        if watched.timed_out() { Err(Trouble::TimedOut(load.timeout)) } else { ended }
+        self.unregister(&watched);
+        self.set_oldest_pending_if_unset(Instant::now()); // the wait for a reply continues during the reconnect
+        if watched.timed_out() { Err(ClientError::TimedOut(load.timeout)) } else { ended }
     }
 
     /// Opens a new connection, exchanges one message, and closes the connection.
-    async fn connect_ask_close(&self, schedule: Option<&mut Schedule>) -> Result<(), Trouble> {
+    async fn echo_on_new_connection(&self, schedule: Option<&mut Schedule>) -> Result<(), ClientError> {
         let Shared { load, message, .. } = &*self.shared;
         let due = match schedule {
             Some(schedule) => schedule.next().await?,
             None => Instant::now(),
         };
-        self.still_waits_since(due);
+        self.set_oldest_pending_if_unset(due);
         let asked = async {
-            let mut stream = self.connect_anew().await.map_err(Trouble::Connect)?;
+            let mut stream = self.reconnect().await.map_err(ClientError::Connect)?;
             stream.write_all(message).await?;
             let mut reply = vec![0; message.len()];
             let mut filled = 0;
             while filled < reply.len() {
                 match stream.read(&mut reply[filled..]).await? {
-                    0 => return Err(Trouble::Closed),
+                    0 => return Err(ClientError::Closed),
                     read => filled += read,
                 }
             }
             if reply == message[..] { Ok(()) } else { Err(different(&reply)) }
         };
         let ended = tokio::time::timeout(load.timeout, asked).await;
-        ended.map_err(|_| Trouble::TimedOut(load.timeout))??;
-        self.waits_since(None);
-        self.measured(due, Instant::now());
+        ended.map_err(|_| ClientError::TimedOut(load.timeout))??;
+        self.set_oldest_pending(None);
+        self.record_latency(due, Instant::now());
         Ok(())
     }
 
     /// Opens a connection for a single message. A local port cannot be reused for a second, which limits one source address to about 14,000
     /// connections per second to one server. On loopback, each client therefore uses its own source address.
-    async fn connect_anew(&self) -> io::Result<TcpStream> {
+    async fn reconnect(&self) -> io::Result<TcpStream> {
         let route = &self.shared.load.route;
         let Route::Tcp { to, from: None, keep_alive: None } = route else { return route.connect().await };
         match to[..] {
@@ -315,9 +315,9 @@ impl Client {
     }
 }
 
-fn different(came: &[u8]) -> Trouble {
-    let start = &came[..came.len().min(100)];
-    Trouble::Different(String::from_utf8_lossy(start).trim_end().to_owned())
+fn different(reply: &[u8]) -> ClientError {
+    let start = &reply[..reply.len().min(100)];
+    ClientError::Different(String::from_utf8_lossy(start).trim_end().to_owned())
 }
 
 /// The state of the messages in flight on one connection.
@@ -327,15 +327,15 @@ struct Flow<'a> {
     /// The message, repeated to fill one window.
     block: &'a [u8],
     /// Size of one message in bytes, including its framing.
-    message: usize,
+    message_len: usize,
     /// Due times of the unanswered messages, oldest first.
     due: VecDeque<Instant>,
     /// Number of bytes of the due messages that are not written yet.
     unsent: usize,
     /// Offset in `block` of the next byte to write.
-    sent: usize,
+    write_offset: usize,
     /// Offset in `block` of the next byte that the server must echo.
-    received: usize,
+    read_offset: usize,
     schedule: Option<&'a mut Schedule>,
 }
 
@@ -345,16 +345,16 @@ thread_local! {
 
 impl Flow<'_> {
     /// Sends the due messages and reads the replies until both would block. The socket or the schedule then wakes the task.
-    fn poll(&mut self, input: &mut OwnedReadHalf, cx: &mut Context<'_>) -> Poll<Result<(), Trouble>> {
+    fn poll(&mut self, input: &mut OwnedReadHalf, cx: &mut Context<'_>) -> Poll<Result<(), ClientError>> {
         loop {
             self.fill_window(cx)?;
             self.watched.set_waiting(!self.due.is_empty());
-            self.client.waits_since(self.due.front().copied());
+            self.client.set_oldest_pending(self.due.front().copied());
             self.write(cx)?;
             let came = SCRATCH.with_borrow_mut(|scratch| {
                 let mut buffer = ReadBuf::new(scratch);
                 match Pin::new(&mut *input).poll_read(cx, &mut buffer) {
-                    Poll::Ready(Ok(())) => self.take(buffer.filled()).map(|()| true),
+                    Poll::Ready(Ok(())) => self.process_reply(buffer.filled()).map(|()| true),
                     Poll::Ready(Err(error)) => Err(error.into()),
                     Poll::Pending => Ok(false),
                 }
@@ -384,19 +384,19 @@ impl Flow<'_> {
             }
             None => {}
         }
-        self.unsent += (self.due.len() - before) * self.message;
+        self.unsent += (self.due.len() - before) * self.message_len;
         Ok(())
     }
 
     /// Writes as many of the unsent bytes as the socket accepts.
     fn write(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         while self.unsent > 0 {
-            let end = (self.sent + self.unsent).min(self.block.len());
-            match self.watched.stream().try_write(&self.block[self.sent..end]) {
+            let end = (self.write_offset + self.unsent).min(self.block.len());
+            match self.watched.stream().try_write(&self.block[self.write_offset..end]) {
                 Ok(written) => {
                     self.watched.count_written(written);
                     self.unsent -= written;
-                    self.sent = (self.sent + written) % self.block.len();
+                    self.write_offset = (self.write_offset + written) % self.block.len();
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     match self.watched.stream().poll_write_ready(cx)? {
@@ -411,23 +411,23 @@ impl Flow<'_> {
     }
 
     /// Checks that the received bytes match the sent bytes, and records the latency of each complete reply.
-    fn take(&mut self, mut came: &[u8]) -> Result<(), Trouble> {
-        if came.is_empty() {
-            return Err(Trouble::Closed);
+    fn process_reply(&mut self, mut bytes: &[u8]) -> Result<(), ClientError> {
+        if bytes.is_empty() {
+            return Err(ClientError::Closed);
         }
-        self.watched.count_read(came.len());
+        self.watched.count_read(bytes.len());
         let now = Instant::now();
-        while !came.is_empty() {
-            let into = self.received % self.message;
-            let len = came.len().min(self.message - into);
-            if self.due.is_empty() || came[..len] != self.block[self.received..self.received + len] {
-                return Err(different(came));
+        while !bytes.is_empty() {
+            let into = self.read_offset % self.message_len;
+            let len = bytes.len().min(self.message_len - into);
+            if self.due.is_empty() || bytes[..len] != self.block[self.read_offset..self.read_offset + len] {
+                return Err(different(bytes));
             }
-            came = &came[len..];
-            self.received = (self.received + len) % self.block.len();
-            if into + len == self.message {
+            bytes = &bytes[len..];
+            self.read_offset = (self.read_offset + len) % self.block.len();
+            if into + len == self.message_len {
                 let due = self.due.pop_front().expect("one was due");
-                self.client.measured(due, now);
+                self.client.record_latency(due, now);
             }
         }
         Ok(())

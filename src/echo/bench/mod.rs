@@ -50,10 +50,10 @@ impl Bench {
             message,
             tallies: (0..load.workers).map(|_| Mutex::new(Tally::new())).collect(),
             started: Instant::now(),
-            waiting: (0..load.connections).map(|_| AtomicU64::new(0)).collect(),
+            oldest_pending: (0..load.connections).map(|_| AtomicU64::new(0)).collect(),
             measuring: AtomicBool::new(false),
             retransmits: AtomicU64::new(0),
-            reported: AtomicU64::new(0),
+            reported_bytes: AtomicU64::new(0),
             registry: Registry::default(),
             connecting: Semaphore::new(BENCH_CONNECTING),
             load,
@@ -88,7 +88,7 @@ impl Bench {
 
     /// Returns the number of bytes that the server has reported as read during the measurement. Requires [`Exchange::Counted`].
     pub fn reported(&self) -> u64 {
-        self.shared.reported.load(Ordering::Relaxed)
+        self.shared.reported_bytes.load(Ordering::Relaxed)
     }
 
     /// Returns the number of open connections.
@@ -130,7 +130,7 @@ impl Bench {
     pub fn stop(self) -> Tally {
         self.measure(false);
         let now = nanoseconds(self.shared.started.elapsed());
-        let waiting = self.shared.waiting.iter().map(|due| due.load(Ordering::Relaxed)).filter(|due| *due > 0);
+        let waiting = self.shared.oldest_pending.iter().map(|due| due.load(Ordering::Relaxed)).filter(|due| *due > 0);
         let unanswered = waiting.min().map_or(0, |due| now.saturating_sub(due));
         self.stop.cancel();
         let tally = Tally { unanswered: Duration::from_nanos(unanswered), ..self.tally() };

@@ -16,18 +16,18 @@ use tokio::time::Instant;
 #[derive(Debug)]
 pub(super) struct Schedule {
     next: Instant,
-    distance: Duration,
+    interval: Duration,
     timer: AsyncFd<std::os::fd::OwnedFd>,
 }
 
 impl Schedule {
     pub(super) fn new(rate: f64, connections: usize, number: usize) -> io::Result<Self> {
         let timer = timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?;
-        let distance = Duration::from_secs_f64(connections as f64 / rate);
+        let interval = Duration::from_secs_f64(connections as f64 / rate);
         let next = Instant::now() + Duration::from_secs_f64((number + 1) as f64 / rate);
         #[expect(deprecated, reason = "the safe one; an OwnedFd is what it says all its life")]
         let timer = AsyncFd::new(timer)?;
-        Ok(Self { next, distance, timer })
+        Ok(Self { next, interval, timer })
     }
 
     pub(super) async fn next(&mut self) -> io::Result<Instant> {
@@ -40,7 +40,7 @@ impl Schedule {
             let wait = self.next.saturating_duration_since(Instant::now());
             if wait.is_zero() {
                 let due = self.next;
-                self.next += self.distance;
+                self.next += self.interval;
                 return Poll::Ready(Ok(due));
             }
             let spec = |time: Duration| Timespec {

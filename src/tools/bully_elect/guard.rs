@@ -34,9 +34,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 use super::args::NAME;
-use super::ending::Family;
-use super::report::Ended;
-use super::words::{Moment, Said, Until};
+use super::guard_protocol::{GuardMessage, LeaseEnd, Moment};
+use super::report::CommandExit;
+use super::termination::Family;
 use crate::cli::{Failure, Kind, args};
 use crate::defaults::{GROUP_PAUSE, GUARD_PATIENCE, MAX_GUARD_LINE};
 use crate::pool::family;
@@ -87,31 +87,31 @@ pub(super) async fn run(options: GuardOptions) -> Result<(), Failure> {
         drop(signal(kind).map_err(|error| local("handle signals", &error))?); // the handler stays installed
     }
     let children = signal(SignalKind::child()).map_err(|error| local("handle signals", &error))?;
-    let (read, write) = elector().map_err(|error| local("connect to its node", &error))?.into_split();
+    let (read, write) = elector_socket().map_err(|error| local("connect to its node", &error))?.into_split();
     let mut guard = Guard {
         lines: BufReader::new(read),
         line: Vec::new(),
         elector: Some(write),
         kill_after: options.kill_after,
-        until: Moment::now(),
-        family: Family { mark: options.mark.clone(), group: None, roots: vec![getpid()], but: None },
+        lease_end: Moment::now(),
+        family: Family { mark: options.mark.clone(), group: None, roots: vec![getpid()], excluded: None },
     };
     // The first lease may have expired while the guard was starting, so read messages until a lease is still valid.
-    while guard.until <= Moment::now() {
+    while guard.lease_end <= Moment::now() {
         match tokio::time::timeout(GUARD_PATIENCE, guard.next()).await {
-            Ok(Some(Until(until))) => guard.until = until,
+            Ok(Some(LeaseEnd(until))) => guard.lease_end = until,
             Ok(None) => return Ok(()), // the command has not been started
             Err(_) => {
-                guard.say(Said::Ending).await;
+                guard.send(GuardMessage::LeaseExpired).await;
                 return Ok(());
             }
         }
     }
-    guard.say(Said::Heard(guard.until)).await;
+    guard.send(GuardMessage::LeaseAck(guard.lease_end)).await;
     let (child, launcher) = match start(&options) {
         Ok(started) => started,
         Err(error) => {
-            guard.say(Said::Broken(error.raw_os_error().unwrap_or_default())).await;
+            guard.send(GuardMessage::SpawnFailed(error.raw_os_error().unwrap_or_default())).await;
             return Ok(());
         }
     };
@@ -120,7 +120,7 @@ pub(super) async fn run(options: GuardOptions) -> Result<(), Failure> {
 }
 
 /// Returns the socket to the elector, which is the guard's stdin.
-fn elector() -> io::Result<UnixStream> {
+fn elector_socket() -> io::Result<UnixStream> {
     let stream = net::UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     stream.set_nonblocking(true)?;
     UnixStream::from_std(stream)
@@ -144,13 +144,13 @@ struct Guard {
     /// Socket to the elector, or `None` after the elector has disconnected.
     elector: Option<OwnedWriteHalf>,
     kill_after: Duration,
-    until: Moment,
+    lease_end: Moment,
     family: Family,
 }
 
 impl Guard {
     /// Reads the elector's next message. Returns `None` after a disconnect or an invalid line. Cancel safe.
-    async fn next(&mut self) -> Option<Until> {
+    async fn next(&mut self) -> Option<LeaseEnd> {
         let limit = MAX_GUARD_LINE as usize;
         while !self.line.ends_with(b"\n") {
             match self.lines.read_until(b'\n', &mut self.line).await {
@@ -163,9 +163,9 @@ impl Guard {
     }
 
     /// Sends a message to the elector. The write has a short timeout, because the elector may be dead or suspended.
-    async fn say(&mut self, said: Said) {
+    async fn send(&mut self, message: GuardMessage) {
         let Some(elector) = &mut self.elector else { return };
-        let line = said.line();
+        let line = message.line();
         let sent = tokio::time::timeout(GROUP_PAUSE, elector.write_all(line.as_bytes())).await;
         if !matches!(sent, Ok(Ok(()))) {
             tracing::debug!("the node did not accept this line from the guard: {}", line.trim_end());
@@ -177,7 +177,7 @@ impl Guard {
     async fn watch(&mut self, child: &Child, launcher: Receiver, mut children: tokio::signal::unix::Signal) {
         let command = Pid::from_child(child);
         self.family.group = Some(command);
-        let mut launched = pin!(failure_in(launcher));
+        let mut launched = pin!(exec_error(launcher));
         let (mut is_launched, mut has_exited, mut is_over) = (false, false, false);
         loop {
             if is_launched
@@ -185,38 +185,38 @@ impl Guard {
                 && let Some(ended) = reap_all_but(command)
             {
                 has_exited = true;
-                self.say(Said::Exited(ended)).await;
+                self.send(GuardMessage::Exited(ended)).await;
             }
-            let deadline = self.until.instant().filter(|_| !is_over);
+            let deadline = self.lease_end.instant().filter(|_| !is_over);
             let kill_at = tokio::select! {
                 biased;
                 failure = &mut launched, if !is_launched => {
                     is_launched = true;
                     has_exited = failure.is_some(); // after a failed exec, do not report the launcher's exit
-                    self.say(failure.map_or(Said::Started(command.as_raw_pid()), Said::Failed)).await;
+                    self.send(failure.map_or(GuardMessage::Started(command.as_raw_pid()), GuardMessage::ExecFailed)).await;
                     continue;
                 }
                 () = at(deadline) => {
-                    self.say(Said::Ending).await;
-                    self.until + self.kill_after
+                    self.send(GuardMessage::LeaseExpired).await;
+                    self.lease_end + self.kill_after
                 }
                 until = self.next() => match until {
-                    Some(Until(until)) => {
-                        if self.until > Moment::now() {
-                            self.until = until; // an expired lease is never renewed
+                    Some(LeaseEnd(until)) => {
+                        if self.lease_end > Moment::now() {
+                            self.lease_end = until; // an expired lease is never renewed
                         }
-                        self.say(Said::Heard(until)).await;
+                        self.send(GuardMessage::LeaseAck(until)).await;
                         continue;
                     }
                     None if is_over => return,
                     None => {
                         self.elector = None;
-                        Moment::min(Moment::now(), self.until) + self.kill_after
+                        Moment::min(Moment::now(), self.lease_end) + self.kill_after
                     }
                 },
                 _ = children.recv() => continue,
             };
-            self.family.end(kill_at.instant().unwrap_or_else(Instant::now)).await;
+            self.family.terminate(kill_at.instant().unwrap_or_else(Instant::now)).await;
             is_over = true;
             if self.elector.is_none() {
                 return;
@@ -226,20 +226,22 @@ impl Guard {
 }
 
 /// Returns the OS error number if the launcher's `exec` failed.
-async fn failure_in(mut launcher: Receiver) -> Option<i32> {
+async fn exec_error(mut launcher: Receiver) -> Option<i32> {
     let mut error = [0; size_of::<i32>()];
     launcher.read_exact(&mut error).await.ok().map(|_| i32::from_ne_bytes(error))
 }
 
 /// Reaps exited children except the command, and returns the command's exit status if it has exited. The command stays a zombie, so that
 /// the kernel does not reuse the ID of its process group.
-fn reap_all_but(command: Pid) -> Option<Ended> {
+fn reap_all_but(command: Pid) -> Option<CommandExit> {
     let command = unistd::Pid::from_raw(command.as_raw_pid());
     let look = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
     loop {
         match waitid(Id::All, look) {
-            Ok(WaitStatus::Exited(pid, code)) if pid == command => return Some(Ended::Code(code)),
-            Ok(WaitStatus::Signaled(pid, signal, _)) if pid == command => return Some(Ended::Signal(signal as i32)),
+            Ok(WaitStatus::Exited(pid, code)) if pid == command => return Some(CommandExit::Code(code)),
+            Ok(WaitStatus::Signaled(pid, signal, _)) if pid == command => {
+                return Some(CommandExit::Signal(signal as i32));
+            }
             Ok(WaitStatus::Exited(pid, _) | WaitStatus::Signaled(pid, ..)) => {
                 if waitid(Id::Pid(pid), WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG).is_err() {
                     return None;
@@ -299,12 +301,12 @@ pub(super) fn check_program(program: &OsStr) -> Result<(), Failure> {
 }
 
 fn cannot_run(program: &OsStr, error: &io::Error) -> Failure {
-    let (code, why) = why_it_does_not_run(program, error);
+    let (code, why) = describe_exec_error(program, error);
     Failure::new(Kind::Command { code }, why)
 }
 
 /// Returns the shell's exit code and an error message for a program that cannot be run.
-pub(super) fn why_it_does_not_run(program: &OsStr, error: &io::Error) -> (u8, String) {
+pub(super) fn describe_exec_error(program: &OsStr, error: &io::Error) -> (u8, String) {
     let (code, why) = match error.kind() {
         // The kernel also returns `NotFound` for a script whose interpreter is missing.
         io::ErrorKind::NotFound if Path::new(program).exists() => (

@@ -11,12 +11,12 @@ use crate::cli::{Common, Failure, Output, Tool};
 /// The parsed command line of `bully-elect`.
 #[derive(Debug)]
 pub struct Invocation {
-    what: What,
+    action: Action,
     common: Common,
 }
 
 #[derive(Debug)]
-enum What {
+enum Action {
     /// Run a node.
     Serve(Box<Args>),
     /// Print the status of the given nodes.
@@ -55,14 +55,14 @@ impl CommandFactory for Invocation {
 impl FromArgMatches for Invocation {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let common = Common::from_arg_matches(matches)?;
-        let what = match matches.subcommand() {
-            Some((STATUS, of_status)) => What::Status(StatusOptions::from_arg_matches(of_status)?),
-            Some((GUARD, of_guard)) => What::Guard(GuardOptions::from_arg_matches(of_guard)?),
-            Some((LAUNCH, of_launch)) => What::Launch(LaunchOptions::from_arg_matches(of_launch)?),
-            Some((_, of_wait)) => What::Wait(WaitOptions::from_arg_matches(of_wait)?),
-            None => What::Serve(Box::new(Args::from_arg_matches(matches)?)),
+        let action = match matches.subcommand() {
+            Some((STATUS, of_status)) => Action::Status(StatusOptions::from_arg_matches(of_status)?),
+            Some((GUARD, of_guard)) => Action::Guard(GuardOptions::from_arg_matches(of_guard)?),
+            Some((LAUNCH, of_launch)) => Action::Launch(LaunchOptions::from_arg_matches(of_launch)?),
+            Some((_, of_wait)) => Action::Wait(WaitOptions::from_arg_matches(of_wait)?),
+            None => Action::Serve(Box::new(Args::from_arg_matches(matches)?)),
         };
-        Ok(Self { what, common })
+        Ok(Self { action, common })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -82,12 +82,12 @@ impl Tool for Invocation {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
-        match self.what {
-            What::Serve(args) => serve::run(*args, output).await,
-            What::Status(options) => status::status(&options, output).await,
-            What::Wait(options) => status::wait(&options, output).await,
-            What::Guard(options) => guard::run(options).await,
-            What::Launch(options) => Err(guard::launch(&options)),
+        match self.action {
+            Action::Serve(args) => serve::run(*args, output).await,
+            Action::Status(options) => status::status(&options, output).await,
+            Action::Wait(options) => status::wait(&options, output).await,
+            Action::Guard(options) => guard::run(options).await,
+            Action::Launch(options) => Err(guard::launch(&options)),
         }
     }
 }

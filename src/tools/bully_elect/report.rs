@@ -22,7 +22,7 @@ pub(super) struct Reporter {
 
 /// Exit status of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ended {
+pub(super) enum CommandExit {
     /// The command exited with this code.
     Code(i32),
     /// The command was killed by this signal.
@@ -31,7 +31,7 @@ pub(super) enum Ended {
 
 /// The process that caused a command to exit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum By {
+pub(super) enum EndedBy {
     /// The command exited by itself.
     Itself,
     /// The elector terminated the command, for example because the node lost its leadership or is shutting down.
@@ -57,57 +57,57 @@ impl Reporter {
         match *event {
             Event::Election { reason } => {
                 let reason = reason.name(rule);
-                self.put(&json!({ "event": "election", "id": id.0, "reason": reason }), || {
+                self.print(&json!({ "event": "election", "id": id.0, "reason": reason }), || {
                     format!("node {id} starts an election ({reason})")
                 });
             }
             Event::Leader { leader, term, reason } => {
                 let reason = reason.name(rule);
                 let json = json!({ "event": "leader", "leader": leader.0, "term": term.0, "reason": reason });
-                self.put(&json, || format!("node {leader} leads, term {} ({reason})", term.0));
+                self.print(&json, || format!("node {leader} leads, term {} ({reason})", term.0));
             }
             Event::StepDown { term, reason } => {
                 let reason = reason.name(rule);
                 let json = json!({ "event": "step_down", "id": id.0, "term": term.0, "reason": reason });
-                self.put(&json, || format!("node {id} steps down, term {} ({reason})", term.0));
+                self.print(&json, || format!("node {id} steps down, term {} ({reason})", term.0));
             }
             Event::PeerDown { peer } => {
-                self.put(&json!({ "event": "peer_down", "peer": peer.0 }), || format!("node {peer} is down"));
+                self.print(&json!({ "event": "peer_down", "peer": peer.0 }), || format!("node {peer} is down"));
             }
             Event::PeerUp { peer } => {
-                self.put(&json!({ "event": "peer_up", "peer": peer.0 }), || format!("node {peer} is up"));
+                self.print(&json!({ "event": "peer_up", "peer": peer.0 }), || format!("node {peer} is up"));
             }
         }
     }
 
     pub(super) fn command_started(&self, term: u64, pid: i32) {
         let json = json!({ "event": "command_started", "term": term, "pid": pid });
-        self.put(&json, || format!("command started, term {term}, process {pid}"));
+        self.print(&json, || format!("command started, term {term}, process {pid}"));
     }
 
     /// Reports that the command and all its descendants have exited.
-    pub(super) fn command_ended(&self, term: u64, ended: Option<Ended>, by: By) {
+    pub(super) fn command_ended(&self, term: u64, ended: Option<CommandExit>, by: EndedBy) {
         let who = match by {
-            By::Itself => "itself",
-            By::Elector => "elector",
-            By::Guard => "guard",
+            EndedBy::Itself => "itself",
+            EndedBy::Elector => "elector",
+            EndedBy::Guard => "guard",
         };
         let (code, signal) = match ended {
-            Some(Ended::Code(code)) => (Some(code), None),
-            Some(Ended::Signal(signal)) => (None, Some(signal)),
+            Some(CommandExit::Code(code)) => (Some(code), None),
+            Some(CommandExit::Signal(signal)) => (None, Some(signal)),
             None => (None, None),
         };
         let json = json!({ "event": "command_ended", "term": term, "exit": code, "signal": signal, "by": who });
-        self.put(&json, || {
+        self.print(&json, || {
             let how = match ended {
-                Some(Ended::Code(code)) => format!("exit code {code}"),
-                Some(Ended::Signal(signal)) => format!("signal {signal}"),
+                Some(CommandExit::Code(code)) => format!("exit code {code}"),
+                Some(CommandExit::Signal(signal)) => format!("signal {signal}"),
                 None => "unknown exit code".to_owned(),
             };
             match by {
-                By::Itself => format!("command ended by itself, term {term}: {how}"),
-                By::Elector => format!("command ended by bully-elect, term {term}: {how}"),
-                By::Guard => format!("command ended by its guard, term {term}: {how}"),
+                EndedBy::Itself => format!("command ended by itself, term {term}: {how}"),
+                EndedBy::Elector => format!("command ended by bully-elect, term {term}: {how}"),
+                EndedBy::Guard => format!("command ended by its guard, term {term}: {how}"),
             }
         });
     }
@@ -120,7 +120,7 @@ impl Reporter {
         }
     }
 
-    fn put(&self, json: &Value, text: impl FnOnce() -> String) {
+    fn print(&self, json: &Value, text: impl FnOnce() -> String) {
         self.events.put(if self.json { json.to_string() } else { text() });
     }
 }

@@ -12,26 +12,28 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::args::{Args, NAME};
 use super::guard::check_program;
 use super::report::Reporter;
-use super::supervisor::{Post, Supervisor};
+use super::supervisor::{Supervisor, SupervisorContext};
 use crate::bully::{Bully, Event, Promise, Term};
 use crate::cli::{Failure, Kind, Output, origin, ready, signals};
 use crate::defaults::{CONNECT_TIMEOUT, DRAIN};
-use crate::http::bully::{Api, BullySpeech, NodeInfo, PROTOCOL, name_of};
+use crate::http::bully::{Api, BullyProtocol, NodeInfo, PROTOCOL, name_of};
 use crate::http::roster::Roster;
+use crate::net::advertise::ServerAddress;
 use crate::net::disk::{self, Log, Options};
 use crate::net::driver::Driver;
+use crate::net::fault_injection::FaultyTransport;
 use crate::net::identity::boot_history::BootHistory;
 use crate::net::identity::data_dir::{Claim, DataDir, DataDirError};
 use crate::net::identity::known_peers::{KnownPeers, Membership};
 use crate::net::identity::random_id::RandomId;
 use crate::net::links::Links;
 use crate::net::node;
-use crate::net::place::Place;
 use crate::net::tcp;
-use crate::net::trouble::Trouble;
 use crate::net::writer::{self, DiskMetrics, RecordKind, Writer};
 use crate::tools::entropy;
-use crate::tools::node::{Listen, begin, data_dir_failure, disk_failure, look_out, names, open_data_dir, replay};
+use crate::tools::node::{
+    Listen, data_dir_failure, disk_failure, names, open_data_dir, replay, wait_for_founding, warn_if_unreachable,
+};
 
 /// Runs a node until it receives a stop signal or its command exits.
 pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
@@ -61,9 +63,9 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let addrs = args.others().map(|(id, addr)| (name_of(id), addr.to_owned())).collect();
     let boot = RandomId(entropy()?);
     let name = name_of(args.id);
-    let roster = Roster::<BullySpeech>::new(name, args.settings(), boot, addrs, known.clone(), links.clone());
+    let roster = Roster::<BullyProtocol>::new(name, args.settings(), boot, addrs, known.clone(), links.clone());
     let roster = Arc::new(roster);
-    let (events, told) = mpsc::unbounded_channel();
+    let (events, event_receiver) = mpsc::unbounded_channel();
     let on_event = {
         let reporter = reporter.clone();
         let known = known.clone();
@@ -75,10 +77,10 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
             let _ = events.send(event); // fails only if the supervisor has stopped
         }
     };
-    let transport = Trouble::new(links, args.delay, args.loss, entropy()?);
+    let transport = FaultyTransport::new(links, args.delay, args.loss, entropy()?);
     let (driver, handle) = Driver::new(machine, entropy()?, Duration::ZERO, writer, transport, on_event);
 
-    let (shown, command) = watch::channel(None);
+    let (command_state, command) = watch::channel(None);
     let info = NodeInfo {
         id: args.id,
         addr: addr.to_string(),
@@ -90,8 +92,11 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         epoch: driver.epoch(),
     };
     let server = Api::new(handle.clone(), info).serve(listener, stop.clone());
-    tokio::spawn(Arc::clone(&roster).follow(Place::Listening(addr)));
-    tokio::spawn(look_out(Place::Listening(addr), args.others().map(|(_, addr)| addr.to_owned()).collect()));
+    tokio::spawn(Arc::clone(&roster).follow(ServerAddress::Listening(addr)));
+    tokio::spawn(warn_if_unreachable(
+        ServerAddress::Listening(addr),
+        args.others().map(|(_, addr)| addr.to_owned()).collect(),
+    ));
     ready::announce(output, NAME, Some(&args.id.0), addr, args.ready_file.as_deref())?;
 
     let (refused, mut is_refused) = oneshot::channel();
@@ -102,7 +107,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
             let taken = async {
                 roster.may_start(patience).await?;
                 if let Some(known) = known {
-                    begin(&known).await;
+                    wait_for_founding(&known).await;
                 }
                 roster.start();
                 let _ = handle.start().await; // fails only if the driver has stopped
@@ -127,7 +132,10 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     tokio::spawn(starting);
     let supervisor = {
         let (epoch, reporter, stop) = (driver.epoch(), reporter.clone(), stop.clone());
-        Supervisor::new(&args, Post { handle, epoch, told, reporter, shown, stop })
+        Supervisor::new(
+            &args,
+            SupervisorContext { handle, epoch, events: event_receiver, reporter, command_state, stop },
+        )
     };
     let (ended, mut end) = oneshot::channel();
     let supervised = {
@@ -223,7 +231,7 @@ impl Args {
         let mut known = BootHistory::begin(dir.path(), RandomId(entropy()?))
             .and_then(|starts| KnownPeers::open(dir.path(), &id, dir.incarnation(), starts))
             .map_err(local)?
-            .of(Membership::Fixed);
+            .with_membership(Membership::Fixed);
         // A founding node that still waits for its peers can have a record from --first-term. That record is not a real vote.
         let has_begun = known.has_waited() || (!promises.is_empty() && !dir.is_founding());
         let newest = promises.first().map_or(Term(0), |promise| promise.term);

@@ -98,7 +98,7 @@ pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), F
         let wanted = options.leader.map_or_else(|| "a leader".to_owned(), |id| format!("node {id} as the leader"));
         loop {
             let patience = STATUS_PATIENCE.min(deadline.saturating_duration_since(Instant::now()));
-            let answer = TABLE.ask(&options.node, patience).await;
+            let answer = TABLE.fetch(&options.node, patience).await;
             has_answered |= answer.is_ok();
             match answer {
                 Ok(status) => match status["leaderId"].as_u64().map(Id) {

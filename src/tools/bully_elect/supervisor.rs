@@ -12,11 +12,11 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::args::Args;
-use super::ending::has_children;
-use super::guard::why_it_does_not_run;
-use super::keeper::{News, Order, Running};
-use super::report::{By, Ended, Reporter};
-use super::words::Moment;
+use super::guard::describe_exec_error;
+use super::guard_protocol::Moment;
+use super::guarded_command::{CommandEvent, CommandSpec, GuardedCommand};
+use super::report::{CommandExit, EndedBy, Reporter};
+use super::termination::has_children;
 use crate::bully::{Bully, Command, Event, Id, RoleName, Term};
 use crate::defaults::{DRAIN, MAX_FAILED_STARTS, RESTART_PAUSE, RESTART_WELL};
 use crate::http::bully::CommandState;
@@ -26,17 +26,17 @@ use crate::tools::entropy;
 /// Runs the command while this node is the leader.
 pub(super) struct Supervisor {
     id: Id,
-    order: Option<Order>,
+    spec: Option<CommandSpec>,
     restart: bool,
     /// Time that a new leader waits for the previous leader's command to exit.
-    pause: Duration,
+    start_delay: Duration,
     /// Time that a stopping leader waits for another node to take over.
-    patience: Duration,
+    handover_timeout: Duration,
     handle: Handle<Bully>,
-    told: mpsc::UnboundedReceiver<Event>,
+    events: mpsc::UnboundedReceiver<Event>,
     lease: watch::Receiver<Lease>,
     reporter: Reporter,
-    shown: watch::Sender<Option<CommandState>>,
+    command_state: watch::Sender<Option<CommandState>>,
     stop: CancellationToken,
 }
 
@@ -46,65 +46,65 @@ struct Lease(Option<(Term, Moment)>);
 
 /// The reason why a command ended or was not started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Why {
+enum EndReason {
     /// The node has lost its leadership.
     SteppedDown,
     /// The node is the leader of a new term, so the command must restart with the new fencing token.
     NewTerm(Term),
     /// The command has exited by itself.
-    Exited(Ended),
+    Exited(CommandExit),
     /// The command could not be executed. Contains the OS error number.
-    Failed(i32),
+    ExecFailed(i32),
     /// The guard has terminated the command, or the guard has failed.
-    Guard(By),
+    Guard(EndedBy),
     /// The node is shutting down.
     Stopped,
 }
 
 /// Restart backoff: the time at which the command starts, and the delay after its next exit.
 struct Restarts {
-    begins: Instant,
-    pause: Duration,
+    start_at: Instant,
+    delay: Duration,
 }
 
 impl Restarts {
     /// Schedules the next start of a command that exited at `now`. The delay doubles each time, and is reset after a long run.
     fn plan(&mut self, now: Instant) {
-        if now.saturating_duration_since(self.begins) >= RESTART_WELL {
-            self.pause = *RESTART_PAUSE.start();
+        if now.saturating_duration_since(self.start_at) >= RESTART_WELL {
+            self.delay = *RESTART_PAUSE.start();
         }
-        self.begins = now + self.pause;
-        self.pause = Duration::min(2 * self.pause, *RESTART_PAUSE.end());
+        self.start_at = now + self.delay;
+        self.delay = Duration::min(2 * self.delay, *RESTART_PAUSE.end());
     }
 }
 
 /// The handles and channels that connect the supervisor to its node.
-pub(super) struct Post {
+pub(super) struct SupervisorContext {
     pub(super) handle: Handle<Bully>,
     /// The instant that corresponds to time zero of the machine.
     pub(super) epoch: Instant,
-    pub(super) told: mpsc::UnboundedReceiver<Event>,
+    pub(super) events: mpsc::UnboundedReceiver<Event>,
     pub(super) reporter: Reporter,
     /// Publishes the state of the running command to the HTTP API.
-    pub(super) shown: watch::Sender<Option<CommandState>>,
+    pub(super) command_state: watch::Sender<Option<CommandState>>,
     pub(super) stop: CancellationToken,
 }
 
 impl Supervisor {
-    pub(super) fn new(args: &Args, post: Post) -> Self {
+    pub(super) fn new(args: &Args, context: SupervisorContext) -> Self {
         let config = args.config();
         let lease = config.lease();
-        let order = (!args.command.is_empty()).then(|| Order {
+        let spec = (!args.command.is_empty()).then(|| CommandSpec {
             command: args.command.clone(),
             id: args.id.0,
             // Send SIGKILL before the grace period ends, because killing takes time, especially on a busy machine.
             kill_after: config.grace - Duration::min(config.grace / 5, config.timeout / 20),
-            patience: lease,
+            ack_timeout: lease,
             prints_on_stderr: args.common.json,
-            adopts: !has_children() && set_child_subreaper(Some(getpid())).is_ok(),
+            adopts_orphans: !has_children() && set_child_subreaper(Some(getpid())).is_ok(),
         });
-        let Post { handle, epoch, told, reporter, shown, stop } = post;
-        let (tells, is_told) = watch::channel(Lease(None));
+        let SupervisorContext { handle, epoch, events, reporter, command_state, stop } = context;
+        let (lease_sender, lease_receiver) = watch::channel(Lease(None));
         let watches = handle.clone();
         // Publish the lease after every step of the machine, so that the guard receives each renewal promptly.
         tokio::spawn(async move {
@@ -118,15 +118,27 @@ impl Supervisor {
                     None => Moment::now() + lease,
                 };
                 let now = Lease(leads.then_some((machine.term(), until)));
-                tells.send_if_modified(|before| std::mem::replace(before, now) != now);
+                lease_sender.send_if_modified(|before| std::mem::replace(before, now) != now);
                 None::<()>
             };
             let _ = watches.until(look).await; // returns when the driver stops
         });
-        let pause = if config.quorum { Duration::ZERO } else { config.grace + config.margin() };
-        let patience = config.timeout.min(DRAIN / 2);
+        let start_delay = if config.quorum { Duration::ZERO } else { config.grace + config.margin() };
+        let handover_timeout = config.timeout.min(DRAIN / 2);
         let (id, restart) = (args.id, args.restart);
-        Self { id, order, restart, pause, patience, handle, told, lease: is_told, reporter, shown, stop }
+        Self {
+            id,
+            spec,
+            restart,
+            start_delay,
+            handover_timeout,
+            handle,
+            events,
+            lease: lease_receiver,
+            reporter,
+            command_state,
+            stop,
+        }
     }
 
     /// Runs until the node stops or the command has exited for good. In the second case, returns the command's exit code.
@@ -142,9 +154,9 @@ impl Supervisor {
             }
             self.handle.request(Command::Resign).await?;
             self.handle.request(Command::Ended).await?;
-            self.handle.until(move |machine| is_left(machine, id).then_some(())).await
+            self.handle.until(move |machine| is_handover_done(machine, id).then_some(())).await
         };
-        let left: Result<Result<(), Stopped>, _> = tokio::time::timeout(self.patience, left).await;
+        let left: Result<Result<(), Stopped>, _> = tokio::time::timeout(self.handover_timeout, left).await;
         if left.is_err() {
             tracing::warn!("no other node took over in time: the other nodes elect a leader after the timeout");
         }
@@ -152,45 +164,45 @@ impl Supervisor {
     }
 
     async fn follow(&mut self) -> Option<u8> {
-        let Some(order) = self.order.clone() else {
+        let Some(order) = self.spec.clone() else {
             while self.next_leadership().await.is_some() {}
             return None;
         };
         'idle: loop {
             let mut term = self.next_leadership().await?;
-            let mut restarts = Restarts { begins: Instant::now() + self.pause, pause: *RESTART_PAUSE.start() };
+            let mut restarts = Restarts { start_at: Instant::now() + self.start_delay, delay: *RESTART_PAUSE.start() };
             let mut failures = 0;
             loop {
-                match self.lead(&order, term, restarts.begins).await {
-                    Why::Stopped => return None,
+                match self.run_command(&order, term, restarts.start_at).await {
+                    EndReason::Stopped => return None,
                     // A stop signal to the whole service also reaches the command, so this exit is part of the shutdown.
-                    Why::Exited(_) if self.stop.is_cancelled() => return None,
-                    Why::SteppedDown => {
-                        self.ended().await;
+                    EndReason::Exited(_) if self.stop.is_cancelled() => return None,
+                    EndReason::SteppedDown => {
+                        self.notify_command_ended().await;
                         continue 'idle;
                     }
-                    Why::NewTerm(newer) => term = newer,
-                    Why::Failed(error) => {
+                    EndReason::NewTerm(newer) => term = newer,
+                    EndReason::ExecFailed(error) => {
                         let error = io::Error::from_raw_os_error(error);
-                        let (code, why) = why_it_does_not_run(&order.command[0], &error);
+                        let (code, why) = describe_exec_error(&order.command[0], &error);
                         tracing::error!("{why}");
                         failures += 1;
                         if !self.restart {
                             return Some(code);
                         }
                         if failures == MAX_FAILED_STARTS {
-                            self.lose(*RESTART_PAUSE.end()).await; // let a healthy node take over
+                            self.give_up_leadership(*RESTART_PAUSE.end()).await; // let a healthy node take over
                             continue 'idle;
                         }
                         restarts.plan(Instant::now());
                     }
-                    Why::Exited(_) if self.restart => {
+                    EndReason::Exited(_) if self.restart => {
                         failures = 0;
                         restarts.plan(Instant::now());
                     }
-                    Why::Exited(ended) => return Some(code_of(ended)),
-                    Why::Guard(_) => {
-                        self.lose(Duration::ZERO).await;
+                    EndReason::Exited(ended) => return Some(shell_exit_code(ended)),
+                    EndReason::Guard(_) => {
+                        self.give_up_leadership(Duration::ZERO).await;
                         continue 'idle;
                     }
                 }
@@ -204,61 +216,61 @@ impl Supervisor {
             let event = tokio::select! {
                 biased;
                 () = self.stop.cancelled() => return None,
-                event = self.told.recv() => event?,
+                event = self.events.recv() => event?,
             };
             match event {
                 Event::Leader { leader, term, .. } if leader == self.id => return Some(term),
-                Event::StepDown { .. } => self.ended().await,
+                Event::StepDown { .. } => self.notify_command_ended().await,
                 Event::Leader { .. } | Event::Election { .. } | Event::PeerDown { .. } | Event::PeerUp { .. } => {}
             }
         }
     }
 
     /// Gives up the leadership because the command was lost or cannot start. The node starts no election for the duration `rest`.
-    async fn lose(&self, rest: Duration) {
+    async fn give_up_leadership(&self, rest: Duration) {
         let _ = self.handle.request(Command::Lose { rest }).await; // fails only if the driver has stopped
-        self.ended().await;
+        self.notify_command_ended().await;
     }
 
     /// Notifies the machine that no process of the command is running.
-    async fn ended(&self) {
+    async fn notify_command_ended(&self) {
         let _: Result<(), Stopped> = self.handle.request(Command::Ended).await;
     }
 
     /// Starts the command at `start_at`, supervises it during `term`, and returns the reason why it ended.
-    async fn lead(&mut self, order: &Order, term: Term, begins: Instant) -> Why {
+    async fn run_command(&mut self, order: &CommandSpec, term: Term, start_at: Instant) -> EndReason {
         tokio::select! {
             biased;
-            why = interrupted(self.id, &mut self.told, &self.stop, term) => return why,
-            () = tokio::time::sleep_until(begins) => {}
+            why = interrupted(self.id, &mut self.events, &self.stop, term) => return why,
+            () = tokio::time::sleep_until(start_at) => {}
         }
         // Check the current lease, because the leadership may have ended since the event was sent.
-        let Lease(Some((led, until))) = *self.lease.borrow_and_update() else { return Why::SteppedDown };
+        let Lease(Some((led, until))) = *self.lease.borrow_and_update() else { return EndReason::SteppedDown };
         if led != term {
-            return Why::NewTerm(led);
+            return EndReason::NewTerm(led);
         }
         let mark = match entropy() {
             Ok(mark) => format!("bully-{mark:016x}"),
             Err(failure) => {
                 tracing::error!("cannot start the command: {failure}");
-                return Why::Guard(By::Elector);
+                return EndReason::Guard(EndedBy::Elector);
             }
         };
-        let mut running = match Running::start(order, term.0, mark, until) {
+        let mut running = match GuardedCommand::start(order, term.0, mark, until) {
             Ok(running) => running,
             Err(error) => {
                 tracing::error!("cannot start the guard of the command: {error}");
-                return Why::Guard(By::Elector);
+                return EndReason::Guard(EndedBy::Elector);
             }
         };
         let mut has_started = false;
         let why = loop {
             let news = tokio::select! {
                 biased;
-                why = interrupted(self.id, &mut self.told, &self.stop, term) => break why,
+                why = interrupted(self.id, &mut self.events, &self.stop, term) => break why,
                 until = renewed(&mut self.lease, term) => match until {
                     Ok(until) => {
-                        running.leads_until(until);
+                        running.renew_lease(until);
                         continue;
                     }
                     Err(why) => break why,
@@ -266,24 +278,26 @@ impl Supervisor {
                 news = running.next() => news,
             };
             match news {
-                News::Started(pid) => {
+                CommandEvent::Started(pid) => {
                     has_started = true;
-                    self.shown.send_replace(Some(CommandState { pid, term: term.0 }));
+                    self.command_state.send_replace(Some(CommandState { pid, term: term.0 }));
                     self.reporter.command_started(term.0, pid);
                 }
-                News::Exited(ended) => break Why::Exited(ended),
-                News::Failed(error) => break Why::Failed(error),
-                News::GuardEnds => break Why::Guard(By::Guard),
-                News::GuardFails => break Why::Guard(By::Elector),
+                CommandEvent::Exited(ended) => break EndReason::Exited(ended),
+                CommandEvent::ExecFailed(error) => break EndReason::ExecFailed(error),
+                CommandEvent::LeaseExpired => break EndReason::Guard(EndedBy::Guard),
+                CommandEvent::GuardFailed => break EndReason::Guard(EndedBy::Elector),
             }
         };
-        let ended = running.end().await;
-        self.shown.send_replace(None);
+        let ended = running.terminate().await;
+        self.command_state.send_replace(None);
         if has_started {
             let by = match why {
-                Why::Exited(_) => By::Itself,
-                Why::Guard(by) => by,
-                Why::SteppedDown | Why::NewTerm(_) | Why::Stopped | Why::Failed(_) => By::Elector,
+                EndReason::Exited(_) => EndedBy::Itself,
+                EndReason::Guard(by) => by,
+                EndReason::SteppedDown | EndReason::NewTerm(_) | EndReason::Stopped | EndReason::ExecFailed(_) => {
+                    EndedBy::Elector
+                }
             };
             self.reporter.command_ended(term.0, ended, by);
         }
@@ -294,21 +308,21 @@ impl Supervisor {
 /// Waits until the node stops, steps down, or becomes the leader of a term after `current`.
 async fn interrupted(
     id: Id,
-    told: &mut mpsc::UnboundedReceiver<Event>,
+    events: &mut mpsc::UnboundedReceiver<Event>,
     stop: &CancellationToken,
     current: Term,
-) -> Why {
+) -> EndReason {
     loop {
         let event = tokio::select! {
             biased;
-            () = stop.cancelled() => return Why::Stopped,
-            event = told.recv() => event,
+            () = stop.cancelled() => return EndReason::Stopped,
+            event = events.recv() => event,
         };
         match event {
-            None => return Why::Stopped,
-            Some(Event::StepDown { term, .. }) if term >= current => return Why::SteppedDown,
+            None => return EndReason::Stopped,
+            Some(Event::StepDown { term, .. }) if term >= current => return EndReason::SteppedDown,
             Some(Event::Leader { leader, term, .. }) if leader == id && term > current => {
-                return Why::NewTerm(term);
+                return EndReason::NewTerm(term);
             }
             // Ignore events about other nodes, and late events about terms that have been handled already.
             Some(
@@ -323,27 +337,27 @@ async fn interrupted(
 }
 
 /// Waits until the lease of `term` is renewed or lost. The matching event can arrive much later, because events wait for the disk.
-async fn renewed(lease: &mut watch::Receiver<Lease>, term: Term) -> Result<Moment, Why> {
+async fn renewed(lease: &mut watch::Receiver<Lease>, term: Term) -> Result<Moment, EndReason> {
     if lease.changed().await.is_err() {
-        return Err(Why::Stopped);
+        return Err(EndReason::Stopped);
     }
     match *lease.borrow_and_update() {
         Lease(Some((led, until))) if led == term => Ok(until),
-        Lease(Some((newer, _))) => Err(Why::NewTerm(newer)),
-        Lease(None) => Err(Why::SteppedDown),
+        Lease(Some((newer, _))) => Err(EndReason::NewTerm(newer)),
+        Lease(None) => Err(EndReason::SteppedDown),
     }
 }
 
 /// Returns true if another node is the leader, or if no peer is alive to take over.
-fn is_left(machine: &Bully, id: Id) -> bool {
+fn is_handover_done(machine: &Bully, id: Id) -> bool {
     machine.leader().is_some_and(|leader| leader != id) || !machine.peers().any(|(_, is_alive)| is_alive)
 }
 
 /// Converts an exit status to the exit code that a shell would report.
-fn code_of(ended: Ended) -> u8 {
+fn shell_exit_code(ended: CommandExit) -> u8 {
     match ended {
-        Ended::Code(code) => u8::try_from(code).unwrap_or(1),
-        Ended::Signal(signal) => u8::try_from(128 + signal).unwrap_or(255),
+        CommandExit::Code(code) => u8::try_from(code).unwrap_or(1),
+        CommandExit::Signal(signal) => u8::try_from(128 + signal).unwrap_or(255),
     }
 }
 
@@ -355,11 +369,11 @@ mod tests {
     #[test]
     fn restart_delay_doubles_and_resets_after_long_run() {
         let mut now = Instant::now();
-        let mut restarts = Restarts { begins: now, pause: *RESTART_PAUSE.start() };
+        let mut restarts = Restarts { start_at: now, delay: *RESTART_PAUSE.start() };
         let mut exits_after = |ran: Duration| {
-            now = restarts.begins + ran;
+            now = restarts.start_at + ran;
             restarts.plan(now);
-            (restarts.begins - now).as_millis()
+            (restarts.start_at - now).as_millis()
         };
         let pauses: Vec<_> = (0..11).map(|_| exits_after(Duration::from_millis(5))).collect();
         assert_eq!(pauses, [100, 200, 400, 800, 1600, 3200, 6400, 12_800, 25_600, 30_000, 30_000]);

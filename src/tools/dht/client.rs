@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::entrance::{Entrance, families, keep_in};
-use super::node::{Answers, Node, Way};
-use super::{remembered, trace};
+use super::bootstrap::{BootstrapOptions, families, stay_joined};
+use super::node::{BootstrapState, Dispatcher, NodeHandle};
+use super::{node_cache, trace};
 use crate::cli::{Failure, Kind, Output, args};
 use crate::defaults::{DHT_ENTRANCE_PAUSES, DHT_PATIENCE};
 use crate::kademlia::{Config, Event, Found, Kademlia, Place, Search, Store, Stored};
@@ -20,9 +20,9 @@ use crate::tools::{bind_failure, entropy, resolve};
 
 /// The network options that `dht-put` and `dht-get` share.
 #[derive(Clone, Debug, clap::Args)]
-pub(in crate::tools) struct Reach {
+pub(in crate::tools) struct NetworkOptions {
     #[command(flatten)]
-    pub(in crate::tools) entrance: Entrance,
+    pub(in crate::tools) entrance: BootstrapOptions,
     /// Time limit of the command [default: 10s for each lookup and each write; a large value needs many of them]
     #[arg(long, value_name = "DURATION", value_parser = args::duration)]
     timeout: Option<Duration>,
@@ -31,7 +31,7 @@ pub(in crate::tools) struct Reach {
     listen: Option<String>,
 }
 
-impl Reach {
+impl NetworkOptions {
     /// Fails if no bootstrap node is given. Call this before the command has any side effects.
     pub(in crate::tools) fn check(&self) -> Result<(), Failure> {
         if self.entrance.names().is_empty() {
@@ -47,17 +47,17 @@ impl Reach {
 /// A read-only DHT node. Cheap to clone.
 #[derive(Clone)]
 pub(in crate::tools) struct Client {
-    node: Node,
+    node: NodeHandle,
     /// The bootstrap nodes as given on the command line.
-    names: Vec<String>,
+    bootstrap_names: Vec<String>,
     started: Instant,
     timeout: Option<Duration>,
 }
 
 impl Client {
     /// Starts the node. The hops of traced searches are printed to `output`.
-    pub(in crate::tools) async fn start(reach: &Reach, output: &Output) -> Result<Self, Failure> {
-        let names = reach.entrance.names();
+    pub(in crate::tools) async fn start(reach: &NetworkOptions, output: &Output) -> Result<Self, Failure> {
+        let bootstrap_names = reach.entrance.names();
         let started = Instant::now();
         let udp = match &reach.listen {
             Some(listen) => Udp::bind(listen, &resolve(listen).await?),
@@ -68,13 +68,13 @@ impl Client {
         let addr = udp
             .local_addr()
             .map_err(|error| Failure::local(format!("cannot read the address of the socket: {error}")))?;
-        let networks = families(addr, &names).into_iter().map(|family| (family, None)).collect();
+        let networks = families(addr, &bootstrap_names).into_iter().map(|family| (family, None)).collect();
         let machine = Kademlia::new(Config { read_only: true, networks, port: addr.port(), ..Config::new(entropy()?) });
-        let (answers, tracer) = (Answers::new(), output.clone());
+        let (answers, tracer) = (Dispatcher::new(), output.clone());
         let taken = answers.clone();
         let on_event = move |event| {
-            if let Some(Event::Answered { hop, .. }) = taken.take(event) {
-                trace::tell(&hop, &tracer);
+            if let Some(Event::Answered { hop, .. }) = taken.dispatch(event) {
+                trace::print_hop(&hop, &tracer);
             }
         };
         let (mut driver, handle) = Driver::new(machine, entropy()?, Duration::ZERO, NoJournal, udp.clone(), on_event);
@@ -87,9 +87,11 @@ impl Client {
             }
         });
         handle.start().await.map_err(|stopped| Failure::local(stopped.to_string()))?;
-        let node = Node::new(handle, answers);
-        tokio::spawn(keep_in(node.clone(), names.clone(), remembered::nodes(&names), |_| false));
-        Ok(Self { node, names, started, timeout: reach.timeout })
+        let node = NodeHandle::new(handle, answers);
+        tokio::spawn(stay_joined(node.clone(), bootstrap_names.clone(), node_cache::nodes(&bootstrap_names), |_| {
+            false
+        }));
+        Ok(Self { node, bootstrap_names, started, timeout: reach.timeout })
     }
 
     /// Caches the nodes that have responded, for later commands. Warns if cached nodes were needed and no bootstrap node has responded.
@@ -97,25 +99,23 @@ impl Client {
         let contacts =
             self.node.handle.inspect(|node| node.contacts().map(|contact| contact.at).collect::<Vec<_>>()).await;
         let Some(contacts) = contacts.ok().filter(|contacts| !contacts.is_empty()) else { return };
-        let Way { bypassed, trouble, .. } = self.node.way().borrow().clone();
-        if bypassed.is_some_and(|bootstrap| !bootstrap.iter().any(|node| contacts.contains(node))) {
-            tracing::warn!(
-                "{trouble}. This command used nodes that earlier commands found through the same --bootstrap"
-            );
+        let BootstrapState { bypassed_nodes, error, .. } = self.node.bootstrap_state().borrow().clone();
+        if bypassed_nodes.is_some_and(|bootstrap| !bootstrap.iter().any(|node| contacts.contains(node))) {
+            tracing::warn!("{error}. This command used nodes that earlier commands found through the same --bootstrap");
         }
-        remembered::add(&self.names, &contacts.into_iter().map(Into::into).collect::<Vec<_>>());
+        node_cache::add(&self.bootstrap_names, &contacts.into_iter().map(Into::into).collect::<Vec<_>>());
     }
 
     /// Runs a search, and retries until a node responds or the time limit expires. [`Found::is_late`] is set if the result is incomplete
     /// because of the time limit.
     pub(in crate::tools) async fn search(&self, search: Search, trace: bool) -> Result<Found, Failure> {
-        let deadline = Instant::now() + self.patience()?;
-        let mut way = self.node.way().subscribe();
-        let _ = timeout_at(deadline, way.wait_for(|way| way.is_shown)).await; // the loop below reports a timeout
+        let deadline = Instant::now() + self.step_timeout()?;
+        let mut way = self.node.bootstrap_state().subscribe();
+        let _ = timeout_at(deadline, way.wait_for(|way| way.has_addresses)).await; // the loop below reports a timeout
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                return Err(nobody(&way.borrow()));
+                return Err(no_response_error(&way.borrow()));
             }
             let found = self.node.search(search.clone(), left, trace).await?;
             if found.answered > 0 {
@@ -128,17 +128,17 @@ impl Client {
 
     /// Stores `what` on the nodes in `places`, which a search has found.
     pub(in crate::tools) async fn store(&self, what: Store, places: Vec<Place>) -> Result<Stored, Failure> {
-        self.node.store(what, places, self.patience()?).await
+        self.node.store(what, places, self.step_timeout()?).await
     }
 
     /// Returns the time since the start of the client, in milliseconds.
-    pub(in crate::tools) fn ms(&self) -> u64 {
+    pub(in crate::tools) fn elapsed_ms(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
     /// Returns a timeout error whose message starts with `what`.
-    pub(in crate::tools) fn late(&self, what: impl Display) -> Failure {
-        let time = humantime::format_duration(Duration::from_millis(self.ms()));
+    pub(in crate::tools) fn timeout_error(&self, what: impl Display) -> Failure {
+        let time = humantime::format_duration(Duration::from_millis(self.elapsed_ms()));
         Failure::new(
             Kind::Deadline,
             format!("{what} within {time}, because some nodes answered late or not at all: set a longer --timeout"),
@@ -146,17 +146,17 @@ impl Client {
     }
 
     /// Returns the time limit for the next search or store. Fails if `--timeout` has expired.
-    fn patience(&self) -> Result<Duration, Failure> {
+    fn step_timeout(&self) -> Result<Duration, Failure> {
         let Some(timeout) = self.timeout else { return Ok(DHT_PATIENCE) };
         let left = timeout.saturating_sub(self.started.elapsed());
-        if left.is_zero() { Err(self.late("not finished")) } else { Ok(left) }
+        if left.is_zero() { Err(self.timeout_error("not finished")) } else { Ok(left) }
     }
 }
 
 /// Returns the error for a search to which no node has responded.
-fn nobody(way: &Way) -> Failure {
-    let trouble = if way.trouble.is_empty() { "no node answered in time" } else { &way.trouble };
-    if way.is_shown {
+fn no_response_error(way: &BootstrapState) -> Failure {
+    let trouble = if way.error.is_empty() { "no node answered in time" } else { &way.error };
+    if way.has_addresses {
         let message = format!("{trouble}. Check that a node runs there, or start one with dht-node");
         Failure::new(Kind::Unreachable, message)
     } else {

@@ -13,33 +13,33 @@ use crate::net::driver::{Handle, Stopped};
 
 /// Routes the events of the machine to the requests that wait for them, and tracks the bootstrap state. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(in crate::tools) struct Answers(Arc<Shared>);
+pub(in crate::tools) struct Dispatcher(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
     next: AtomicU64,
     waiting: Mutex<BTreeMap<RequestId, Waiting>>,
-    way: watch::Sender<Way>,
+    bootstrap: watch::Sender<BootstrapState>,
 }
 
 /// The progress of the node in joining the network.
 #[derive(Clone, Debug, Default)]
-pub(in crate::tools) struct Way {
+pub(in crate::tools) struct BootstrapState {
     /// The address families in which the node has contacts.
     pub(in crate::tools) known: BTreeSet<Family>,
     /// The address families in which the node has lost all its contacts.
     pub(in crate::tools) lost: BTreeSet<Family>,
     /// True once the machine has received addresses to bootstrap from.
-    pub(in crate::tools) is_shown: bool,
+    pub(in crate::tools) has_addresses: bool,
     /// The addresses of the bootstrap nodes. Set only if they did not respond and cached nodes were queried too.
-    pub(in crate::tools) bypassed: Option<Vec<Endpoint>>,
+    pub(in crate::tools) bypassed_nodes: Option<Vec<Endpoint>>,
     /// Error message for the latest bootstrap attempt. Empty before the first attempt.
-    pub(in crate::tools) trouble: String,
+    pub(in crate::tools) error: String,
 }
 
-impl Way {
+impl BootstrapState {
     /// Returns true if the node has contacts, and has not lost all contacts of any address family.
-    pub(in crate::tools) fn is_in(&self) -> bool {
+    pub(in crate::tools) fn has_joined(&self) -> bool {
         !self.known.is_empty() && self.lost.is_empty()
     }
 }
@@ -52,19 +52,19 @@ enum Waiting {
 
 /// Handle to a running Kademlia machine. Cheap to clone.
 #[derive(Clone)]
-pub(in crate::tools) struct Node {
+pub(in crate::tools) struct NodeHandle {
     pub(in crate::tools) handle: Handle<Kademlia>,
-    answers: Answers,
+    dispatcher: Dispatcher,
 }
 
-impl Answers {
+impl Dispatcher {
     pub(in crate::tools) fn new() -> Self {
-        let way = watch::Sender::new(Way::default());
-        Self(Arc::new(Shared { next: AtomicU64::new(0), waiting: Mutex::default(), way }))
+        let bootstrap = watch::Sender::new(BootstrapState::default());
+        Self(Arc::new(Shared { next: AtomicU64::new(0), waiting: Mutex::default(), bootstrap }))
     }
 
     /// Delivers a result to the request that waits for it. Returns other events to the caller, except a repeated `Alone`.
-    pub(in crate::tools) fn take(&self, event: Event) -> Option<Event> {
+    pub(in crate::tools) fn dispatch(&self, event: Event) -> Option<Event> {
         let waiting = |id| self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
         match event {
             Event::Found { id, found } => {
@@ -80,13 +80,13 @@ impl Answers {
                 None
             }
             Event::Bootstrapped { family, .. } => {
-                self.0.way.send_if_modified(|way| way.lost.remove(&family) | way.known.insert(family));
+                self.0.bootstrap.send_if_modified(|way| way.lost.remove(&family) | way.known.insert(family));
                 Some(event)
             }
             // The machine repeats this event, so return only the first one.
             Event::Alone { family } => {
-                let is_news = |way: &mut Way| way.known.remove(&family) && way.lost.insert(family);
-                self.0.way.send_if_modified(is_news).then_some(event)
+                let is_news = |way: &mut BootstrapState| way.known.remove(&family) && way.lost.insert(family);
+                self.0.bootstrap.send_if_modified(is_news).then_some(event)
             }
             Event::Answered { .. }
             | Event::Queried { .. }
@@ -97,21 +97,21 @@ impl Answers {
         }
     }
 
-    fn wait(&self, waiting: Waiting) -> RequestId {
+    fn register(&self, waiting: Waiting) -> RequestId {
         let id = RequestId(self.0.next.fetch_add(1, Ordering::Relaxed));
         self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner).insert(id, waiting);
         id
     }
 }
 
-impl Node {
+impl NodeHandle {
     /// The caller must pass all events of the machine to `dispatcher`.
-    pub(in crate::tools) const fn new(handle: Handle<Kademlia>, answers: Answers) -> Self {
-        Self { handle, answers }
+    pub(in crate::tools) const fn new(handle: Handle<Kademlia>, dispatcher: Dispatcher) -> Self {
+        Self { handle, dispatcher }
     }
 
-    pub(in crate::tools) fn way(&self) -> &watch::Sender<Way> {
-        &self.answers.0.way
+    pub(in crate::tools) fn bootstrap_state(&self) -> &watch::Sender<BootstrapState> {
+        &self.dispatcher.0.bootstrap
     }
 
     /// Searches the network for at most `timeout`.
@@ -122,9 +122,9 @@ impl Node {
         trace: bool,
     ) -> Result<Found, Failure> {
         let (tell, told) = oneshot::channel();
-        let id = self.answers.wait(Waiting::Found(tell));
-        self.ask(Command::Search { id, search, timeout, trace }).await?;
-        told.await.map_err(|_| gone())
+        let id = self.dispatcher.register(Waiting::Found(tell));
+        self.send(Command::Search { id, search, timeout, trace }).await?;
+        told.await.map_err(|_| stopped_error())
     }
 
     /// Stores `what` on the nodes in `places`, within `timeout`.
@@ -135,16 +135,16 @@ impl Node {
         timeout: Duration,
     ) -> Result<Stored, Failure> {
         let (tell, told) = oneshot::channel();
-        let id = self.answers.wait(Waiting::Stored(tell));
-        self.ask(Command::Store { id, what, places, timeout }).await?;
-        told.await.map_err(|_| gone())
+        let id = self.dispatcher.register(Waiting::Stored(tell));
+        self.send(Command::Store { id, what, places, timeout }).await?;
+        told.await.map_err(|_| stopped_error())
     }
 
-    async fn ask(&self, command: Command) -> Result<(), Failure> {
-        self.handle.request(command).await.map_err(|Stopped| gone())
+    async fn send(&self, command: Command) -> Result<(), Failure> {
+        self.handle.request(command).await.map_err(|Stopped| stopped_error())
     }
 }
 
-fn gone() -> Failure {
+fn stopped_error() -> Failure {
     Failure::local(Stopped.to_string())
 }

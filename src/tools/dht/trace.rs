@@ -12,7 +12,7 @@ use crate::cli::stdio;
 use crate::kademlia::Hop;
 
 /// Prints a hop: as JSON on stdout with `--json`, and otherwise as text on stderr, because stdout carries the value.
-pub(super) fn tell(hop: &Hop, output: &Output) {
+pub(super) fn print_hop(hop: &Hop, output: &Output) {
     let client = hop.client.map(client);
     if output.is_json() {
         let json = json!({

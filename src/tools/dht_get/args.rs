@@ -9,7 +9,7 @@ use crate::cli::{Common, Failure, Kind};
 use crate::dht::link::{self, Link};
 use crate::dht::name::{self, Address, InvalidName, Wanted};
 use crate::kademlia::{Id, mutable_target};
-use crate::tools::dht::client::Reach;
+use crate::tools::dht::client::NetworkOptions;
 use crate::tools::dht::owner;
 
 /// Find a value in a distributed hash table (DHT), verify it, and print it
@@ -42,7 +42,7 @@ pub struct Args {
     )]
     wanted: Option<String>,
     #[command(flatten)]
-    pub(super) reach: Reach,
+    pub(super) reach: NetworkOptions,
     /// File with your key pair, to find your own NAME [default: netbelt/dht.key in $XDG_DATA_HOME or ~/.local/share]
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
@@ -70,7 +70,7 @@ pub struct Args {
 
 /// The object that `dht-get` searches for.
 #[derive(Debug)]
-pub(super) enum What {
+pub(super) enum SearchTarget {
     /// The hosts that serve the torrent with this info hash.
     Peers(Id),
     /// A stored value (BEP 44).
@@ -83,14 +83,14 @@ pub(super) enum What {
 
 impl Args {
     /// If the argument is a link, returns the user's own value with that name. A link is also a valid name, and the name is searched first.
-    pub(super) fn own_value(&self) -> Option<What> {
+    pub(super) fn own_value(&self) -> Option<SearchTarget> {
         let wanted = self.wanted.as_deref().filter(|_| !self.public)?;
         (link::is_magnet(wanted) || Link::parse(wanted).is_some()).then(|| self.value(wanted).ok())?
     }
 
-    pub(super) fn what(&self) -> Result<What, Failure> {
+    pub(super) fn search_target(&self) -> Result<SearchTarget, Failure> {
         let wanted = match (self.peers, &self.wanted) {
-            (Some(info_hash), _) => return Ok(What::Peers(info_hash)),
+            (Some(info_hash), _) => return Ok(SearchTarget::Peers(info_hash)),
             (None, wanted) => wanted.as_deref().unwrap_or_default(),
         };
         match Link::parse(wanted).filter(|_| !self.public) {
@@ -103,23 +103,24 @@ impl Args {
             }
             Some(Link::Key { key, salt }) => {
                 let salt = salt.or_else(|| self.salt.clone()).unwrap_or_default();
-                Ok(What::Item { target: mutable_target(&key, &salt), salt: Some(salt) })
+                Ok(SearchTarget::Item { target: mutable_target(&key, &salt), salt: Some(salt) })
             }
             Some(Link::Torrent(_)) if self.salt.is_some() || self.out.is_some() || self.save.is_some() => {
                 Err(Failure::usage("--salt, --out and --save need a value, but this link names a torrent"))
             }
-            Some(Link::Torrent(info_hash)) => Ok(What::Peers(info_hash)),
+            Some(Link::Torrent(info_hash)) => Ok(SearchTarget::Peers(info_hash)),
         }
     }
 
-    fn value(&self, wanted: &str) -> Result<What, Failure> {
+    fn value(&self, wanted: &str) -> Result<SearchTarget, Failure> {
         let wanted: Wanted = wanted.parse().map_err(|error: InvalidName| Failure::usage(error.to_string()))?;
         if self.salt.is_some() && !matches!(wanted, Wanted::Key(_)) {
             return Err(Failure::usage("--salt needs a KEY of 64 digits, because a name has its own salt"));
         }
-        let mutable = |key: &[u8; 32], salt: Bytes| What::Item { target: mutable_target(key, &salt), salt: Some(salt) };
+        let mutable =
+            |key: &[u8; 32], salt: Bytes| SearchTarget::Item { target: mutable_target(key, &salt), salt: Some(salt) };
         Ok(match wanted {
-            Wanted::Target(target) if !self.public => What::Item { target, salt: None },
+            Wanted::Target(target) if !self.public => SearchTarget::Item { target, salt: None },
             Wanted::Key(key) if !self.public => mutable(&key, self.salt.clone().unwrap_or_default()),
             Wanted::Address(Address { key, name }) => mutable(&key, name.salt()),
             Wanted::Name(name) if self.public => mutable(name.public_key().verifying_key().as_bytes(), name.salt()),

@@ -11,13 +11,13 @@ use crate::dht::{self, large::Index, unquoted};
 use crate::kademlia::{Found, Id, Item, Search};
 use crate::tools::counted;
 use crate::tools::dht::client::Client;
-use crate::tools::dht::{files, whole};
+use crate::tools::dht::{files, large_value};
 use crate::wire::hex;
 
 mod args;
 
 pub use args::Args;
-use args::What;
+use args::SearchTarget;
 
 impl Tool for Args {
     const NAME: &'static str = "dht-get";
@@ -29,8 +29,8 @@ impl Tool for Args {
     async fn run(self, output: &Output) -> Result<(), Failure> {
         self.reach.check()?;
         let (first, second) = match self.own_value() {
-            Some(own) => (own, Some(self.what())),
-            None => (self.what()?, None),
+            Some(own) => (own, Some(self.search_target())),
+            None => (self.search_target()?, None),
         };
         signals::interruptible(async {
             let client = Client::start(&self.reach, output).await?;
@@ -64,7 +64,7 @@ fn item_of(client: &Client, found: &Found, is_bare: bool) -> Result<Item, Failur
             };
             Failure::new(Kind::Peer, message)
         }
-        (0, true) => client.late("not found"),
+        (0, true) => client.timeout_error("not found"),
         (0, false) if found.silent_closest > 0 => {
             let silent = counted(found.silent_closest as u64, "node");
             Failure::new(
@@ -77,10 +77,10 @@ fn item_of(client: &Client, found: &Found, is_bare: bool) -> Result<Item, Failur
 }
 
 impl Args {
-    async fn find(&self, client: &Client, what: What, output: &Output) -> Result<(), Failure> {
+    async fn find(&self, client: &Client, what: SearchTarget, output: &Output) -> Result<(), Failure> {
         match what {
-            What::Peers(info_hash) => self.peers(client, info_hash, output).await,
-            What::Item { target, salt } => self.item(client, target, salt, output).await,
+            SearchTarget::Peers(info_hash) => self.peers(client, info_hash, output).await,
+            SearchTarget::Item { target, salt } => self.item(client, target, salt, output).await,
         }
     }
 
@@ -104,12 +104,11 @@ impl Args {
         let peers: Vec<_> = found.peers.iter().map(ToString::to_string).collect();
         if peers.is_empty() {
             return Err(match found.is_late {
-                true => client.late("no host found"),
+                true => client.timeout_error("no host found"),
                 false => Failure::new(Kind::No, "not found: no host has announced this torrent"),
             });
         }
-        let result =
-            json!({ "info_hash": info_hash.to_string(), "peers": peers, "hops": found.hops, "ms": client.ms() });
+        let result = json!({ "info_hash": info_hash.to_string(), "peers": peers, "hops": found.hops, "ms": client.elapsed_ms() });
         output.result(&result, || peers.join("\n"))
     }
 
@@ -129,7 +128,7 @@ impl Args {
                 let client = client.clone();
                 async move { client.search(search, false).await }
             };
-            let whole = whole::get(search, &index, live).await?;
+            let whole = large_value::get(search, &index, live).await?;
             value = Some(whole.value);
             items.splice(..0, whole.parts);
         }
@@ -156,7 +155,7 @@ impl Args {
             "bytes": bytes.len(),
             "copies": found.copies,
             "hops": found.hops,
-            "ms": client.ms(),
+            "ms": client.elapsed_ms(),
         });
         match (out, &value, std::str::from_utf8(bytes)) {
             (Some(out), ..) => result["out"] = json!(out.display().to_string()),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 use crate::cli::{Common, args};
-use crate::tools::dht::entrance::Entrance;
+use crate::tools::dht::bootstrap::BootstrapOptions;
 
 /// Run a node of a distributed hash table (DHT)
 ///
@@ -32,7 +32,7 @@ pub struct Args {
     #[arg(long, short, value_name = "HOST:PORT", default_value = "127.0.0.1:6881", value_parser = args::address)]
     pub(super) listen: String,
     #[command(flatten)]
-    pub(super) entrance: Entrance,
+    pub(super) entrance: BootstrapOptions,
     /// Save the node's id and the nodes that it knows in FILE, and its values in FILE.values, so that a restart loses nothing
     #[arg(long, value_name = "FILE")]
     pub(super) state: Option<PathBuf>,

@@ -9,9 +9,9 @@ use crate::cli::Failure;
 use crate::defaults::{DHT_PATIENCE, DHT_RENEWAL, DHT_RENEWAL_RETRY};
 use crate::dht::record::{self, Value};
 use crate::kademlia::{Item, Search, Store};
-use crate::tools::dht::each::each;
-use crate::tools::dht::node::Node;
-use crate::tools::dht::{files, whole};
+use crate::tools::dht::concurrent::run_all;
+use crate::tools::dht::node::NodeHandle;
+use crate::tools::dht::{files, large_value};
 
 /// Number of nodes on which each item is stored.
 const COPIES: usize = 8;
@@ -28,9 +28,9 @@ pub(super) fn read(path: &Path) -> Result<Vec<Item>, Failure> {
 }
 
 /// Republishes the values in the file every [`DHT_RENEWAL`], and never returns. `items` is the initial content of the file.
-pub(super) async fn renew(path: &Path, mut items: Vec<Item>, is_first: bool, node: &Node, reporter: &Reporter) {
+pub(super) async fn renew(path: &Path, mut items: Vec<Item>, is_first: bool, node: &NodeHandle, reporter: &Reporter) {
     if !is_first {
-        let mut way = node.way().subscribe();
+        let mut way = node.bootstrap_state().subscribe();
         let _ = tokio::time::timeout(DHT_RENEWAL_RETRY, way.wait_for(|way| !way.known.is_empty())).await; // after a timeout, continue without other nodes
     }
     // Newer versions from the network that could not be added to the file.
@@ -70,7 +70,7 @@ pub(super) async fn renew(path: &Path, mut items: Vec<Item>, is_first: bool, nod
 }
 
 /// Replaces `value` if the network has a newer version, and fetches its missing chunks. Returns the new items.
-async fn update(value: &mut Value, node: &Node) -> Vec<Item> {
+async fn update(value: &mut Value, node: &NodeHandle) -> Vec<Item> {
     let mut new = Vec::new();
     if let Some(signed) = &value.head.signed {
         let search = Search::Item { target: value.head.target(), salt: signed.salt.clone(), first: false };
@@ -88,7 +88,7 @@ async fn update(value: &mut Value, node: &Node) -> Vec<Item> {
             let node = node.clone();
             async move { node.search(search, DHT_PATIENCE, false).await }
         };
-        match whole::get(search, &index, false).await {
+        match large_value::get(search, &index, false).await {
             Ok(whole) => {
                 new.splice(..0, whole.parts.iter().filter(|part| !value.parts.contains(part)).cloned());
                 (value.parts, value.is_complete) = (whole.parts, true);
@@ -100,7 +100,7 @@ async fn update(value: &mut Value, node: &Node) -> Vec<Item> {
 }
 
 /// Stores the chunks of a value and then its head item. Returns false if any item was stored on no node.
-async fn store(value: &Value, node: &Node, reporter: &Reporter) -> bool {
+async fn store(value: &Value, node: &NodeHandle, reporter: &Reporter) -> bool {
     let put = |item: Item| {
         let (node, reporter) = (node.clone(), reporter.clone());
         async move {
@@ -113,6 +113,6 @@ async fn store(value: &Value, node: &Node, reporter: &Reporter) -> bool {
             Ok(copies > 0)
         }
     };
-    let has_parts = each(value.parts.clone(), false, put).await.is_ok_and(|stored| !stored.contains(&false));
+    let has_parts = run_all(value.parts.clone(), false, put).await.is_ok_and(|stored| !stored.contains(&false));
     put(value.head.clone()).await.is_ok_and(|has_head| has_head && has_parts)
 }

@@ -14,9 +14,9 @@ use crate::net::driver::{Driver, Handle};
 use crate::net::node;
 use crate::net::udp::{Udp, UdpMetrics};
 use crate::net::writer::NoJournal;
-use crate::tools::dht::entrance::{families, keep_in};
-use crate::tools::dht::node::{Answers, Node};
-use crate::tools::node::likely;
+use crate::tools::dht::bootstrap::{families, stay_joined};
+use crate::tools::dht::node::{Dispatcher, NodeHandle};
+use crate::tools::node::guess_advertised_addr;
 use crate::tools::{bind_failure, entropy, resolve};
 
 mod args;
@@ -71,16 +71,16 @@ impl Tool for Args {
         let reporter = Reporter::start(&events, self.common.verbose > 0);
         let reporter =
             reporter.map_err(|error| Failure::local(format!("cannot start the thread that prints events: {error}")))?;
-        let (answers, mut told) = (Answers::new(), reporter.clone());
+        let (answers, mut told) = (Dispatcher::new(), reporter.clone());
         let taken = answers.clone();
         let on_event = move |event| {
-            if let Some(event) = taken.take(event) {
+            if let Some(event) = taken.dispatch(event) {
                 told.event(&event);
             }
         };
         let (driver, handle) = Driver::new(machine, entropy()?, Duration::ZERO, NoJournal, udp.clone(), on_event);
         handle.start().await.map_err(|stopped| Failure::local(stopped.to_string()))?;
-        let node = Node::new(handle.clone(), answers);
+        let node = NodeHandle::new(handle.clone(), answers);
 
         if !addr.ip().is_loopback() && !self.read_only {
             tracing::warn!(
@@ -91,11 +91,11 @@ impl Tool for Args {
         if is_first {
             tracing::info!(
                 "this is the first node of a network: start the other nodes with --bootstrap {}",
-                likely(addr)
+                guess_advertised_addr(addr)
             );
         }
         let metrics = udp.metrics().clone();
-        tokio::spawn(obey(signals, stop.clone(), handle.clone(), reporter.clone(), metrics.clone()));
+        tokio::spawn(handle_signals(signals, stop.clone(), handle.clone(), reporter.clone(), metrics.clone()));
         let saving_values = values.map(|file| tokio::spawn(file.keep(handle.clone(), stop.clone())));
         let saving_state = file.map(|file| tokio::spawn(file.keep(state, handle.clone(), stop.clone())));
         let (fail, failed) = oneshot::channel();
@@ -114,7 +114,7 @@ impl Tool for Args {
             let is_here = other.ip() == addr.ip() || addr.ip().is_unspecified() && own.contains(&other.ip());
             other.port() == addr.port() && is_here
         };
-        tokio::spawn(keep_in(node.clone(), names, Vec::new(), is_own));
+        tokio::spawn(stay_joined(node.clone(), names, Vec::new(), is_own));
         if let (Some(path), Some(items)) = (self.keep, kept) {
             let (node, reporter) = (node.clone(), reporter.clone());
             tokio::spawn(async move { keep::renew(&path, items, is_first, &node, &reporter).await });
@@ -138,7 +138,7 @@ impl Tool for Args {
 }
 
 /// Prints an `interval` event on each SIGUSR1, and cancels `stop` on SIGINT or SIGTERM.
-async fn obey(
+async fn handle_signals(
     mut signals: Signals,
     stop: CancellationToken,
     node: Handle<Kademlia>,

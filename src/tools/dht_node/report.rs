@@ -14,7 +14,7 @@ use crate::kademlia::{Event, Family, Id, Kademlia};
 use crate::tools::counted;
 
 /// Minimum interval between warnings that the store is full.
-const WARNING_PAUSE: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Prints events without ever blocking on the output. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -68,7 +68,7 @@ impl Reporter {
                 let json = || json!({ "event": "full", "target": target.to_string(), "from": from.to_string() });
                 self.detail(json, || format!("rejected {target} from {from}: a limit of the store is reached"));
                 if Instant::now() >= self.warn_at {
-                    self.warn_at = Instant::now() + WARNING_PAUSE;
+                    self.warn_at = Instant::now() + WARNING_INTERVAL;
                     tracing::warn!(
                         "the store is full, or has too many values from {}: this node rejects new values until others expire",
                         from.ip()

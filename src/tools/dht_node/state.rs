@@ -18,7 +18,7 @@ use crate::tools::dht::files;
 
 /// The JSON format of the state file.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Text {
+struct StateJson {
     format: u32,
     /// The node's id in the IPv4 network.
     id4: Option<String>,
@@ -31,7 +31,7 @@ struct Text {
 const FORMAT: u32 = 1;
 /// While the file has fewer contacts than this, the state is checked every `SHORT_PAUSE`. To rejoin after a crash, the node needs at least
 /// one live contact.
-const ENOUGH: usize = 8;
+const ENOUGH_CONTACTS: usize = 8;
 const SHORT_PAUSE: Duration = Duration::from_millis(250);
 
 /// The part of a node's state that survives a restart.
@@ -135,7 +135,8 @@ impl StateFile {
             if is_over {
                 return;
             }
-            pause = if written.contacts.len() < ENOUGH { SHORT_PAUSE } else { (2 * pause).min(DHT_STATE_PAUSE) };
+            pause =
+                if written.contacts.len() < ENOUGH_CONTACTS { SHORT_PAUSE } else { (2 * pause).min(DHT_STATE_PAUSE) };
         }
     }
 }
@@ -143,12 +144,12 @@ impl StateFile {
 fn text(state: &State) -> String {
     let id = |family| state.id(family).map(|id| id.to_string());
     let contacts = state.contacts.iter().copied().map(Into::into).collect();
-    let text = Text { format: FORMAT, id4: id(Family::V4), id6: id(Family::V6), contacts };
+    let text = StateJson { format: FORMAT, id4: id(Family::V4), id6: id(Family::V6), contacts };
     serde_json::to_string(&text).expect("it is JSON") + "\n"
 }
 
 fn read(text: &[u8]) -> Result<State, String> {
-    let text: Text = serde_json::from_slice(text).map_err(|error| format!("it is damaged ({error})"))?;
+    let text: StateJson = serde_json::from_slice(text).map_err(|error| format!("it is damaged ({error})"))?;
     if text.format != FORMAT {
         return Err(format!("this version does not know format {}", text.format));
     }

@@ -24,7 +24,7 @@ use crate::net::driver::Handle;
 use crate::protocol::Time;
 use crate::threads;
 
-const LONGEST_LINE: u64 = 4096;
+const MAX_LINE_BYTES: u64 = 4096;
 /// The file is compacted when its number of lines exceeds twice the number of items plus this value.
 const SPARE_LINES: usize = 1000;
 /// Delay before a failed write to the file is retried.
@@ -61,7 +61,7 @@ impl ValuesFile {
         let (mut reader, mut line) = (BufReader::new(&file), Vec::new());
         let (mut bytes, mut end, now) = (0, 0, unix_time());
         let (mut lines, mut damaged, mut unrestored) = (0, 0, 0);
-        while reader.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut line).map_err(failed)? > 0 {
+        while reader.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line).map_err(failed)? > 0 {
             bytes += line.len() as u64;
             if line.ends_with(b"\n") {
                 (end, lines) = (bytes, lines + 1);

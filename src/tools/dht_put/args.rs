@@ -14,7 +14,7 @@ use crate::dht::large::MAX_VALUE;
 use crate::dht::link;
 use crate::dht::name::{self, Address, Name, Wanted};
 use crate::kademlia::Id;
-use crate::tools::dht::client::Reach;
+use crate::tools::dht::client::NetworkOptions;
 use crate::tools::dht::owner;
 use crate::wire::hex;
 
@@ -50,7 +50,7 @@ pub struct Args {
     #[arg(value_name = "VALUE", allow_negative_numbers = true)]
     value: Option<String>,
     #[command(flatten)]
-    pub(super) reach: Reach,
+    pub(super) reach: NetworkOptions,
     /// File with your key pair, created on first use [default: netbelt/dht.key in $XDG_DATA_HOME or ~/.local/share]
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
@@ -89,16 +89,16 @@ pub struct Args {
 }
 
 #[derive(Debug)]
-pub(super) enum What {
+pub(super) enum Action {
     /// Store a value.
-    Value(Place, Vec<u8>),
+    Value(Destination, Vec<u8>),
     /// Announce that this host serves a torrent. Without a port, the source port of the query is announced.
     Announce(Id, Option<u16>),
 }
 
 /// The location of a value in the DHT.
 #[derive(Debug)]
-pub(super) enum Place {
+pub(super) enum Destination {
     /// The value is stored under its own hash.
     Immutable,
     /// The value is stored under a public key and a salt.
@@ -114,12 +114,12 @@ pub(super) enum Place {
 
 impl Args {
     /// Validates the arguments, reads the value, and creates the key file if it is needed. Invalid arguments cause no side effects.
-    pub(super) fn what(&self) -> Result<What, Failure> {
+    pub(super) fn action(&self) -> Result<Action, Failure> {
         if let Some(info_hash) = self.announce {
             if self.port.is_none() && !self.implied_port {
                 return Err(Failure::usage("the port of the torrent is missing: add --port PORT or --implied-port"));
             }
-            return Ok(What::Announce(info_hash, self.port));
+            return Ok(Action::Announce(info_hash, self.port));
         }
         if self.port.is_some() || self.implied_port {
             return Err(Failure::usage("--port and --implied-port need --announce, because a value has no port"));
@@ -149,16 +149,16 @@ impl Args {
                 value.len().div_ceil(1000) * 48
             )));
         }
-        Ok(What::Value(self.place(name)?, value))
+        Ok(Action::Value(self.destination(name)?, value))
     }
 
-    fn place(&self, name: Option<Wanted>) -> Result<Place, Failure> {
+    fn destination(&self, name: Option<Wanted>) -> Result<Destination, Failure> {
         if self.immutable {
-            return Ok(Place::Immutable);
+            return Ok(Destination::Immutable);
         }
         let own = |name: Name, key: SigningKey| {
             let address = Address { key: key.verifying_key().to_bytes(), name };
-            Place::Mutable { key: Box::new(key), salt: address.name.salt(), address: address.to_string() }
+            Destination::Mutable { key: Box::new(key), salt: address.name.salt(), address: address.to_string() }
         };
         match name {
             Some(Wanted::Name(name)) if self.public => {
@@ -186,7 +186,7 @@ impl Args {
                 if !salt.is_empty() {
                     address += &format!(" --salt {}", name::salt_word(&salt));
                 }
-                Ok(Place::Mutable { key: Box::new(key), salt, address })
+                Ok(Destination::Mutable { key: Box::new(key), salt, address })
             }
         }
     }

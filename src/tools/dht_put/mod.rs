@@ -17,8 +17,8 @@ mod store;
 mod verdict;
 
 pub use args::Args;
-use args::{Place, What};
-use store::Put;
+use args::{Action, Destination};
+use store::PutResult;
 
 impl Tool for Args {
     const NAME: &'static str = "dht-put";
@@ -29,15 +29,15 @@ impl Tool for Args {
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
         self.reach.check()?;
-        let what = self.what()?; // before the signal handlers are installed, so that a signal can interrupt reading the value
+        let what = self.action()?; // before the signal handlers are installed, so that a signal can interrupt reading the value
         signals::interruptible(async {
-            if let (What::Value(..), Some(file)) = (&what, &self.save) {
+            if let (Action::Value(..), Some(file)) = (&what, &self.save) {
                 files::save(file, &[])?; // fail before anything is stored if the file is not writable
             }
             let client = Client::start(&self.reach, output).await?;
             let result = match what {
-                What::Announce(info_hash, port) => self.announce(&client, info_hash, port, output).await,
-                What::Value(place, value) => self.put(&client, place, &value, output).await,
+                Action::Announce(info_hash, port) => self.announce(&client, info_hash, port, output).await,
+                Action::Value(place, value) => self.put(&client, place, &value, output).await,
             };
             client.finish().await;
             result
@@ -55,7 +55,7 @@ impl Args {
         output: &Output,
     ) -> Result<(), Failure> {
         let found = store::find(client, Search::Peers(info_hash)).await?;
-        let (hops, enough) = (found.hops, store::enough(self.min_copies, &found.places));
+        let (hops, enough) = (found.hops, store::required_copies(self.min_copies, &found.places));
         let stored = client.store(Store::Peer { info_hash, port }, found.places).await?;
         let result = json!({
             "info_hash": info_hash.to_string(),
@@ -63,27 +63,27 @@ impl Args {
             "copies": stored.copies,
             "outcomes": outcome::outcomes(&stored),
             "hops": hops,
-            "ms": client.ms(),
+            "ms": client.elapsed_ms(),
         });
         output.result(&result, || format!("announced: {}", outcome::text(&stored)))?;
-        verdict::enough_of(&stored, enough)
+        verdict::check_copies(&stored, enough)
     }
 
-    async fn put(&self, client: &Client, place: Place, value: &[u8], output: &Output) -> Result<(), Failure> {
+    async fn put(&self, client: &Client, place: Destination, value: &[u8], output: &Output) -> Result<(), Failure> {
         let large::Stored { mut parts, value } = large::split(value);
         let live = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
         store::parts(client, &parts, self.min_copies, live).await?;
         let (address, put) = match place {
-            Place::Immutable => {
+            Destination::Immutable => {
                 let item = Item::immutable(value);
                 (item.target().to_string(), store::immutable(client, item, self.min_copies).await?)
             }
-            Place::Mutable { key, salt, address } => {
+            Destination::Mutable { key, salt, address } => {
                 (address, store::mutable(client, &key, salt, value, self.cas, self.min_copies).await?)
             }
         };
-        let Put { item, found, stored } = &put;
-        let (copies, ms) = (stored.copies, client.ms());
+        let PutResult { item, found, stored } = &put;
+        let (copies, ms) = (stored.copies, client.elapsed_ms());
         let result = json!({
             "address": address,
             "target": item.target().to_string(),

@@ -11,11 +11,11 @@ use crate::defaults::{DHT_CHUNK_TRIES, DHT_MIN_COPIES};
 use crate::kademlia::{Found, Item, Place, Refusal, Search, Store, Stored, count_nodes, mutable_target};
 use crate::tools::counted;
 use crate::tools::dht::client::Client;
-use crate::tools::dht::each::each;
+use crate::tools::dht::concurrent::run_all;
 
 /// A stored item, with the results of its search and its store.
 #[derive(Debug)]
-pub(super) struct Put {
+pub(super) struct PutResult {
     pub(super) item: Item,
     /// Result of the search that preceded the store.
     pub(super) found: Found,
@@ -26,7 +26,7 @@ pub(super) struct Put {
 const COPIES: usize = 8;
 
 /// Stores an immutable item, whose id is the hash of its value.
-pub(super) async fn immutable(client: &Client, item: Item, min_copies: Option<usize>) -> Result<Put, Failure> {
+pub(super) async fn immutable(client: &Client, item: Item, min_copies: Option<usize>) -> Result<PutResult, Failure> {
     let found = find(client, Search::Places { target: item.target(), count: COPIES }).await?;
     store(client, item, found, None, min_copies).await
 }
@@ -38,18 +38,18 @@ async fn store(
     found: Found,
     cas: Option<i64>,
     min_copies: Option<usize>,
-) -> Result<Put, Failure> {
+) -> Result<PutResult, Failure> {
     let mut stored = client.store(Store::Item { item: item.clone(), cas }, found.places.clone()).await?;
     // If all of the closest nodes keep an older version, a search would end there and never find this one.
     let is_hidden = stored.copies == 0 && found.places.iter().any(|place| place.has.is_some());
     let has_conflict = is_hidden || cas.is_some() || stored.refused.contains_key(&Refusal::SEQ_TOO_OLD);
-    if stored.copies < enough(min_copies, &found.places) && found.places.len() >= COPIES && !has_conflict {
+    if stored.copies < required_copies(min_copies, &found.places) && found.places.len() >= COPIES && !has_conflict {
         let more = client.search(Search::Places { target: item.target(), count: 3 * COPIES }, false).await?.places;
         if more.len() > found.places.len() {
             stored = client.store(Store::Item { item: item.clone(), cas: None }, more).await?;
         }
     }
-    Ok(Put { item, found, stored })
+    Ok(PutResult { item, found, stored })
 }
 
 /// Stores the chunks of a large value. Fails at the first chunk that gets too few copies.
@@ -57,7 +57,7 @@ pub(super) async fn parts(
     client: &Client,
     parts: &[Item],
     min_copies: Option<usize>,
-    live: bool,
+    show_progress: bool,
 ) -> Result<(), Failure> {
     let one = |part: Item| {
         let client = client.clone();
@@ -65,7 +65,7 @@ pub(super) async fn parts(
             let mut stored = Stored::default();
             for _ in 0..DHT_CHUNK_TRIES {
                 let put = immutable(&client, part.clone(), min_copies).await?;
-                if put.stored.copies >= enough(min_copies, &put.found.places) {
+                if put.stored.copies >= required_copies(min_copies, &put.found.places) {
                     return Ok(());
                 }
                 stored = put.stored;
@@ -73,7 +73,7 @@ pub(super) async fn parts(
             Err(Failure::new(Kind::No, format!("a chunk of this value has too few copies: {}", outcome::text(&stored))))
         }
     };
-    let stored = each(parts.to_vec(), live && !parts.is_empty(), one).await;
+    let stored = run_all(parts.to_vec(), show_progress && !parts.is_empty(), one).await;
     stored.map(drop).map_err(|(done, failure)| {
         let all = parts.len();
         Failure::new(
@@ -84,7 +84,7 @@ pub(super) async fn parts(
 }
 
 /// Returns the required number of copies: `min_copies` if given, and otherwise the default, limited to the number of nodes in `places`.
-pub(super) fn enough(min_copies: Option<usize>, places: &[Place]) -> usize {
+pub(super) fn required_copies(min_copies: Option<usize>, places: &[Place]) -> usize {
     min_copies.unwrap_or(DHT_MIN_COPIES.min(count_nodes(places.iter().map(|place| place.contact))))
 }
 
@@ -97,7 +97,7 @@ pub(super) async fn mutable(
     value: Bytes,
     cas: Option<i64>,
     min_copies: Option<usize>,
-) -> Result<Put, Failure> {
+) -> Result<PutResult, Failure> {
     let target = mutable_target(key.verifying_key().as_bytes(), &salt);
     let found = find(client, Search::Item { target, salt: salt.clone(), first: false }).await?;
     let there = found.item.as_ref().and_then(Item::seq);
@@ -120,7 +120,7 @@ pub(super) async fn find(client: &Client, search: Search) -> Result<Found, Failu
     let found = client.search(search, false).await?;
     match (found.places.is_empty(), found.is_late) {
         (false, _) => Ok(found),
-        (true, true) => Err(client.late("found no node to store it on")),
+        (true, true) => Err(client.timeout_error("found no node to store it on")),
         (true, false) => {
             let nodes = counted(found.answered as u64, "node");
             Err(Failure::new(Kind::No, format!("no node stores data for others, although {nodes} answered")))

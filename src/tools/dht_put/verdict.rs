@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::outcome::text;
-use super::store::{Put, enough};
+use super::store::{PutResult, required_copies};
 use crate::cli::{Failure, Kind};
 use crate::defaults::DHT_MIN_COPIES;
 use crate::kademlia::{Item, Refusal, Search, Stored};
@@ -13,16 +13,16 @@ use crate::tools::dht::client::Client;
 /// Checks that the value has enough copies and that no other version has replaced it.
 pub(super) async fn check(
     client: &Client,
-    put: &Put,
+    put: &PutResult,
     min_copies: Option<usize>,
     cas: Option<i64>,
 ) -> Result<(), Failure> {
-    let Put { item, found, stored } = put;
+    let PutResult { item, found, stored } = put;
     let is_newer = [Refusal::CAS_MISMATCH, Refusal::SEQ_TOO_OLD].iter().any(|code| stored.refused.contains_key(code));
     if is_newer || cas.is_some() {
-        look_again(client, item, is_newer).await?;
+        verify_stored(client, item, is_newer).await?;
     }
-    enough_of(stored, enough(min_copies, &found.places))?;
+    check_copies(stored, required_copies(min_copies, &found.places))?;
     if stored.copies < DHT_MIN_COPIES {
         let (nodes, stop) =
             if stored.copies == 1 { ("node has", "that node stops") } else { ("nodes have", "they stop") };
@@ -32,7 +32,7 @@ pub(super) async fn check(
 }
 
 /// Fails if fewer than `enough` nodes have a copy.
-pub(super) fn enough_of(stored: &Stored, enough: usize) -> Result<(), Failure> {
+pub(super) fn check_copies(stored: &Stored, enough: usize) -> Result<(), Failure> {
     if stored.copies >= enough {
         Ok(())
     } else if stored.copies == 0 && stored.silent == 0 {
@@ -47,7 +47,7 @@ pub(super) fn enough_of(stored: &Stored, enough: usize) -> Result<(), Failure> {
 
 /// Searches for the item again. Fails if the network has another version, or if `is_refused` shows that a node rejected the item as
 /// outdated.
-async fn look_again(client: &Client, item: &Item, is_refused: bool) -> Result<(), Failure> {
+async fn verify_stored(client: &Client, item: &Item, is_refused: bool) -> Result<(), Failure> {
     let Some(signed) = &item.signed else { return Ok(()) };
     let search = Search::Item { target: item.target(), salt: signed.salt.clone(), first: false };
     let found = client.search(search, false).await?;

@@ -22,11 +22,11 @@ use crate::sim::kademlia::script::DhtScript;
 use crate::threads;
 
 /// Maximum number of nodes in a simulation with faults.
-const MOST_WITH_FAULTS: usize = 99;
+const MAX_NODES_WITH_FAULTS: usize = 99;
 /// Upper limit of `--lookups`. The lying nodes need one port per value, and more lookups would not change the results.
-const MOST_LOOKUPS: usize = 50_000;
+const MAX_LOOKUPS: usize = 50_000;
 /// Default size of a measured network.
-const USUAL_NODES: usize = 1000;
+const DEFAULT_NODES: usize = 1000;
 
 const EXAMPLES: &[&str] = &[
     "netsim dht --nodes 10000 --dead 0.5 --lookups 1000 --json",
@@ -121,14 +121,14 @@ pub(super) async fn run(options: Options, common: &Common, output: &Output) -> R
     }
     let Options { sweep, large, .. } = &options;
     if sweep.has_seeds() || sweep.seed().is_some() && !large.is_any_given() {
-        if let Some(nodes) = sweep.nodes().filter(|nodes| *nodes > MOST_WITH_FAULTS) {
+        if let Some(nodes) = sweep.nodes().filter(|nodes| *nodes > MAX_NODES_WITH_FAULTS) {
             return Err(Failure::usage(format!(
-                "a network with faults has at most {MOST_WITH_FAULTS} nodes, not {nodes}. To measure a larger one, leave --seeds out and add --lookups"
+                "a network with faults has at most {MAX_NODES_WITH_FAULTS} nodes, not {nodes}. To measure a larger one, leave --seeds out and add --lookups"
             )));
         }
         return sweep::run("dht", "", sweep, BTreeMap::new(), common, &results).await;
     }
-    let setup = large.setup(sweep.nodes().unwrap_or(USUAL_NODES), sweep.seed().unwrap_or_default())?;
+    let setup = large.setup(sweep.nodes().unwrap_or(DEFAULT_NODES), sweep.seed().unwrap_or_default())?;
     interruptible(measure(setup, &results)).await
 }
 
@@ -182,7 +182,7 @@ async fn measure(setup: Setup, results: &Results<'_>) -> Result<(), Failure> {
     let memory = peak_memory();
     let mut json =
         json!({ "event": "network", "nodes": nodes, "seed": seed, "dead": dead, "silent": silent, "liars": liars });
-    sweep::put(&mut json, &json!(figures));
+    sweep::merge_fields(&mut json, &json!(figures));
     json["join_seconds"] = json!(stands.as_secs_f64());
     json["seconds"] = json!(took.as_secs_f64());
     json["memory_bytes"] = json!(memory);
@@ -266,8 +266,8 @@ fn peak_memory() -> Option<u64> {
 }
 
 fn lookups(text: &str) -> Result<usize, String> {
-    let number = text.parse().ok().filter(|number| (1..=MOST_LOOKUPS).contains(number));
-    number.ok_or_else(|| format!("'{text}' is not a number from 1 to {MOST_LOOKUPS}"))
+    let number = text.parse().ok().filter(|number| (1..=MAX_LOOKUPS).contains(number));
+    number.ok_or_else(|| format!("'{text}' is not a number from 1 to {MAX_LOOKUPS}"))
 }
 
 fn part(text: &str) -> Result<f64, String> {

@@ -42,13 +42,13 @@ mod sync;
 )]
 pub struct Args {
     #[command(subcommand)]
-    what: What,
+    what: Command,
     #[command(flatten)]
     common: Common,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum What {
+enum Command {
     Raft(raft::Options),
     Bully(bully::Options),
     Replica(replica::Options),
@@ -67,12 +67,12 @@ impl Tool for Args {
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
         match self.what {
-            What::Raft(options) => raft::run(options, &self.common, output).await,
-            What::Bully(options) => bully::run(options, &self.common, output).await,
-            What::Replica(options) => replica::run(options, &self.common, output).await,
-            What::Dht(options) => dht::run(options, &self.common, output).await,
-            What::Sync(options) => sync::run(options, &self.common, output).await,
-            What::Draw(options) => draw::run(&options, output),
+            Command::Raft(options) => raft::run(options, &self.common, output).await,
+            Command::Bully(options) => bully::run(options, &self.common, output).await,
+            Command::Replica(options) => replica::run(options, &self.common, output).await,
+            Command::Dht(options) => dht::run(options, &self.common, output).await,
+            Command::Sync(options) => sync::run(options, &self.common, output).await,
+            Command::Draw(options) => draw::run(&options, output),
         }
     }
 }

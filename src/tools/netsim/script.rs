@@ -15,7 +15,7 @@ use crate::sim::script::{Answer, Command, Late, LostWrite, Refusal, Script, Scri
 use crate::sim::trace::Keep;
 
 /// Maximum length of a script line. A valid line has only a command and a short text.
-const LONGEST_LINE: u64 = 64 << 10;
+const MAX_LINE_BYTES: u64 = 64 << 10;
 
 /// Runs the script at `path`. Each response is printed before the next line is read, so the script can be interactive.
 pub(super) fn run<S: Scripted>(path: &str, results: &Results<'_>) -> Result<(), Failure> {
@@ -66,7 +66,7 @@ fn play<S: Scripted>(path: &str, script: &mut Script<S>, results: &Results<'_>) 
             return Err(mistake(what));
         }
         let unmet = match (&command, &answer) {
-            (Command::Expect(node, _), Answer::Unmet(unmet)) => Some(unlike(*node, unmet)),
+            (Command::Expect(node, _), Answer::Unmet(unmet)) => Some(describe_mismatch(*node, unmet)),
             _ => None,
         };
         let late = script.take_late();
@@ -89,7 +89,7 @@ fn play<S: Scripted>(path: &str, script: &mut Script<S>, results: &Results<'_>) 
 }
 
 /// Describes a failed `expect` command: the actual values and the expected values.
-fn unlike(node: usize, unmet: &[Unmet]) -> String {
+fn describe_mismatch(node: usize, unmet: &[Unmet]) -> String {
     let fields = |value: fn(&Unmet) -> &str| {
         unmet.iter().map(|unmet| format!("{}={}", unmet.field, value(unmet))).collect::<Vec<_>>().join(" ")
     };
@@ -98,10 +98,10 @@ fn unlike(node: usize, unmet: &[Unmet]) -> String {
 
 fn next_line(lines: &mut impl BufRead, path: &str, number: usize) -> Result<Option<String>, Failure> {
     let mut bytes = Vec::new();
-    let read = lines.take(LONGEST_LINE + 1).read_until(b'\n', &mut bytes);
+    let read = lines.take(MAX_LINE_BYTES + 1).read_until(b'\n', &mut bytes);
     read.map_err(|error| Failure::local(format!("cannot read the script {path}: {error}")))?;
-    if bytes.len() as u64 > LONGEST_LINE {
-        return Err(Failure::usage(format!("{path}, line {number}: the line is longer than {LONGEST_LINE} bytes")));
+    if bytes.len() as u64 > MAX_LINE_BYTES {
+        return Err(Failure::usage(format!("{path}, line {number}: the line is longer than {MAX_LINE_BYTES} bytes")));
     }
     match String::from_utf8(bytes) {
         Ok(text) if text.is_empty() => Ok(None),

@@ -82,7 +82,7 @@ fn names<S: Experiment>(separator: &str) -> String {
 /// `choices` maps option names to fixed values for settings that the seed would otherwise select.
 pub(super) async fn run<S: Experiment>(
     command: &str,
-    nothing: &'static str,
+    usage: &'static str,
     options: &SeedOptions<S>,
     choices: BTreeMap<&'static str, String>,
     common: &Common,
@@ -98,9 +98,9 @@ pub(super) async fn run<S: Experiment>(
     };
     let job = Job { command, options, plan, results };
     match (options.seed, options.seeds.clone()) {
-        (Some(seed), _) => job.one(seed),
-        (None, Some(seeds)) => job.many(seeds, common).await,
-        (None, None) => Err(Failure::usage(nothing)),
+        (Some(seed), _) => job.run_seed(seed),
+        (None, Some(seeds)) => job.run_seeds(seeds, common).await,
+        (None, None) => Err(Failure::usage(usage)),
     }
 }
 
@@ -113,7 +113,7 @@ struct Job<'a, S: Experiment> {
 
 impl<S: Experiment> Job<'_, S> {
     /// Runs one seed. Prints its settings first, so that they are visible even if the run hangs.
-    fn one(&self, seed: u64) -> Result<(), Failure> {
+    fn run_seed(&self, seed: u64) -> Result<(), Failure> {
         let Self { plan, results, .. } = self;
         let draws = S::draws(seed, plan);
         results.result(
@@ -135,7 +135,7 @@ impl<S: Experiment> Job<'_, S> {
     }
 
     /// Runs the seeds and reports them in order. Stops at the first failure.
-    async fn many(&self, seeds: Range<u64>, common: &Common) -> Result<(), Failure> {
+    async fn run_seeds(&self, seeds: Range<u64>, common: &Common) -> Result<(), Failure> {
         let mut signals = Signals::new()?;
         let started = Instant::now();
         let processors = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN);
@@ -232,7 +232,7 @@ fn seed_line<S: Experiment>(seed: u64, report: &Report<S::Figures>) -> Value {
         "simulated_seconds": report.virtual_time.as_secs_f64(),
         "recovery_ms": report.recovery.as_millis() as u64,
     });
-    put(&mut line, &json!(report.figures));
+    merge_fields(&mut line, &json!(report.figures));
     line["faults"] = tally::<S>(&report.faults);
     line
 }
@@ -245,12 +245,12 @@ fn describe<S: Experiment>(seed: u64, report: &Report<S::Figures>) -> String {
         S::PARTICIPANTS,
         S::DONE,
         recovery.as_millis(),
-        words::<S>(faults)
+        describe_faults::<S>(faults)
     )
 }
 
 /// Copies the fields of the JSON object `others` into `object`.
-pub(super) fn put(object: &mut Value, others: &Value) {
+pub(super) fn merge_fields(object: &mut Value, others: &Value) {
     if let (Some(object), Some(others)) = (object.as_object_mut(), others.as_object()) {
         object.extend(others.clone());
     }
@@ -260,7 +260,7 @@ fn tally<S: Experiment>(faults: &Tally) -> Value {
     S::faults().into_iter().map(|kind| (kind.as_str(), faults.of(kind))).collect()
 }
 
-fn words<S: Experiment>(faults: &Tally) -> String {
+fn describe_faults<S: Experiment>(faults: &Tally) -> String {
     let words: Vec<_> = S::faults().into_iter().map(|kind| format!("{} {}", kind.as_str(), faults.of(kind))).collect();
     format!("faults: {}", words.join(", "))
 }
@@ -322,7 +322,7 @@ impl<S: Experiment> Total<S> {
             "workers": threads,
             "slowest_recovery_ms": recovery,
         });
-        put(&mut json, &json!(figures));
+        merge_fields(&mut json, &json!(figures));
         json["faults"] = tally::<S>(&self.faults);
         json["interrupted"] = json!(interrupted);
         results.result(&json, || {
@@ -331,7 +331,7 @@ impl<S: Experiment> Total<S> {
                 "{seeds} seeds: {held}\n{hours:.2} simulated hours in {seconds:.1} s: {:.2} hours a second, {ratio:.0} times real \
                  time, {threads} at a time\n{figures}; slowest recovery {recovery} ms\n{}",
                 hours / seconds,
-                words::<S>(&self.faults)
+                describe_faults::<S>(&self.faults)
             )
         })
     }

@@ -11,7 +11,7 @@ use hyper::Method;
 use hyper::body::Bytes;
 use serde_json::json;
 
-use super::cluster::{Ask, Cluster, SERVER, expect_ok, failure};
+use super::cluster::{Cluster, Request, SERVER, expect_ok, failure};
 use super::status;
 use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output, signals};
@@ -54,8 +54,8 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
 
 async fn compact(cluster: &Cluster, output: &Output) -> Result<(), Failure> {
     let path = "/snapshot".to_owned();
-    let ask = Ask { method: Method::POST, path, body: Bytes::new(), name: None, if_version: None };
-    let answer = expect_ok(&cluster.ask(ask).await?, "the snapshot")?;
+    let ask = Request { method: Method::POST, path, body: Bytes::new(), idempotency_key: None, if_version: None };
+    let answer = expect_ok(&cluster.send(ask).await?, "the snapshot")?;
     output.result(&answer, || match answer["snapshotIndex"].as_u64() {
         Some(index) => format!("ok, contains all entries up to {index}"),
         None => "ok".to_owned(), // the node stopped before it could report the index
@@ -163,7 +163,7 @@ async fn by_newest_entry(cluster: &Cluster) -> Vec<String> {
     let mut nodes = Vec::new();
     for node in &cluster.nodes {
         let newest =
-            status::of(cluster, node, STATUS_PATIENCE).await.ok().and_then(|status| status::last_entry(&status));
+            status::fetch(cluster, node, STATUS_PATIENCE).await.ok().and_then(|status| status::last_entry(&status));
         nodes.push((newest, node.clone()));
     }
     nodes.sort_by(|(a, _), (b, _)| b.cmp(a));
@@ -192,7 +192,7 @@ async fn copy(
 
 /// The reason why a backup is invalid.
 #[derive(Debug, thiserror::Error)]
-enum Broken {
+enum InvalidBackup {
     #[error("{0}")]
     File(#[from] backup::BackupError),
     #[error("{0}")]
@@ -208,7 +208,7 @@ struct Checker {
 
 impl Checker {
     /// Parses more bytes, and calls `take` for each complete key. Returns the header if these bytes completed it.
-    fn push(&mut self, bytes: &[u8], mut take: impl FnMut(Bytes, Versioned)) -> Result<Option<Header>, Broken> {
+    fn push(&mut self, bytes: &[u8], mut take: impl FnMut(Bytes, Versioned)) -> Result<Option<Header>, InvalidBackup> {
         self.file.push(bytes);
         let mut found = None;
         while let Some(part) = self.file.next_part()? {
@@ -222,7 +222,7 @@ impl Checker {
     }
 
     /// Checks that the backup is complete, and returns its number of keys.
-    fn finish(&self) -> Result<u64, Broken> {
+    fn finish(&self) -> Result<u64, InvalidBackup> {
         self.file.finish()?;
         Ok(self.content.finish()?)
     }
@@ -243,7 +243,7 @@ impl Backup {
                 let message = "cannot read a backup from a terminal. Name a file, or use a pipe";
                 return Err(Failure::usage(message));
             }
-            return Self::keep("stdin".to_owned(), stdio::Blocking(io::stdin())).await;
+            return Self::copy_to_temp_file("stdin".to_owned(), stdio::Blocking(io::stdin())).await;
         }
         let name = path.display().to_string();
         let failed = |error: io::Error| Failure::local(format!("cannot read the backup {name}: {error}"));
@@ -251,12 +251,12 @@ impl Backup {
         let kind = file.metadata().map_err(failed)?.file_type();
         match (kind.is_file(), kind.is_fifo()) {
             (true, _) => Ok(Self { name, file }),
-            (_, true) => Self::keep(name, file).await,
+            (_, true) => Self::copy_to_temp_file(name, file).await,
             (false, false) => Err(Failure::usage(format!("{name} is neither a file nor a pipe"))),
         }
     }
 
-    async fn keep(name: String, mut from: impl Read + Send + 'static) -> Result<Self, Failure> {
+    async fn copy_to_temp_file(name: String, mut from: impl Read + Send + 'static) -> Result<Self, Failure> {
         tracing::debug!("reading the backup from {name}");
         // Copy on another thread, so that the runtime's thread can still handle signals.
         let kept = threads::blocking("backup", move || {
@@ -277,7 +277,7 @@ impl Backup {
     pub(super) fn verify(&self) -> Result<u64, Failure> {
         let mut items = self.items()?;
         while items.next()?.is_some() {}
-        items.checker.finish().map_err(|error| items.broken(&error))
+        items.checker.finish().map_err(|error| items.invalid(&error))
     }
 
     /// Returns a reader that starts at the first key. Use only one reader at a time, because all readers share the file position.
@@ -304,16 +304,16 @@ impl Items<'_> {
             let count = (&self.backup.file).read(&mut buffer);
             let count = count.map_err(|e| Failure::local(format!("cannot read {}: {e}", self.backup.name)))?;
             if count == 0 {
-                self.checker.finish().map_err(|error| self.broken(&error))?;
+                self.checker.finish().map_err(|error| self.invalid(&error))?;
                 return Ok(None);
             }
             let read = self.checker.push(&buffer[..count], |key, versioned| self.ready.push_back((key, versioned)));
-            read.map_err(|error| self.broken(&error))?;
+            read.map_err(|error| self.invalid(&error))?;
         }
         Ok(self.ready.pop_front())
     }
 
-    fn broken(&self, error: &Broken) -> Failure {
+    fn invalid(&self, error: &InvalidBackup) -> Failure {
         Failure::new(Kind::No, format!("{} is not a valid backup, and nothing was restored: {error}", self.backup.name))
     }
 }

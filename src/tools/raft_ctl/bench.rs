@@ -63,32 +63,32 @@ fn value_size(text: &str) -> Result<usize, String> {
 }
 
 /// Delay after an error, so that a client does not flood the cluster with requests that fail quickly.
-const PAUSE: Duration = Duration::from_millis(20);
+const ERROR_DELAY: Duration = Duration::from_millis(20);
 
 /// The combined measurements of all clients.
 struct Tally {
-    writes: Answers,
-    reads: Answers,
+    writes: ResponseStats,
+    reads: ResponseStats,
     errors: u64,
     first_error: Option<String>,
     measuring: bool,
 }
 
 /// Measurements for one kind of request: reads or writes.
-struct Answers {
+struct ResponseStats {
     /// Latencies in nanoseconds.
     times: Histogram<u64>,
     /// Time of the latest response to any client.
     latest: Instant,
     /// Longest time without a response to any client.
-    pause: Duration,
+    longest_pause: Duration,
 }
 
-impl Answers {
+impl ResponseStats {
     fn new() -> Self {
         // Records nanoseconds from 1 microsecond to 2 minutes, with three significant digits.
         let times = Histogram::new_with_bounds(1000, 120_000_000_000, 3).expect("the bounds are valid");
-        Self { times, latest: Instant::now(), pause: Duration::ZERO }
+        Self { times, latest: Instant::now(), longest_pause: Duration::ZERO }
     }
 
     fn record(&mut self, started: Instant, ended: Instant) {
@@ -97,14 +97,20 @@ impl Answers {
     }
 
     fn end_pause(&mut self, now: Instant) {
-        self.pause = self.pause.max(now.saturating_duration_since(self.latest));
+        self.longest_pause = self.longest_pause.max(now.saturating_duration_since(self.latest));
         self.latest = now;
     }
 }
 
 impl Tally {
     fn new() -> Self {
-        Self { writes: Answers::new(), reads: Answers::new(), errors: 0, first_error: None, measuring: false }
+        Self {
+            writes: ResponseStats::new(),
+            reads: ResponseStats::new(),
+            errors: 0,
+            first_error: None,
+            measuring: false,
+        }
     }
 
     fn measure(&mut self, measuring: bool) {
@@ -142,7 +148,7 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
     }
     let mut clients = JoinSet::new();
     for number in 0..options.clients {
-        let mut client = Load {
+        let mut client = BenchClient {
             nodes: targets.clone(),
             next_node: number as usize,
             options: options.clone(),
@@ -164,7 +170,7 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
     report(options, &tally.borrow(), seconds, signal, output)
 }
 
-struct Load {
+struct BenchClient {
     nodes: Vec<String>,
     next_node: usize,
     options: Options,
@@ -174,18 +180,18 @@ struct Load {
     tally: Rc<RefCell<Tally>>,
 }
 
-impl Load {
+impl BenchClient {
     /// Sends requests until cancelled. After a connection error, connects to the next node.
     async fn run(&mut self) {
         loop {
             let node = self.nodes[self.next_node % self.nodes.len()].clone();
             self.next_node += 1;
             let asked = match Connection::open(&node, SERVER, self.cluster.timeout).await {
-                Ok(mut connection) => self.ask_on(&mut connection).await,
+                Ok(mut connection) => self.send_requests(&mut connection).await,
                 Err(error) => error,
             };
             self.tally.borrow_mut().error(asked.to_string());
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(ERROR_DELAY).await;
             if self.options.target == Target::Leader
                 && let Ok(leader) = status::leader(&self.cluster).await
             {
@@ -195,7 +201,7 @@ impl Load {
     }
 
     /// Sends requests until the connection fails. The end time of a request is the start time of the next, which saves a clock read.
-    async fn ask_on(&mut self, connection: &mut Connection) -> ClientError {
+    async fn send_requests(&mut self, connection: &mut Connection) -> ClientError {
         let (mut path, mut body) = (String::new(), String::new());
         let mut started = Instant::now();
         loop {
@@ -219,7 +225,7 @@ impl Load {
             if !good {
                 let body = String::from_utf8_lossy(answer.body).trim_end().to_owned();
                 self.tally.borrow_mut().error(format!("{}: {body}", answer.status));
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(ERROR_DELAY).await;
                 started = Instant::now();
                 continue;
             }
@@ -250,15 +256,15 @@ fn report(options: &Options, tally: &Tally, seconds: f64, signal: Option<u8>, ou
         "interrupted": signal.is_some(),
     });
     let mut lines = vec![format!("{} clients, values of {} bytes, {seconds:.1} s", options.clients, options.value)];
-    for (name, Answers { times, pause, .. }) in [("write", &tally.writes), ("read", &tally.reads)] {
+    for (name, ResponseStats { times, longest_pause, .. }) in [("write", &tally.writes), ("read", &tally.reads)] {
         if times.is_empty() {
             continue;
         }
         measure::quantiles(&mut summary, &format!("{name}_"), times);
-        summary[format!("{name}_pause_us")] = Value::from(pause.as_micros() as u64);
+        summary[format!("{name}_pause_us")] = Value::from(longest_pause.as_micros() as u64);
         let (rate, quantiles) = (rate(times.len()).unwrap_or_default(), measure::quantiles_text(times));
-        let pause = measure::time(pause.as_nanos() as u64);
-        lines.push(format!("{name:>6}s {rate:>9.0}/s  {quantiles}  pause {pause}"));
+        let longest_pause = measure::time(longest_pause.as_nanos() as u64);
+        lines.push(format!("{name:>6}s {rate:>9.0}/s  {quantiles}  pause {longest_pause}"));
     }
     let error = tally.first_error.as_deref().unwrap_or("no answer arrived");
     if tally.errors > 0 {

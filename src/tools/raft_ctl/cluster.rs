@@ -26,20 +26,20 @@ pub(super) struct Cluster {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Ask {
+pub(super) struct Request {
     pub(super) method: Method,
     pub(super) path: String,
     pub(super) body: Bytes,
     /// Makes a write safe to retry: the cluster applies a write with this key only once.
-    pub(super) name: Option<String>,
+    pub(super) idempotency_key: Option<String>,
     pub(super) if_version: Option<u64>,
 }
 
-impl Ask {
+impl Request {
     pub(super) fn get(path: &str, stale: bool) -> Self {
         let separator = if path.contains('?') { '&' } else { '?' };
         let path = if stale { format!("{path}{separator}consistency=stale") } else { path.to_owned() };
-        Self { method: Method::GET, path, body: Bytes::new(), name: None, if_version: None }
+        Self { method: Method::GET, path, body: Bytes::new(), idempotency_key: None, if_version: None }
     }
 
     pub(super) fn set(body: &Value) -> Self {
@@ -47,11 +47,11 @@ impl Ask {
     }
 
     pub(super) fn write(method: Method, path: String, body: Bytes) -> Self {
-        Self { method, path, body, name: None, if_version: None }
+        Self { method, path, body, idempotency_key: None, if_version: None }
     }
 
     fn headers(&self) -> Vec<(&'static str, String)> {
-        let name = self.name.iter().map(|name| (IDEMPOTENCY_KEY, name.clone()));
+        let name = self.idempotency_key.iter().map(|name| (IDEMPOTENCY_KEY, name.clone()));
         name.chain(self.if_version.map(|version| ("if-match", format!("\"{version}\"")))).collect()
     }
 
@@ -69,7 +69,7 @@ impl Ask {
 impl Cluster {
     /// Sends the request to each node in turn, and returns the first definite response. Tries the next node if a node is unreachable, has
     /// no leader, or leaves the outcome unknown. The idempotency key ensures that a retried write is applied only once.
-    pub(super) async fn ask(&self, ask: Ask) -> Result<Response, Failure> {
+    pub(super) async fn send(&self, ask: Request) -> Result<Response, Failure> {
         let (mut last, mut unknown) = (None, None);
         let end = Instant::now() + self.timeout;
         for (place, node) in self.nodes.iter().enumerate() {
@@ -79,11 +79,11 @@ impl Cluster {
             }
             // Split the remaining time among the remaining nodes, so that a partitioned node cannot use all of it.
             let share = left / (self.nodes.len() - place) as u32;
-            match self.ask_node(node, &ask, share).await {
+            match self.send_to_node(node, &ask, share).await {
                 Ok(answer) if answer.status == StatusCode::SERVICE_UNAVAILABLE => last = Some(Ok(answer)),
                 Ok(answer) if answer.status == StatusCode::GATEWAY_TIMEOUT => unknown = unknown.or(Some(Ok(answer))),
                 // An earlier node may have applied the write, so report the outcome as unknown.
-                Ok(answer) if unknown.is_some() && is_name_refused(&answer) => break,
+                Ok(answer) if unknown.is_some() && is_idempotency_key_rejected(&answer) => break,
                 Ok(answer) => return Ok(answer),
                 Err(error @ ClientError::Connect { .. }) => {
                     tracing::debug!("{error}");
@@ -100,7 +100,12 @@ impl Cluster {
         last.expect("there is a node to ask").map_err(|error| failure(&error, false))
     }
 
-    pub(super) async fn ask_node(&self, node: &str, ask: &Ask, timeout: Duration) -> Result<Response, ClientError> {
+    pub(super) async fn send_to_node(
+        &self,
+        node: &str,
+        ask: &Request,
+        timeout: Duration,
+    ) -> Result<Response, ClientError> {
         let mut client = Client::connect(node, SERVER).await?;
         // The node's timeout is slightly shorter than the client's, so that the node can still respond with the reason.
         let separator = if ask.path.contains('?') { '&' } else { '?' };
@@ -115,7 +120,7 @@ impl Cluster {
 }
 
 /// Returns true if the node rejected the write's idempotency key. If this was the first use of the key, the write was not applied.
-pub(super) fn is_name_refused(answer: &Response) -> bool {
+pub(super) fn is_idempotency_key_rejected(answer: &Response) -> bool {
     matches!(answer.status, StatusCode::CONFLICT | StatusCode::UNPROCESSABLE_ENTITY)
 }
 

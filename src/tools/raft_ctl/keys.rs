@@ -6,8 +6,8 @@ use hyper::Method;
 use hyper::body::Bytes;
 use serde_json::{Value, json};
 
-use super::cluster::{Ask, Cluster, cell, expect_done, expect_ok};
-use super::name::write;
+use super::client_name::write;
+use super::cluster::{Cluster, Request, cell, expect_done, expect_ok};
 use crate::cli::escape::{escaped, harmless};
 use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output};
@@ -30,13 +30,13 @@ pub(super) async fn set(
     if let Some(if_value) = if_value {
         body["if_value"] = if_value;
     }
-    let item = expect_done(&write(cluster, Ask::set(&body).if_version(if_version)).await?, key)?;
+    let item = expect_done(&write(cluster, Request::set(&body).if_version(if_version)).await?, key)?;
     output.result(&item, || format!("ok, version {}", item["version"]))
 }
 
 /// Prints the value of `key`.
 pub(super) async fn get(cluster: &Cluster, key: &str, stale: bool, output: &Output) -> Result<(), Failure> {
-    let answer = cluster.ask(Ask::get(&format!("/kv/{}", encoded(key)), stale)).await?;
+    let answer = cluster.send(Request::get(&format!("/kv/{}", encoded(key)), stale)).await?;
     let item = expect_ok(&answer, key)?;
     let value = item["value"].as_str().unwrap_or_default();
     let to_person = std::io::stdout().is_terminal();
@@ -51,7 +51,7 @@ pub(super) async fn delete(
     output: &Output,
 ) -> Result<(), Failure> {
     let path = format!("/kv/{}", encoded(key));
-    let ask = Ask::write(Method::DELETE, path, Bytes::new()).if_version(if_version);
+    let ask = Request::write(Method::DELETE, path, Bytes::new()).if_version(if_version);
     let answer = expect_done(&write(cluster, ask).await?, key)?;
     if answer["deleted"] == json!(true) {
         output.result(&answer, || format!("deleted {}", escaped(key)))
@@ -77,7 +77,7 @@ pub(super) async fn list(
         if let Some(after) = &after {
             path += &format!("&after={}", encoded(after));
         }
-        let answer = expect_ok(&cluster.ask(Ask::get(&path, stale)).await?, prefix)?;
+        let answer = expect_ok(&cluster.send(Request::get(&path, stale)).await?, prefix)?;
         let items = answer["items"].as_array().map(Vec::as_slice).unwrap_or_default();
         for item in items {
             let key = item["key"].as_str().unwrap_or_default();

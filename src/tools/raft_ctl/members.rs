@@ -5,7 +5,7 @@ use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::cluster::{Ask, Cluster, cell};
+use super::cluster::{Cluster, Request, cell};
 use crate::cli::escape::escaped;
 use crate::cli::{Failure, Kind, Output, args};
 use crate::http::client::Response;
@@ -80,7 +80,7 @@ pub(super) async fn members(cluster: &Cluster, options: Options, output: &Output
         None => print(cluster, options.stale, output).await,
         Some(Change::Add { member: (id, addr) }) => {
             let body = json!({ "id": id.as_str(), "addr": addr });
-            let answer = cluster.ask(change_of(Method::POST, "/members".to_owned(), &body)).await?;
+            let answer = cluster.send(change_request(Method::POST, "/members".to_owned(), &body)).await?;
             let is_new = answer.status == StatusCode::CREATED;
             let added = expect_ok(&answer)?;
             output.result(&added, || {
@@ -96,7 +96,7 @@ pub(super) async fn members(cluster: &Cluster, options: Options, output: &Output
         }
         Some(Change::Remove { id }) => {
             let path = format!("/members/{}", encoded(id.as_str()));
-            let answer = cluster.ask(change_of(Method::DELETE, path, &Value::Null)).await?;
+            let answer = cluster.send(change_request(Method::DELETE, path, &Value::Null)).await?;
             output.result(&expect_ok(&answer)?, || format!("removed {id}"))
         }
         Some(Change::Vouch { id }) => vouch(cluster, id, output).await,
@@ -108,7 +108,7 @@ async fn vouch(cluster: &Cluster, id: NodeId, output: &Output) -> Result<(), Fai
     for node in &cluster.nodes {
         let one = Cluster { nodes: vec![node.clone()], ..cluster.clone() };
         let path = format!("/members/{}/vouch", encoded(id.as_str()));
-        let vouched = expect_ok(&one.ask(change_of(Method::POST, path, &Value::Null)).await?)?;
+        let vouched = expect_ok(&one.send(change_request(Method::POST, path, &Value::Null)).await?)?;
         output.result(&vouched, || format!("{node} accepts the next start of {id}"))?;
     }
     tracing::warn!(
@@ -120,7 +120,7 @@ async fn vouch(cluster: &Cluster, id: NodeId, output: &Output) -> Result<(), Fai
 /// Transfers the leadership to node `to`.
 pub(super) async fn transfer(cluster: &Cluster, to: NodeId, output: &Output) -> Result<(), Failure> {
     let body = json!({ "to": to.as_str() });
-    let answer = cluster.ask(change_of(Method::POST, "/leader".to_owned(), &body)).await?;
+    let answer = cluster.send(change_request(Method::POST, "/leader".to_owned(), &body)).await?;
     output.result(&expect_ok(&answer)?, || format!("{to} leads"))
 }
 
@@ -130,7 +130,7 @@ pub(super) async fn cut(cluster: &Cluster, peers: &[NodeId], output: &Output) ->
         return Err(Failure::usage("name exactly one node to disconnect: --nodes HOST:PORT"));
     };
     let names: Vec<_> = peers.iter().map(NodeId::as_str).collect();
-    let answer = cluster.ask(change_of(Method::POST, "/cut".to_owned(), &json!({ "peers": names }))).await?;
+    let answer = cluster.send(change_request(Method::POST, "/cut".to_owned(), &json!({ "peers": names }))).await?;
     if answer.status == StatusCode::NOT_FOUND {
         return Err(Failure::new(Kind::Peer, format!("{node} was started without --cut")));
     }
@@ -141,7 +141,7 @@ pub(super) async fn cut(cluster: &Cluster, peers: &[NodeId], output: &Output) ->
 }
 
 async fn print(cluster: &Cluster, stale: bool, output: &Output) -> Result<(), Failure> {
-    let answer = expect_ok(&cluster.ask(Ask::get("/members", stale)).await?)?;
+    let answer = expect_ok(&cluster.send(Request::get("/members", stale)).await?)?;
     if answer["members"].as_array().is_none_or(Vec::is_empty) {
         return Err(Failure::new(Kind::NoLeader, "this node knows no members. Ask another one with --nodes"));
     }
@@ -159,9 +159,9 @@ async fn print(cluster: &Cluster, stale: bool, output: &Output) -> Result<(), Fa
     Ok(())
 }
 
-fn change_of(method: Method, path: String, body: &Value) -> Ask {
+fn change_request(method: Method, path: String, body: &Value) -> Request {
     let body = if body.is_null() { Bytes::new() } else { Bytes::from(body.to_string()) };
-    Ask { method, path, body, name: None, if_version: None } // these changes are idempotent
+    Request { method, path, body, idempotency_key: None, if_version: None } // these changes are idempotent
 }
 
 fn expect_ok(answer: &Response) -> Result<Value, Failure> {

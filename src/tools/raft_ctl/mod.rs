@@ -12,10 +12,10 @@ use crate::defaults::{MAX_KEY_BYTES, REQUEST_TIMEOUT};
 
 mod backup;
 mod bench;
+mod client_name;
 mod cluster;
 mod keys;
 mod members;
-mod name;
 mod restore;
 mod status;
 mod watch;

@@ -16,8 +16,8 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::backup::Backup;
-use super::cluster::{Ask, Cluster, SERVER, expect_ok, failure, is_name_refused};
-use super::name::Name;
+use super::client_name::ClientName;
+use super::cluster::{Cluster, Request, SERVER, expect_ok, failure, is_idempotency_key_rejected};
 use crate::cli::signals::Signals;
 use crate::cli::{Failure, Kind, Output};
 use crate::defaults::{MAX_LIST_LIMIT, RECONNECT, RESTORE_WRITERS};
@@ -48,7 +48,7 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
     let progress = Progress::new(total, output);
     let work = async {
         if !options.force {
-            refuse_keys(cluster).await?;
+            ensure_cluster_is_empty(cluster).await?;
         }
         write_all(cluster, &backup, &progress).await?;
         if options.force { delete_others(cluster, &backup, &progress).await } else { Ok(()) }
@@ -102,7 +102,7 @@ impl Progress {
     }
 }
 
-async fn refuse_keys(cluster: &Cluster) -> Result<(), Failure> {
+async fn ensure_cluster_is_empty(cluster: &Cluster) -> Result<(), Failure> {
     let page = page(cluster, None, 1).await?;
     match page["items"].as_array().and_then(|items| items.first()) {
         None => Ok(()),
@@ -118,13 +118,13 @@ async fn refuse_keys(cluster: &Cluster) -> Result<(), Failure> {
 
 async fn page(cluster: &Cluster, after: Option<&str>, limit: usize) -> Result<Value, Failure> {
     let after = after.map(|after| format!("&after={}", encoded(after))).unwrap_or_default();
-    let answer = cluster.ask(Ask::get(&format!("/kv?limit={limit}{after}"), false)).await?;
+    let answer = cluster.send(Request::get(&format!("/kv?limit={limit}{after}"), false)).await?;
     expect_ok(&answer, "the listing")
 }
 
 async fn write_all(cluster: &Cluster, backup: &Backup, progress: &Progress) -> Result<(), Failure> {
     let mut items = backup.items()?;
-    let mut crew = Crew::start(cluster, &progress.bar).await?;
+    let mut crew = WriterPool::start(cluster, &progress.bar).await?;
     while let Some((key, versioned)) = items.next()? {
         let text = |bytes: &Bytes| {
             let text = std::str::from_utf8(bytes).map(str::to_owned);
@@ -136,7 +136,8 @@ async fn write_all(cluster: &Cluster, backup: &Backup, progress: &Progress) -> R
             })
         };
         let body = json!({ "key": text(&key)?, "value": text(&versioned.value)? });
-        crew.give(Write { method: Method::POST, path: "/kv".to_owned(), body: Bytes::from(body.to_string()) }).await?;
+        crew.submit(Write { method: Method::POST, path: "/kv".to_owned(), body: Bytes::from(body.to_string()) })
+            .await?;
     }
     crew.finish().await
 }
@@ -145,7 +146,7 @@ async fn write_all(cluster: &Cluster, backup: &Backup, progress: &Progress) -> R
 async fn delete_others(cluster: &Cluster, backup: &Backup, progress: &Progress) -> Result<(), Failure> {
     let mut items = backup.items()?;
     let mut kept = items.next()?;
-    let mut crew = Crew::start(cluster, &progress.deleted).await?;
+    let mut crew = WriterPool::start(cluster, &progress.deleted).await?;
     let mut after = None::<String>;
     loop {
         let page = page(cluster, after.as_deref(), MAX_LIST_LIMIT).await?;
@@ -156,7 +157,7 @@ async fn delete_others(cluster: &Cluster, backup: &Backup, progress: &Progress) 
             }
             if kept.as_ref().is_none_or(|(kept, _)| *kept != key.as_bytes()) {
                 let path = format!("/kv/{}", encoded(key));
-                crew.give(Write { method: Method::DELETE, path, body: Bytes::new() }).await?;
+                crew.submit(Write { method: Method::DELETE, path, body: Bytes::new() }).await?;
             }
         }
         match page["next"].as_str() {
@@ -173,19 +174,19 @@ struct Write {
 }
 
 /// Concurrent writers, each with its own connection.
-struct Crew {
+struct WriterPool {
     queue: mpsc::Sender<Write>,
     writers: JoinSet<Result<(), Failure>>,
 }
 
-impl Crew {
+impl WriterPool {
     async fn start(cluster: &Cluster, done: &ProgressBar) -> Result<Self, Failure> {
         let (queue, work) = mpsc::channel(RESTORE_WRITERS);
         let work = Arc::new(Mutex::new(work));
         let mut names = JoinSet::new();
         for _ in 0..RESTORE_WRITERS {
             let cluster = cluster.clone();
-            names.spawn(async move { Name::lease(&cluster).await });
+            names.spawn(async move { ClientName::lease(&cluster).await });
         }
         let mut writers = JoinSet::new();
         for (number, name) in names.join_all().await.into_iter().enumerate() {
@@ -196,7 +197,7 @@ impl Crew {
     }
 
     /// Queues a write for the next idle writer. Fails as soon as any writer has failed.
-    async fn give(&mut self, write: Write) -> Result<(), Failure> {
+    async fn submit(&mut self, write: Write) -> Result<(), Failure> {
         tokio::select! {
             biased;
             Some(ended) = self.writers.join_next() => {
@@ -220,7 +221,7 @@ struct Writer {
     connection: Option<Client>,
     /// Index of the current node in `cluster.nodes`, modulo its length.
     node: usize,
-    name: Name,
+    name: ClientName,
 }
 
 impl Writer {
@@ -239,14 +240,14 @@ impl Writer {
         let mut pause = *RECONNECT.start();
         // The first failure with an unknown outcome. It takes precedence over later failures, because the write may have been applied.
         let mut unknown = None;
-        let mut name = self.name.next();
+        let mut name = self.name.next_key();
         loop {
-            let failed = match self.ask(write, &name).await {
+            let failed = match self.send(write, &name).await {
                 Ok(answer) if answer.status.is_success() => return Ok(()),
                 // Retrying with a new client name is safe, because an unconditional write may be applied twice.
-                Ok(answer) if is_name_refused(&answer) && Instant::now() < end => {
+                Ok(answer) if is_idempotency_key_rejected(&answer) && Instant::now() < end => {
                     self.name.renew(&self.cluster).await?;
-                    name = self.name.next();
+                    name = self.name.next_key();
                     continue;
                 }
                 Ok(answer) => {
@@ -273,7 +274,7 @@ impl Writer {
         }
     }
 
-    async fn ask(&mut self, write: &Write, name: &str) -> Result<Response, ClientError> {
+    async fn send(&mut self, write: &Write, name: &str) -> Result<Response, ClientError> {
         let connection = match &mut self.connection {
             Some(connection) => connection,
             none => {

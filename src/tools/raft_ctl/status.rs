@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::cluster::{Ask, Cluster, cell};
+use super::cluster::{Cluster, Request, cell};
 use crate::cli::signals::{self, Signals};
 use crate::cli::{Failure, Kind, Output, args, escape};
 use crate::defaults::STATUS_PATIENCE;
@@ -41,7 +41,7 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
     if options.watch {
         return watch(cluster, options.interval.unwrap_or(Duration::from_secs(1)), output).await;
     }
-    let nodes = signals::interruptible(async { Ok(all(cluster, STATUS_PATIENCE).await) }).await?;
+    let nodes = signals::interruptible(async { Ok(fetch_all(cluster, STATUS_PATIENCE).await) }).await?;
     if !output.is_json() {
         output.line(&HEADINGS)?;
     }
@@ -71,7 +71,7 @@ async fn watch(cluster: &Cluster, interval: Duration, output: &Output) -> Result
     let ended = loop {
         let round = async {
             let next = Instant::now() + interval;
-            let nodes = all(cluster, patience).await;
+            let nodes = fetch_all(cluster, patience).await;
             let ts = now();
             if output.is_json() {
                 for (addr, status) in &nodes {
@@ -132,17 +132,17 @@ static HEADINGS: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
 });
 
 /// The result of the status request to each node, by address.
-type Nodes = BTreeMap<String, Result<Value, Silence>>;
+type Nodes = BTreeMap<String, Result<Value, StatusError>>;
 
 /// The reason why a node returned no status.
 #[derive(Debug)]
-pub(super) struct Silence {
+pub(super) struct StatusError {
     /// True if the request timed out.
     is_stuck: bool,
     why: String,
 }
 
-fn json_of(addr: &str, status: &Result<Value, Silence>) -> Value {
+fn json_of(addr: &str, status: &Result<Value, StatusError>) -> Value {
     match status {
         Ok(status) => {
             let mut json = status.clone();
@@ -153,7 +153,7 @@ fn json_of(addr: &str, status: &Result<Value, Silence>) -> Value {
     }
 }
 
-fn row(addr: &str, status: &Result<Value, Silence>, nodes: &Nodes) -> String {
+fn row(addr: &str, status: &Result<Value, StatusError>, nodes: &Nodes) -> String {
     match status {
         Ok(status) => {
             let number = |name: &str| status[name].as_u64().map_or("-".to_owned(), |number| number.to_string());
@@ -180,10 +180,10 @@ fn row(addr: &str, status: &Result<Value, Silence>, nodes: &Nodes) -> String {
 }
 
 /// Maximum length of a health message in the table, in characters.
-const REASON: usize = 50;
+const HEALTH_WIDTH: usize = 50;
 
 fn is_long(reason: &Value) -> bool {
-    reason.as_str().is_some_and(|reason| reason.chars().count() > REASON)
+    reason.as_str().is_some_and(|reason| reason.chars().count() > HEALTH_WIDTH)
 }
 
 /// Returns the lines below the table: one per warning or long health message, with the nodes that report it.
@@ -208,11 +208,11 @@ fn warnings(nodes: &Nodes) -> Vec<String> {
         };
         format!("{}{verb}: {}", ids.join(", "), cell(text))
     };
-    all.into_iter().map(line).chain(survivor(nodes)).collect()
+    all.into_iter().map(line).chain(survivor_hint(nodes)).collect()
 }
 
 /// Returns a hint that names the node with the newest data, if there is no leader and at most half of the members respond.
-fn survivor(nodes: &Nodes) -> Option<String> {
+fn survivor_hint(nodes: &Nodes) -> Option<String> {
     let answers: Vec<_> = nodes.values().flatten().collect();
     let members = answers.iter().filter_map(|status| status["members"].as_array().map(Vec::len)).max()?;
     if 2 * answers.len() > members || answers.iter().any(|status| !status["leaderId"].is_null()) {
@@ -232,7 +232,7 @@ fn members_in(nodes: &Nodes) -> impl Iterator<Item = &Value> {
 
 /// Returns the leader of the highest term for which any node reports a leader.
 pub(super) async fn leader(cluster: &Cluster) -> Result<Leader, Failure> {
-    let statuses = all(cluster, STATUS_PATIENCE).await;
+    let statuses = fetch_all(cluster, STATUS_PATIENCE).await;
     if statuses.values().all(Result::is_err) {
         let why = statuses.into_values().find_map(Result::err).map(|silence| silence.why).unwrap_or_default();
         let remedy = "start raft-node there, or name others with --nodes";
@@ -258,15 +258,15 @@ fn leader_in(status: &Value) -> Option<Leader> {
 
 /// Requests the status of all nodes in `--nodes` concurrently, and of each further member as soon as a response lists it. Each request has
 /// `default_timeout`, unless `--timeout` is set.
-async fn all(cluster: &Cluster, patience: Duration) -> Nodes {
-    let patience = cluster.given_timeout.unwrap_or(patience);
+async fn fetch_all(cluster: &Cluster, default_timeout: Duration) -> Nodes {
+    let default_timeout = cluster.given_timeout.unwrap_or(default_timeout);
     let (mut nodes, mut asked, mut answers) = (Nodes::new(), BTreeSet::new(), JoinSet::new());
     let mut to_ask = cluster.nodes.clone();
     loop {
         for addr in to_ask.drain(..) {
             if asked.insert(addr.clone()) {
                 let cluster = cluster.clone();
-                answers.spawn(async move { (addr.clone(), of(&cluster, &addr, patience).await) });
+                answers.spawn(async move { (addr.clone(), fetch(&cluster, &addr, default_timeout).await) });
             }
         }
         let Some(answer) = answers.join_next().await else { return nodes };
@@ -278,14 +278,14 @@ async fn all(cluster: &Cluster, patience: Duration) -> Nodes {
 }
 
 /// Requests the status of the node at `addr` within `timeout`.
-pub(super) async fn of(cluster: &Cluster, addr: &str, patience: Duration) -> Result<Value, Silence> {
-    let silent = |why: String| Silence { is_stuck: false, why };
-    let no_answer = || Silence {
+pub(super) async fn fetch(cluster: &Cluster, addr: &str, timeout: Duration) -> Result<Value, StatusError> {
+    let silent = |why: String| StatusError { is_stuck: false, why };
+    let no_answer = || StatusError {
         is_stuck: true,
-        why: format!("{addr} did not answer within {}", humantime::format_duration(patience)),
+        why: format!("{addr} did not answer within {}", humantime::format_duration(timeout)),
     };
-    let ask = Ask::get("/status", false);
-    let answer = match tokio::time::timeout(patience, cluster.ask_node(addr, &ask, patience)).await {
+    let ask = Request::get("/status", false);
+    let answer = match tokio::time::timeout(timeout, cluster.send_to_node(addr, &ask, timeout)).await {
         Ok(Ok(answer)) => answer,
         Ok(Err(ClientError::TimedOut { .. })) | Err(_) => return Err(no_answer()),
         Ok(Err(error)) => return Err(silent(error.to_string())),

@@ -69,17 +69,17 @@ impl Watch<'_> {
     /// Prints the change stream of one node, and moves to the next node when the stream fails. The first stream must open within the
     /// request timeout. After that, reconnection attempts continue without a limit.
     async fn follow(&mut self) -> Result<(), Failure> {
-        let (end, mut ever) = (Instant::now() + self.cluster.timeout, false);
+        let (end, mut has_connected) = (Instant::now() + self.cluster.timeout, false);
         let mut pause = *RECONNECT.start();
         loop {
             let mut last = None;
             for node in &self.cluster.nodes {
                 let error = match self.open(node).await {
                     Ok(stream) => {
-                        (ever, pause) = (true, *RECONNECT.start());
+                        (has_connected, pause) = (true, *RECONNECT.start());
                         match self.print(stream).await? {
-                            Ended::Enough => return Ok(()),
-                            Ended::Lost(why) => Failure::new(Kind::Unreachable, why),
+                            StreamEnd::CountReached => return Ok(()),
+                            StreamEnd::Lost(why) => Failure::new(Kind::Unreachable, why),
                         }
                     }
                     Err(error) if matches!(error.kind, Kind::Unreachable | Kind::NoLeader | Kind::Deadline) => error,
@@ -89,7 +89,7 @@ impl Watch<'_> {
                 last = Some(error);
             }
             match last {
-                Some(error) if !ever && Instant::now() >= end => return Err(error),
+                Some(error) if !has_connected && Instant::now() >= end => return Err(error),
                 Some(_) | None => {}
             }
             tokio::time::sleep(pause).await;
@@ -111,13 +111,13 @@ impl Watch<'_> {
         Err(expect_ok(&answer, &self.options.prefix).expect_err("its status is not good"))
     }
 
-    async fn print(&mut self, mut stream: Stream) -> Result<Ended, Failure> {
+    async fn print(&mut self, mut stream: Stream) -> Result<StreamEnd, Failure> {
         let mut parser = Parser::new(MAX_EVENT_LINE);
         loop {
             match stream.next(WATCH_SILENCE).await {
                 Ok(Some(part)) => parser.push(&part),
-                Ok(None) => return Ok(Ended::Lost("the stream ended".to_owned())),
-                Err(error) => return Ok(Ended::Lost(error.to_string())),
+                Ok(None) => return Ok(StreamEnd::Lost("the stream ended".to_owned())),
+                Err(error) => return Ok(StreamEnd::Lost(error.to_string())),
             }
             let broken = |error: &dyn std::fmt::Display| {
                 Failure::new(Kind::Peer, format!("this is not the stream of a raft-node: {error}"))
@@ -126,7 +126,7 @@ impl Watch<'_> {
                 self.message(&message, broken)?;
                 self.after = message.id.or(self.after);
                 if self.options.count.is_some_and(|count| self.changes >= count) {
-                    return Ok(Ended::Enough);
+                    return Ok(StreamEnd::CountReached);
                 }
             }
         }
@@ -160,9 +160,9 @@ impl Watch<'_> {
 }
 
 /// The reason why a stream ended.
-enum Ended {
+enum StreamEnd {
     /// The number of changes has reached `--count`.
-    Enough,
+    CountReached,
     /// The connection was lost for this reason.
     Lost(String),
 }

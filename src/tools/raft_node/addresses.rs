@@ -8,7 +8,7 @@ use super::args::Args;
 use crate::cli::{Failure, Tool, origin};
 use crate::datagram::socket::own_addresses;
 use crate::defaults::CONNECT_TIMEOUT;
-use crate::net::place::Place;
+use crate::net::advertise::ServerAddress;
 use crate::net::tcp;
 use crate::tools::node::{Listen, out_of_reach};
 use crate::tools::{resolve, udp_failure};
@@ -37,16 +37,16 @@ impl Args {
 
     /// Returns the address at which peers reach this node, which listens on `addr`. `--advertise` takes precedence. For a wildcard `addr`,
     /// this node's own `--peer` entry is used if there is one.
-    pub(super) async fn place(&self, addr: SocketAddr) -> Place {
+    pub(super) async fn place(&self, addr: SocketAddr) -> ServerAddress {
         if let Some(advertise) = &self.advertise {
-            return Place::Said(advertise.clone());
+            return ServerAddress::Said(advertise.clone());
         }
         if !addr.ip().is_unspecified() {
-            return Place::Listening(addr);
+            return ServerAddress::Listening(addr);
         }
         let named = self.peers.iter().flatten().find(|peer| peer.id == self.id);
         if let Some(own) = named {
-            return Place::Said(own.addr.clone());
+            return ServerAddress::Said(own.addr.clone());
         }
         // If peers use their host names as IDs, use this node's ID as its host name, provided that it resolves to this computer.
         if self.peers.iter().flatten().any(|peer| peer.is_bare) {
@@ -55,15 +55,15 @@ impl Args {
             let found = found.ok().and_then(Result::ok).unwrap_or_default();
             let here = own_addresses().unwrap_or_default();
             if found.iter().any(|found| !found.ip().is_loopback() && here.contains(&found.ip())) {
-                return Place::Said(own);
+                return ServerAddress::Said(own);
             }
         }
-        Place::Listening(addr)
+        ServerAddress::Listening(addr)
     }
 
     /// Rejects a `--join` address that is this node itself, because the join would never finish. Also rejects an address from which this
     /// node is unreachable.
-    pub(super) async fn check_join(&self, addr: SocketAddr, place: &Place) -> Result<(), Failure> {
+    pub(super) async fn check_join(&self, addr: SocketAddr, place: &ServerAddress) -> Result<(), Failure> {
         let Some(join) = &self.join else { return Ok(()) };
         let option = origin::name("--join", "JOIN");
         let found = tokio::time::timeout(CONNECT_TIMEOUT, resolve(join)).await;
@@ -73,7 +73,7 @@ impl Args {
             let everywhere = addr.ip().is_unspecified() && (at.ip().is_loopback() || here.contains(&at.ip()));
             *at == addr || (at.port() == addr.port() && everywhere)
         };
-        if *place == Place::Said(join.clone()) || found.iter().any(is_own) {
+        if *place == ServerAddress::Said(join.clone()) || found.iter().any(is_own) {
             return Err(Failure::usage(format!(
                 "{option} {join} is the address of this node itself. Name a member of the cluster; the first node of a cluster starts \
                  without --join"

@@ -152,7 +152,7 @@ impl Args {
             if let Some(other) = peers.insert(*id, addr) {
                 return Err(Failure::usage(format!(
                     "{} names {id} twice, at {other} and at {addr}. Give each node its own name",
-                    peers_come_from()
+                    peers_option_name()
                 )));
             }
         }
@@ -161,6 +161,6 @@ impl Args {
 }
 
 /// Returns `--peer` or `PEER_IDS`, whichever supplied the peers, for use in messages.
-pub(super) fn peers_come_from() -> &'static str {
+pub(super) fn peers_option_name() -> &'static str {
     origin::name("--peer", "PEER_IDS")
 }

@@ -117,7 +117,7 @@ fn read(options: &Options) -> Result<Dump, Failure> {
         )),
         error => data_dir_failure(&error),
     })?;
-    let recovery::Found { machine, committed } = recovery::read(&remains)?;
+    let recovery::LogContents { machine, committed } = recovery::read(&remains)?;
     let last = machine.raft().log().last().index;
     let through = if options.committed_only { committed } else { last };
     let state = machine.into_state(through).map_err(|error| Failure::local(error.to_string()))?;

@@ -25,7 +25,7 @@ use crate::tools::node::{data_dir_failure, disk_failure};
 use crate::wire::Wire;
 
 /// Timeout of the status request to each of the other members.
-const PATIENCE: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The node that becomes the only member of the new cluster.
 pub(super) struct Survivor {
@@ -34,7 +34,7 @@ pub(super) struct Survivor {
     /// New address of the node. `None` keeps the address from the old cluster.
     pub(super) addr: Option<String>,
     /// Addresses of the other members from `--peer`.
-    pub(super) given: BTreeMap<NodeId, String>,
+    pub(super) peer_addrs: BTreeMap<NodeId, String>,
 }
 
 impl Survivor {
@@ -42,28 +42,28 @@ impl Survivor {
         let is_reachable =
             |addr: &&String| addr.parse().is_ok_and(|at: SocketAddr| at.port() != 0 && !at.ip().is_unspecified());
         let addr = args.advertise.clone().or_else(|| args.listen.as_ref().filter(is_reachable).cloned());
-        let given = args.others().map(|peer| (peer.id, peer.addr.clone())).collect();
-        Self { id: args.id, dir: args.data_dir(), addr, given }
+        let peer_addrs = args.others().map(|peer| (peer.id, peer.addr.clone())).collect();
+        Self { id: args.id, dir: args.data_dir(), addr, peer_addrs }
     }
 }
 
 /// Converts the data directory to that of a new single-node cluster.
 pub(super) async fn run(survivor: Survivor, output: &Output) -> Result<(), Failure> {
-    let Survivor { id, dir, addr, given } = survivor;
+    let Survivor { id, dir, addr, peer_addrs } = survivor;
     let remains = Remains::take(&dir, Args::NAME, id.as_str()).map_err(|error| data_dir_failure(&error))?;
-    let recovery::Found { machine, committed } = recovery::read(&remains)?;
+    let recovery::LogContents { machine, committed } = recovery::read(&remains)?;
     let raft = machine.raft();
     let (last, hard_state) = (raft.log().last(), raft.hard_state());
     let members = raft.configuration().members().clone();
     let state = machine.into_state(last.index).map_err(|error| Failure::local(error.to_string()))?;
     let Some(cluster) = state.cluster().map(RandomId) else {
-        return Err(no(format!(
+        return Err(rejection(format!(
             "{} contains no data, because its cluster never had a leader. Start {id} with an empty --data-dir",
             dir.display()
         )));
     };
     if members.keys().eq([&id]) {
-        return Err(no(format!(
+        return Err(rejection(format!(
             "{id} is already the only member of the cluster in {}. Start it without --force-new-cluster",
             dir.display()
         )));
@@ -74,9 +74,11 @@ pub(super) async fn run(survivor: Survivor, output: &Output) -> Result<(), Failu
     let others: BTreeMap<_, _> = members
         .iter()
         .filter(|(name, _)| **name != id)
-        .map(|(name, member)| (*name, given.get(name).cloned().unwrap_or_else(|| MemberAddr::of(&member.addr).addr)))
+        .map(|(name, member)| {
+            (*name, peer_addrs.get(name).cloned().unwrap_or_else(|| MemberAddr::of(&member.addr).addr))
+        })
         .collect();
-    ask_others(id, cluster, last, &others).await?;
+    check_other_members(id, cluster, last, &others).await?;
 
     let (new_cluster, incarnation) = (RandomId(entropy()?), RandomId(entropy()?));
     let addr = addr.unwrap_or_else(|| members.get(&id).map(|own| MemberAddr::of(&own.addr).addr).unwrap_or_default());
@@ -123,7 +125,7 @@ pub(super) async fn run(survivor: Survivor, output: &Output) -> Result<(), Failu
 }
 
 /// Fails if another member of the old cluster responds and reports a leader or newer data.
-async fn ask_others(
+async fn check_other_members(
     id: NodeId,
     cluster: RandomId,
     last: Position,
@@ -139,7 +141,7 @@ async fn ask_others(
             continue; // the node at this address is not in the old cluster
         }
         if let Some(leader) = status["leaderId"].as_str() {
-            return Err(no(format!(
+            return Err(rejection(format!(
                 "the cluster has a leader, {leader}, so nothing is lost ({name} at {addr} reports it). To replace a lost member ID: \
                  raft-ctl members remove ID, then raft-node --id ID --join {addr} with an empty --data-dir"
             )));
@@ -150,7 +152,7 @@ async fn ask_others(
             _ => status["commitIndex"].as_u64() > Some(last.index.0),
         };
         if is_ahead {
-            return Err(no(format!(
+            return Err(rejection(format!(
                 "{name} at {addr} has newer data: its last entry is {} of term {}, and that of {id} is {} of term {}. Force the new \
                  cluster from the directory of {name}, or stop {name} if you want to continue without these entries",
                 status["lastIndex"], status["lastTerm"], last.index.0, last.term.0
@@ -164,9 +166,9 @@ async fn ask_others(
 async fn status(addr: &str) -> Option<Value> {
     let ask = async {
         let mut client = Client::connect(addr, Args::NAME).await.ok()?;
-        client.ask(Method::GET, "/status", Bytes::new(), &[], PATIENCE).await.ok()
+        client.ask(Method::GET, "/status", Bytes::new(), &[], STATUS_TIMEOUT).await.ok()
     };
-    let answer = tokio::time::timeout(PATIENCE, ask).await.ok().flatten()?;
+    let answer = tokio::time::timeout(STATUS_TIMEOUT, ask).await.ok().flatten()?;
     serde_json::from_slice(&answer.body).ok()
 }
 
@@ -194,6 +196,6 @@ fn write_log(
     write(Record::SnapshotEnd)
 }
 
-fn no(message: String) -> Failure {
+fn rejection(message: String) -> Failure {
     Failure::new(Kind::No, message)
 }

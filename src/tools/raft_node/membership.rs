@@ -18,10 +18,10 @@ use crate::net::link::{self, Outbox};
 use crate::node_id::NodeId;
 use crate::raft::Configuration;
 use crate::raft_kv::RaftKv;
-use crate::tools::node::{self, Progress};
+use crate::tools::node::{self, ProgressLog};
 
 /// Logs a membership change, and passes the new configuration to `members`.
-pub(super) fn changed(members: &Members, configuration: &Configuration) {
+pub(super) fn on_members_changed(members: &Members, configuration: &Configuration) {
     let names: Vec<_> = configuration
         .members()
         .iter()
@@ -47,7 +47,7 @@ pub(super) async fn follow(dialler: Dialler) {
 
 /// Waits until the peers allow a new node to start, and then starts the machine.
 pub(super) async fn begin(machine: Handle<RaftKv>, members: Arc<Members>) {
-    node::begin(members.known_peers()).await;
+    node::wait_for_founding(members.known_peers()).await;
     let _ = machine.start().await; // fails only if the driver has stopped
 }
 
@@ -73,7 +73,7 @@ pub(super) async fn join(at: String, node: Handle<RaftKv>, dialler: Dialler, out
         raft.leader().is_some() && raft.configuration().contains(id)
     };
     let has_joined = match node.inspect(is_in).await {
-        Ok(false) => ask_until(node.until(move |machine| is_in(machine).then_some(())), &at, &dialler).await,
+        Ok(false) => retry_join(node.until(move |machine| is_in(machine).then_some(())), &at, &dialler).await,
         looked => looked.map(drop),
     };
     if has_joined.is_err() {
@@ -87,15 +87,15 @@ pub(super) async fn join(at: String, node: Handle<RaftKv>, dialler: Dialler, out
 }
 
 /// Repeats the join request until the future `is_in` completes, which means that the node has joined or stopped.
-async fn ask_until(
+async fn retry_join(
     is_in: impl Future<Output = Result<(), Stopped>>,
     at: &str,
     dialler: &Dialler,
 ) -> Result<(), Stopped> {
     let mut is_in = pin!(is_in);
-    let mut progress = Progress::default();
+    let mut progress = ProgressLog::default();
     loop {
-        let mut asked = pin!(ask_once(at, dialler, &mut progress));
+        let mut asked = pin!(try_join(at, dialler, &mut progress));
         tokio::select! {
             biased;
             () = &mut asked => {}
@@ -112,15 +112,15 @@ async fn ask_until(
 }
 
 /// Sends one join request, unless this node already knows the members. Logs the outcome.
-async fn ask_once(at: &str, dialler: &Dialler, progress: &mut Progress) {
+async fn try_join(at: &str, dialler: &Dialler, progress: &mut ProgressLog) {
     let Dialler { id, members, .. } = dialler;
     let known = members.known_peers();
     if !members.is_empty() {
         known.refused_by(at, None);
         let why = known.refusal().map(|why| format!(": {why}")).unwrap_or_default();
-        return progress.is(&format!("{id} waits for the leader of its cluster{why}"), why.is_empty());
+        return progress.report(&format!("{id} waits for the leader of its cluster{why}"), why.is_empty());
     }
-    match ask_to_join(at, dialler).await {
+    match send_join_request(at, dialler).await {
         Ok((cluster, addr)) => {
             known.refused_by(at, None);
             if let Err(error) = known.set_cluster(cluster) {
@@ -129,17 +129,17 @@ async fn ask_once(at: &str, dialler: &Dialler, progress: &mut Progress) {
             let what = format!(
                 "{at} adds {id} to cluster {cluster}. Waiting for its leader to connect to {addr} (--advertise sets another address)"
             );
-            progress.is(&what, true);
+            progress.report(&what, true);
         }
         Err(why) => {
             known.refused_by(at, Some(&why));
-            progress.is(&format!("cannot join the cluster of {at}, trying again: {why}"), false);
+            progress.report(&format!("cannot join the cluster of {at}, trying again: {why}"), false);
         }
     }
 }
 
 /// Sends a join request. Returns the cluster ID and the address that this node advertised in the request.
-async fn ask_to_join(at: &str, dialler: &Dialler) -> Result<(RandomId, String), String> {
+async fn send_join_request(at: &str, dialler: &Dialler) -> Result<(RandomId, String), String> {
     let mut client = Client::connect(at, Args::NAME).await.map_err(|error| error.to_string())?;
     let (local, remote) = client.ends().ok_or("the connection was closed at once")?;
     let addr = dialler.place.toward(local, remote).map_err(|why| why.to_string())?;

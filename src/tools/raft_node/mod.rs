@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::cli::{Common, Failure, Output, Tool, ready, signals};
 use crate::http::machine::Halted;
 use crate::http::raft::{Api, Dialler, Members, NodeInfo, Subscribers};
+use crate::net::advertise::ServerAddress;
 use crate::net::disk::{self, Reserve};
 use crate::net::driver::Driver;
 use crate::net::full_disk;
@@ -12,12 +13,11 @@ use crate::net::identity::data_dir::Claim;
 use crate::net::identity::random_id::RandomId;
 use crate::net::links::Links;
 use crate::net::node;
-use crate::net::place::Place;
 use crate::net::writer::{DiskMetrics, RecordKind, Writer};
 use crate::raft::Record;
 use crate::raft_kv::{Event, PROTOCOL};
 use crate::tools::entropy;
-use crate::tools::node::{first_request, likely, look_out, open_data_dir};
+use crate::tools::node::{first_request, guess_advertised_addr, open_data_dir, warn_if_unreachable};
 
 mod addresses;
 mod args;
@@ -50,8 +50,8 @@ impl Tool for Args {
         let addr = listener.local_addr().map_err(|error| Failure::local(format!("cannot serve: {error}")))?;
         let place = self.place(addr).await;
         let advertised = match &place {
-            Place::Said(at) => Some(at.clone()),
-            Place::Listening(addr) => (!addr.ip().is_unspecified()).then(|| addr.to_string()),
+            ServerAddress::Said(at) => Some(at.clone()),
+            ServerAddress::Listening(addr) => (!addr.ip().is_unspecified()).then(|| addr.to_string()),
         };
         let data_dir = self.data_dir();
         let is_new = std::fs::read_dir(&data_dir).map_or(true, |mut entries| entries.next().is_none());
@@ -72,7 +72,7 @@ impl Tool for Args {
 
         let disk_metrics = DiskMetrics::default();
         let reserve = Reserve::default();
-        reserve.is_for(machine.state().snapshot_bytes());
+        reserve.set_snapshot_bytes(machine.state().snapshot_bytes());
         log.keep(reserve.clone());
         known.watch(disk_metrics.clone());
         let writer = Writer::start(log, disk_metrics.clone(), RECORDS);
@@ -87,7 +87,7 @@ impl Tool for Args {
             move |event| {
                 report_role(&output, &event);
                 if let Event::MembersChanged(configuration) = &event {
-                    membership::changed(&members, configuration);
+                    membership::on_members_changed(&members, configuration);
                 }
                 subscribers.on_event(event);
             }
@@ -97,14 +97,14 @@ impl Tool for Args {
         let info = NodeInfo {
             id: self.id,
             names: self.names(advertised.as_deref()),
-            addr: advertised.unwrap_or_else(|| likely(addr).to_string()),
+            addr: advertised.unwrap_or_else(|| guess_advertised_addr(addr).to_string()),
             members: members.clone(),
             may_cut: self.cut,
             disk: disk_metrics.clone(),
             stale_reads: Default::default(),
             reserve: reserve.clone(),
         };
-        tokio::spawn(look_out(place.clone(), self.others().map(|peer| peer.addr.clone()).collect()));
+        tokio::spawn(warn_if_unreachable(place.clone(), self.others().map(|peer| peer.addr.clone()).collect()));
         let dialler = Dialler { id: self.id, place, members };
         tokio::spawn(membership::begin(handle.clone(), dialler.members.clone()));
         tokio::spawn(membership::learn_cluster(handle.clone(), dialler.members.clone()));
@@ -128,7 +128,7 @@ impl Tool for Args {
             ready::stopping();
             watching.dismiss_watchers();
             api.transfer_leadership(patience).await;
-            if let Some(why) = disk_metrics.stands_still() {
+            if let Some(why) = disk_metrics.stall_reason() {
                 tracing::warn!("{why}. Stopping without waiting for the disk");
                 watching.give_up();
             }

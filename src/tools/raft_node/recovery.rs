@@ -5,7 +5,7 @@ use std::path::Path;
 
 use hyper::body::Bytes;
 
-use super::args::{Args, peers_come_from};
+use super::args::{Args, peers_option_name};
 use super::peer::Peer;
 use crate::cli::Failure;
 use crate::defaults::SNAPSHOT_EVERY;
@@ -19,7 +19,7 @@ use crate::node_id::{InvalidNodeId, NodeId};
 use crate::raft::{Config, Configuration, HardState, Index, Member, Payload, Record};
 use crate::raft_kv::{RecoverError, Recovery};
 use crate::tools::entropy;
-use crate::tools::node::{data_dir_failure, disk_failure, newer, replay};
+use crate::tools::node::{data_dir_failure, disk_failure, newer_version_failure, replay};
 
 impl Args {
     /// Restores the log, the machine and the known peers. If the node has not yet taken part in a cluster, the members on the command line
@@ -64,7 +64,7 @@ impl Args {
             if let Some(told) = told.filter(|told| !told.is_empty() && told != given) {
                 tracing::warn!(
                     "{} gives {given} as the address of {id}, and the cluster gives {told}. Using {given}",
-                    peers_come_from()
+                    peers_option_name()
                 );
             }
         }
@@ -79,7 +79,7 @@ impl Args {
         if names != first {
             tracing::warn!(
                 "{} names {unknown}, but the members of this cluster are {members}. Ignoring {unknown}",
-                peers_come_from()
+                peers_option_name()
             );
             return Ok(());
         }
@@ -87,7 +87,7 @@ impl Args {
             "{} belongs to a cluster of {members}, and {} names {unknown}. Choose another --data-dir, or leave {unknown} out and \
              let it join later (raft-node --id {unknown} --join HOST:PORT)",
             data_dir.path().display(),
-            peers_come_from(),
+            peers_option_name(),
         )))
     }
 
@@ -118,15 +118,15 @@ fn is_untouched(machine: &RaftKv) -> bool {
 /// Opens the log and rebuilds the machine from its records. Holds only one log segment in memory at a time.
 fn recover(config: Config, snapshot_every: u64, dir: &Path) -> Result<(Log, RaftKv), Failure> {
     let open = || Log::open(dir, Options::new(entropy()?)).map_err(|error| disk_failure(&error));
-    let (records, recovery) = fold(&config.initial, dir, open, |_| {})?;
-    let machine = recovery.finish(config, snapshot_every).map_err(|error| cannot(dir, &error))?;
+    let (records, recovery) = replay_log(&config.initial, dir, open, |_| {})?;
+    let machine = recovery.finish(config, snapshot_every).map_err(|error| recovery_failure(dir, &error))?;
     let (log, _) = records.finish().map_err(|error| disk_failure(&error))?;
     Ok((log, machine))
 }
 
 /// The result of reading a log without modifying it.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct LogContents {
     /// The machine that was rebuilt from the records. It must not be started.
     pub(super) machine: RaftKv,
     /// Index of the last entry that is known to be committed.
@@ -134,7 +134,7 @@ pub(super) struct Found {
 }
 
 /// Reads the log in the data directory of a stopped node.
-pub(super) fn read(remains: &Remains) -> Result<Found, Failure> {
+pub(super) fn read(remains: &Remains) -> Result<LogContents, Failure> {
     let damaged =
         |error: InvalidNodeId| Failure::local(format!("the members in {} are damaged: {error}", remains.id()));
     let id: NodeId = remains.id().parse().map_err(damaged)?;
@@ -152,19 +152,19 @@ pub(super) fn read(remains: &Remains) -> Result<Found, Failure> {
         }
     };
     let open = || Log::read(dir).map_err(|error| disk_failure(&error));
-    let (_, recovery) = fold(&config.initial, dir, open, look)?;
-    let machine = recovery.finish(config, u64::MAX).map_err(|error| cannot(dir, &error))?;
+    let (_, recovery) = replay_log(&config.initial, dir, open, look)?;
+    let machine = recovery.finish(config, u64::MAX).map_err(|error| recovery_failure(dir, &error))?;
     let raft = machine.raft();
     let is_alone = raft.configuration().voters().eq([id]);
     let committed = if is_alone { raft.log().last().index } else { raft.commit_index().max(applied) };
-    Ok(Found { machine, committed })
+    Ok(LogContents { machine, committed })
 }
 
-fn fold<R>(
+fn replay_log<R>(
     initial: &Configuration,
     dir: &Path,
     open: impl Fn() -> Result<R, Failure>,
-    mut look: impl FnMut(&Record),
+    mut on_record: impl FnMut(&Record),
 ) -> Result<(R, Recovery), Failure>
 where
     R: Iterator<Item = Result<Bytes, disk::Error>>,
@@ -172,9 +172,9 @@ where
     let mut read = |mut recovery: Recovery| {
         let mut records = open()?;
         replay(dir, records.by_ref(), |record| {
-            look(&record);
+            on_record(&record);
             check_commands(&record, dir)?;
-            recovery.push(record).map_err(|error| cannot(dir, &RecoverError::Snapshot(error)))
+            recovery.push(record).map_err(|error| recovery_failure(dir, &RecoverError::Snapshot(error)))
         })?;
         Ok((records, recovery))
     };
@@ -194,15 +194,15 @@ fn check_commands(record: &Record, dir: &Path) -> Result<(), Failure> {
     for entry in entries {
         if let Payload::Command(command) = &entry.payload {
             let known = SessionRequest::decode(command.clone());
-            known.map_err(|error| newer(dir, &format!("entry {}", entry.position.index.0), &error))?;
+            known.map_err(|error| newer_version_failure(dir, &format!("entry {}", entry.position.index.0), &error))?;
         }
     }
     Ok(())
 }
 
-fn cannot(dir: &Path, error: &RecoverError) -> Failure {
+fn recovery_failure(dir: &Path, error: &RecoverError) -> Failure {
     if let RecoverError::Snapshot(error @ SnapshotError::Format(_)) = error {
-        return newer(dir, "the snapshot", error);
+        return newer_version_failure(dir, "the snapshot", error);
     }
     Failure::local(format!(
         "cannot read the log in {}: {error}. Remove this member, and let it join again with an empty directory; see \

@@ -161,7 +161,7 @@ fn web_origin(text: &str) -> Result<String, String> {
 }
 
 /// Returns `--peer` or `PEERS`, whichever supplied the peers, for use in messages.
-pub(super) fn peers_come_from() -> &'static str {
+pub(super) fn peers_option_name() -> &'static str {
     origin::name("--peer", "PEERS")
 }
 
@@ -199,7 +199,7 @@ impl Args {
     }
 
     /// Returns warnings about options that have no effect, or less effect than the user may expect.
-    pub(super) fn idle(&self) -> Vec<&'static str> {
+    pub(super) fn option_warnings(&self) -> Vec<&'static str> {
         let is_async = self.replication == Replication::Async;
         let nodes = self.config(self.unnamed().len(), 0).nodes();
         let is_majority = 2 * (self.min_replicas + 1) > nodes;
@@ -242,7 +242,7 @@ impl Args {
 
     /// Validates the options before the node opens any file or socket.
     pub(super) fn check(&self) -> Result<(), Failure> {
-        let from = peers_come_from();
+        let from = peers_option_name();
         let mut names = BTreeMap::new();
         let mut addrs = BTreeSet::new();
         for Peer { id, addr } in self.peers.iter().flatten() {

@@ -10,12 +10,12 @@ use crate::tools::health::{self, HEALTH};
 /// The parsed command line of `replica-node`.
 #[derive(Debug)]
 pub struct Invocation {
-    what: What,
+    action: Action,
     common: Common,
 }
 
 #[derive(Debug)]
-enum What {
+enum Action {
     /// Run a node.
     Serve(Box<Args>),
     /// Print the writes that a node has rolled back.
@@ -59,15 +59,15 @@ impl CommandFactory for Invocation {
 impl FromArgMatches for Invocation {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let common = Common::from_arg_matches(matches)?;
-        let what = match matches.subcommand() {
-            Some((STATUS, of_status)) => What::Status(status::Options::from_arg_matches(of_status)?),
-            Some((DUMP, of_dump)) => What::Dump(dump::Options::from_arg_matches(of_dump)?),
-            Some((RESTORE, of_restore)) => What::Restore(restore::Options::from_arg_matches(of_restore)?),
-            Some((HEALTH, of_health)) => What::Health(health::Options::from_arg_matches(of_health)?),
-            Some((_, of_rejected)) => What::Rejected(rejected::Options::from_arg_matches(of_rejected)?),
-            None => What::Serve(Box::new(Args::from_arg_matches(matches)?)),
+        let action = match matches.subcommand() {
+            Some((STATUS, of_status)) => Action::Status(status::Options::from_arg_matches(of_status)?),
+            Some((DUMP, of_dump)) => Action::Dump(dump::Options::from_arg_matches(of_dump)?),
+            Some((RESTORE, of_restore)) => Action::Restore(restore::Options::from_arg_matches(of_restore)?),
+            Some((HEALTH, of_health)) => Action::Health(health::Options::from_arg_matches(of_health)?),
+            Some((_, of_rejected)) => Action::Rejected(rejected::Options::from_arg_matches(of_rejected)?),
+            None => Action::Serve(Box::new(Args::from_arg_matches(matches)?)),
         };
-        Ok(Self { what, common })
+        Ok(Self { action, common })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -84,13 +84,13 @@ impl Tool for Invocation {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
-        match self.what {
-            What::Serve(args) => serve::run(*args, output).await,
-            What::Status(options) => status::run(&options, output).await,
-            What::Dump(options) => dump::run(&options, output).await,
-            What::Restore(options) => restore::run(&options, output).await,
-            What::Rejected(options) => rejected::run(&options, output),
-            What::Health(options) => health::run(args::NAME, &options, output).await,
+        match self.action {
+            Action::Serve(args) => serve::run(*args, output).await,
+            Action::Status(options) => status::run(&options, output).await,
+            Action::Dump(options) => dump::run(&options, output).await,
+            Action::Restore(options) => restore::run(&options, output).await,
+            Action::Rejected(options) => rejected::run(&options, output),
+            Action::Health(options) => health::run(args::NAME, &options, output).await,
         }
     }
 }

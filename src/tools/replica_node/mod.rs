@@ -1,9 +1,9 @@
 //! `replica-node`: a node of a key-value store that replicates the writes of one leader to its followers.
 
 mod args;
+mod cluster_id;
 mod dump;
 mod invocation;
-mod kinship;
 mod names;
 mod peer;
 mod recovery;

@@ -9,49 +9,49 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use hyper::StatusCode;
 
-use super::args::{Args, peers_come_from};
+use super::args::{Args, peers_option_name};
 use super::recovery::check_members;
 use crate::cli::{Failure, Kind};
 use crate::defaults::ASK_PAUSE;
-use crate::http::replica::ReplicaSpeech;
-use crate::http::roster::{Roster, Told};
+use crate::http::replica::ReplicaProtocol;
+use crate::http::roster::{NameLookup, Roster};
+use crate::net::advertise::ServerAddress;
 use crate::net::driver::Handle;
 use crate::net::identity::data_dir::DataDir;
 use crate::net::identity::known_peers::KnownPeers;
 use crate::net::identity::peer_names::PeerNames;
-use crate::net::place::Place;
 use crate::node_id::NodeId;
 use crate::replica::{Command, Replica, Rule};
-use crate::tools::node::Progress;
+use crate::tools::node::ProgressLog;
 
 /// State of the discovery of peer names.
-pub(super) struct Names {
-    pub(super) roster: Arc<Roster<ReplicaSpeech>>,
+pub(super) struct NameDiscovery {
+    pub(super) roster: Arc<Roster<ReplicaProtocol>>,
     pub(super) handle: Handle<Replica>,
-    pub(super) place: Place,
+    pub(super) place: ServerAddress,
     /// Peer names that were stored during an earlier run.
-    pub(super) remembered: PeerNames,
+    pub(super) stored_names: PeerNames,
     pub(super) dir: Arc<Mutex<DataDir>>,
     pub(super) has_begun: bool,
     /// Peer names that are known in this run, by address.
-    pub(super) learned: BTreeMap<String, NodeId>,
+    pub(super) names_by_addr: BTreeMap<String, NodeId>,
 }
 
-impl Names {
+impl NameDiscovery {
     /// Requests the names of all unnamed peers. With `--rule vote`, retries until all names are known.
     pub(super) async fn learn(&mut self, args: &Args, own: &str) -> Result<(), Failure> {
-        self.ask(args, true).await?;
-        self.remember().await;
+        self.request_names(args, true).await?;
+        self.use_stored_names().await;
         self.roster.were_asked();
-        let mut progress = Progress::default();
+        let mut progress = ProgressLog::default();
         while args.rule == Rule::Vote && !self.roster.unnamed().is_empty() {
             let unnamed: Vec<_> = self.roster.unnamed().into_keys().collect();
             let waits = format!("{} waits until the nodes at {} report their names", args.id, unnamed.join(", "));
-            progress.is(&waits, false);
+            progress.report(&waits, false);
             tokio::time::sleep(ASK_PAUSE).await;
-            self.ask(args, false).await?;
+            self.request_names(args, false).await?;
         }
-        self.settle(args, own)
+        self.store_names(args, own)
     }
 
     /// Deletes the known peers of a node that runs without `--rule vote`. Peers may then return with new data directories, even if `--rule
@@ -69,7 +69,7 @@ impl Names {
     pub(super) async fn learn_the_rest(mut self, args: Arc<Args>, own: String) {
         while !self.roster.unnamed().is_empty() {
             tokio::time::sleep(ASK_PAUSE).await;
-            if let Err(why) = self.ask(&args, false).await.and_then(|()| self.settle(&args, &own)) {
+            if let Err(why) = self.request_names(&args, false).await.and_then(|()| self.store_names(&args, &own)) {
                 tracing::warn!("{why}");
                 return;
             }
@@ -78,20 +78,20 @@ impl Names {
 
     /// Requests each missing name once. A duplicate ID or an incompatible version is an error only if `is_first` is true. In later rounds
     /// the problem may be temporary.
-    async fn ask(&mut self, args: &Args, is_first: bool) -> Result<(), Failure> {
+    async fn request_names(&mut self, args: &Args, is_first: bool) -> Result<(), Failure> {
         for (addr, told) in self.roster.ask_names(&self.place).await {
             let refuse = |why: String| Failure::new(Kind::Peer, why);
             match told {
-                Told::Name(name) => self.introduce(&addr, name).await,
-                Told::Own => {
-                    tracing::info!("{addr} is this node itself, so {} can omit it", peers_come_from());
+                NameLookup::Name(name) => self.introduce(&addr, name).await,
+                NameLookup::Own => {
+                    tracing::info!("{addr} is this node itself, so {} can omit it", peers_option_name());
                     self.forget(args, &addr).await?;
                 }
-                Told::Again(name) => {
-                    tracing::warn!("{addr} is {name}, which {} also names by another address", peers_come_from());
+                NameLookup::Again(name) => {
+                    tracing::warn!("{addr} is {name}, which {} also names by another address", peers_option_name());
                     self.forget(args, &addr).await?;
                 }
-                Told::Duplicate => {
+                NameLookup::Duplicate => {
                     let id = args.id;
                     let why = format!(
                         "there are two nodes {id}: one answers at {addr}, and the other is this node. Give every node its own \
@@ -102,10 +102,10 @@ impl Names {
                     }
                     tracing::debug!("{why}");
                 }
-                Told::Other { status: StatusCode::UPGRADE_REQUIRED, why } if is_first => {
+                NameLookup::Other { status: StatusCode::UPGRADE_REQUIRED, why } if is_first => {
                     return Err(refuse(format!("{addr} rejects this node: {why}")));
                 }
-                Told::Other { why, .. } => tracing::debug!("{addr} does not report its name: {why}"),
+                NameLookup::Other { why, .. } => tracing::debug!("{addr} does not report its name: {why}"),
             }
         }
         Ok(())
@@ -116,7 +116,7 @@ impl Names {
         tracing::debug!("{addr} is {name}");
         let _ = self.handle.request(Command::Introduced { peer: name }).await; // fails only if the driver has stopped
         self.roster.name(addr, name);
-        self.learned.insert(addr.to_owned(), name);
+        self.names_by_addr.insert(addr.to_owned(), name);
     }
 
     async fn forget(&mut self, args: &Args, addr: &str) -> Result<(), Failure> {
@@ -129,10 +129,10 @@ impl Names {
     }
 
     /// Uses the names from an earlier run for the peers that did not respond.
-    async fn remember(&mut self) {
+    async fn use_stored_names(&mut self) {
         let silent: Vec<_> = self.roster.unnamed().into_keys().collect();
         for addr in silent {
-            let name = self.remembered.of(&addr).and_then(|name| name.parse::<NodeId>().ok());
+            let name = self.stored_names.of(&addr).and_then(|name| name.parse::<NodeId>().ok());
             if let Some(name) = name.filter(|name| !self.roster.peers().contains_key(name)) {
                 self.introduce(&addr, name).await;
             }
@@ -140,9 +140,9 @@ impl Names {
     }
 
     /// Stores the discovered names. Once all names are known, also checks and stores the member list.
-    fn settle(&mut self, args: &Args, own: &str) -> Result<(), Failure> {
-        let names = self.learned.iter().map(|(addr, name)| (addr.clone(), name.to_string())).collect();
-        if let Err(error) = self.remembered.set(names) {
+    fn store_names(&mut self, args: &Args, own: &str) -> Result<(), Failure> {
+        let names = self.names_by_addr.iter().map(|(addr, name)| (addr.clone(), name.to_string())).collect();
+        if let Err(error) = self.stored_names.set(names) {
             tracing::warn!(
                 "{error}; if this node restarts while a peer is down, it cannot learn the name of that peer"
             );
@@ -157,7 +157,7 @@ impl Names {
         let mut dir = self.dir.lock().unwrap_or_else(PoisonError::into_inner);
         check_members(&mut dir, &members, args.rule, self.has_begun)?;
         if let Some(known) = self.roster.known_peers() {
-            known.are_named(names);
+            known.set_peer_names(names);
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::args::{Args, NAME, peers_come_from};
+use super::args::{Args, NAME, peers_option_name};
 use crate::cli::Failure;
 use crate::http::replica::rejected::RejectedFiles;
 use crate::kv::command::SessionRequest;
@@ -16,10 +16,10 @@ use crate::net::identity::peer_names::PeerNames;
 use crate::net::identity::random_id::RandomId;
 use crate::replica::{PROTOCOL, Payload, Promise, Record, Recovery, Replica, Rule, StartError};
 use crate::tools::entropy;
-use crate::tools::node::{data_dir_failure, disk_failure, newer, open_data_dir, replay};
+use crate::tools::node::{data_dir_failure, disk_failure, newer_version_failure, open_data_dir, replay};
 
 /// The state that was restored from a data directory.
-pub(super) struct Found {
+pub(super) struct RecoveredNode {
     pub(super) dir: DataDir,
     pub(super) log: Log,
     pub(super) machine: Replica,
@@ -34,7 +34,7 @@ pub(super) struct Found {
 
 impl Args {
     /// Restores the node from its data directory. `own` is the address at which clients reach the node.
-    pub(super) fn recover(&self, own: &str) -> Result<Found, Failure> {
+    pub(super) fn recover(&self, own: &str) -> Result<RecoveredNode, Failure> {
         let (named, unnamed) = (self.named(), self.unnamed());
         // A peer's address serves as its name until the peer reports the real name.
         let members: BTreeMap<String, String> = named
@@ -63,7 +63,7 @@ impl Args {
         })?;
         let (log, _) = log.finish().map_err(|error| disk_failure(&error))?;
         let machine = Replica::recovered(self.config(unnamed.len(), entropy()?), recovery);
-        let machine = machine.map_err(|error| cannot(&path, &error))?;
+        let machine = machine.map_err(|error| recovery_failure(&path, &error))?;
         let machine = if self.peers_have_no_data { machine } else { machine.without_memory() };
         let rejected = RejectedFiles::of(dir.path());
         rejected.settle(|position| machine.log().had(position)).map_err(|error| {
@@ -73,9 +73,10 @@ impl Args {
         let has_data = has_writes || !machine.store().is_empty();
         let cluster = Cluster::open(dir.path(), has_data).map_err(|error| data_dir_failure(&error))?;
         let is_untouched = machine.promise() == Promise::default() && machine.log().last().offset.0 == 0;
-        let mut found = Found { dir, log, machine, known: None, cluster, names, has_begun: !is_untouched, rejected };
+        let mut found =
+            RecoveredNode { dir, log, machine, known: None, cluster, names, has_begun: !is_untouched, rejected };
         if self.rule == Rule::Vote {
-            found.meet(self)?;
+            found.load_known_peers(self)?;
         } else if self.peers_have_no_data {
             tracing::info!("--peers-have-no-data has no effect without --rule vote");
         }
@@ -83,14 +84,14 @@ impl Args {
     }
 }
 
-impl Found {
+impl RecoveredNode {
     /// Loads the known peers, for `--rule vote`. A new node is set to wait for its peers before it starts.
-    fn meet(&mut self, args: &Args) -> Result<(), Failure> {
+    fn load_known_peers(&mut self, args: &Args) -> Result<(), Failure> {
         let (dir, id) = (&self.dir, args.id.as_str());
         let known = BootHistory::begin(dir.path(), RandomId(entropy()?))
             .and_then(|starts| KnownPeers::open(dir.path(), id, dir.incarnation(), starts))
             .map_err(|error| data_dir_failure(&error))?
-            .of(Membership::Replicated);
+            .with_membership(Membership::Replicated);
         self.has_begun |= known.has_waited();
         let is_new = !self.has_begun && (!args.named().is_empty() || !args.unnamed().is_empty());
         if args.peers_have_no_data && !is_new {
@@ -100,7 +101,7 @@ impl Found {
         }
         self.known = Some(if is_new {
             let named = args.named().keys().map(ToString::to_string).collect();
-            known.waiting_for(named, args.peers_have_no_data).and_for_unnamed(args.unnamed())
+            known.waiting_for(named, args.peers_have_no_data).waiting_for_unnamed(args.unnamed())
         } else {
             known
         });
@@ -134,7 +135,7 @@ pub(super) fn check_members(
          directory, or start every node with a new, empty directory",
         dir.path().display(),
         names(dir.first_members()),
-        peers_come_from(),
+        peers_option_name(),
         names(members),
     )))
 }
@@ -148,13 +149,13 @@ fn check_writes(record: &Record, dir: &Path) -> Result<bool, Failure> {
         if let Payload::Write(request) = &entry.payload {
             has_writes = true;
             let known = SessionRequest::decode(request.clone());
-            known.map_err(|error| newer(dir, &format!("entry {}", entry.position.offset.0), &error))?;
+            known.map_err(|error| newer_version_failure(dir, &format!("entry {}", entry.position.offset.0), &error))?;
         }
     }
     Ok(has_writes)
 }
 
-fn cannot(dir: &Path, error: &StartError) -> Failure {
+fn recovery_failure(dir: &Path, error: &StartError) -> Failure {
     match error {
         StartError::Config(error) => Failure::usage(error.to_string()),
         StartError::Records(error) => Failure::local(format!(

@@ -30,7 +30,7 @@ pub(super) struct Options {
 }
 
 /// Maximum number of characters of a value that the table shows.
-const SHOWN: usize = 60;
+const VALUE_WIDTH: usize = 60;
 
 pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
     data_dir::owner(&options.dir, NAME).map_err(|error| data_dir_failure(&error))?;
@@ -77,7 +77,7 @@ fn row(line: &str, file: &Path) -> String {
     };
     let key = escape::escaped(write["key"].as_str().unwrap_or("-"));
     let value = if write["deleted"] == true { "(deleted)".to_owned() } else { write["value"].to_string() };
-    let mut shown: String = escape::escaped(&value).chars().take(SHOWN).collect();
+    let mut shown: String = escape::escaped(&value).chars().take(VALUE_WIDTH).collect();
     if shown.len() < value.len() {
         shown.push_str("...");
     }

@@ -13,7 +13,7 @@ use crate::cli::Output;
 use crate::cli::events::Events;
 use crate::defaults::DRAIN;
 use crate::http::replica::feed::Feed;
-use crate::http::replica::{ReplicaSpeech, goes_on_alone, told};
+use crate::http::replica::{ReplicaProtocol, event_json, minority_leader_warning};
 use crate::http::roster::Roster;
 use crate::node_id::NodeId;
 use crate::replica::{Event, Rejected, RoleName, Rule};
@@ -26,14 +26,14 @@ pub(super) struct Reporter {
     json: bool,
     id: NodeId,
     rule: Rule,
-    roster: Arc<Roster<ReplicaSpeech>>,
-    seen: Arc<Mutex<Seen>>,
+    roster: Arc<Roster<ReplicaProtocol>>,
+    warning_state: Arc<Mutex<WarningState>>,
 }
 
 /// State for the warning that a leader continues without a majority of the nodes.
 #[derive(Debug, Default)]
-struct Seen {
-    leads: bool,
+struct WarningState {
+    is_leader: bool,
     alive: BTreeSet<NodeId>,
     warning: Option<String>,
 }
@@ -48,32 +48,32 @@ impl Reporter {
         feed: Feed,
         id: NodeId,
         rule: Rule,
-        roster: Arc<Roster<ReplicaSpeech>>,
+        roster: Arc<Roster<ReplicaProtocol>>,
     ) -> io::Result<Self> {
         // Use a separate token, so that a closed stdout does not stop the server.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
-        Ok(Self { events, feed, json: output.is_json(), id, rule, roster, seen: Arc::default() })
+        Ok(Self { events, feed, json: output.is_json(), id, rule, roster, warning_state: Arc::default() })
     }
 
     /// Reports an event of the machine.
     pub(super) fn event(&self, event: &Event) {
-        if let Some((name, json)) = told::of(event) {
-            self.put(name, &json, || self.text(event));
-            self.look(event);
+        if let Some((name, json)) = event_json::of(event) {
+            self.publish(name, &json, || self.text(event));
+            self.update_warning(event);
         }
     }
 
     /// Reports that writes were saved in `file` and will be rolled back.
     pub(super) fn rejected(&self, rejected: &Rejected, file: &Path) {
         let (count, file) = (rejected.writes.len(), file.display());
-        let json = told::rejected(rejected.fork, count, rejected.complete, &file);
+        let json = event_json::rejected(rejected.fork, count, rejected.complete, &file);
         let acknowledged = rejected.writes.iter().filter(|write| write.acknowledged == Some(true)).count();
         let lacks = if rejected.complete { "" } else { ". A snapshot had already replaced some other writes" };
         tracing::warn!(
             "the leader does not have {count} writes of this node, and {acknowledged} of them were acknowledged to clients: this node \
              rolls them back and keeps them in {file}{lacks}"
         );
-        self.put("rejected", &json, || {
+        self.publish("rejected", &json, || {
             format!("{} rolls back {count} writes that its leader does not have: {file}", self.id)
         });
     }
@@ -81,7 +81,7 @@ impl Reporter {
     /// Reports that the writes to be rolled back could not be saved to a file.
     pub(super) fn not_saved(&self, why: &str) {
         tracing::error!("{why}");
-        self.put("not_saved", &told::not_saved(why), || format!("{} {why}", self.id));
+        self.publish("not_saved", &event_json::not_saved(why), || format!("{} {why}", self.id));
     }
 
     /// Waits up to one second until all events are printed.
@@ -92,10 +92,10 @@ impl Reporter {
         }
     }
 
-    fn look(&self, event: &Event) {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+    fn update_warning(&self, event: &Event) {
+        let mut seen = self.warning_state.lock().unwrap_or_else(PoisonError::into_inner);
         match event {
-            Event::RoleChanged { role, .. } => seen.leads = *role == RoleName::Leader,
+            Event::RoleChanged { role, .. } => seen.is_leader = *role == RoleName::Leader,
             Event::PeerUp { peer } => drop(seen.alive.insert(*peer)),
             Event::PeerDown { peer } => drop(seen.alive.remove(peer)),
             Event::Answered { .. }
@@ -106,7 +106,7 @@ impl Reporter {
             | Event::Differs { .. } => return,
         }
         let nodes = self.roster.peers().len() + self.roster.unnamed().len() + 1;
-        let warning = goes_on_alone(self.rule, seen.leads, seen.alive.len(), nodes);
+        let warning = minority_leader_warning(self.rule, seen.is_leader, seen.alive.len(), nodes);
         if warning == seen.warning {
             return;
         }
@@ -115,7 +115,7 @@ impl Reporter {
             None => tracing::info!("the last warning no longer applies"),
         }
         let id = self.id;
-        self.put("warning", &told::warning(warning.as_deref()), || match &warning {
+        self.publish("warning", &event_json::warning(warning.as_deref()), || match &warning {
             Some(warning) => format!("WARNING: {warning}"),
             None => format!("{id}: the last warning no longer applies"),
         });
@@ -156,7 +156,7 @@ impl Reporter {
         }
     }
 
-    fn put(&self, name: &str, json: &Value, text: impl FnOnce() -> String) {
+    fn publish(&self, name: &str, json: &Value, text: impl FnOnce() -> String) {
         self.feed.tell(name, json);
         self.events.put(if self.json { json.to_string() } else { text() });
     }

@@ -189,7 +189,7 @@ impl Writer {
     async fn write(&mut self, key: &str, value: Option<&RawValue>) -> Result<bool, Failure> {
         let end = Instant::now() + RESTORE_PATIENCE;
         loop {
-            let failure = match self.ask(key, value).await {
+            let failure = match self.send(key, value).await {
                 Ok((StatusCode::OK, _)) => return Ok(true),
                 Ok((StatusCode::NOT_FOUND, _)) if value.is_none() => return Ok(true),
                 Ok((StatusCode::PRECONDITION_FAILED, _)) => return Ok(false),
@@ -211,7 +211,7 @@ impl Writer {
         }
     }
 
-    async fn ask(&mut self, key: &str, value: Option<&RawValue>) -> Result<(StatusCode, String), Failure> {
+    async fn send(&mut self, key: &str, value: Option<&RawValue>) -> Result<(StatusCode, String), Failure> {
         let failed = |error: &dyn std::fmt::Display| Failure::new(Kind::Unreachable, error.to_string());
         let connection = match &mut self.connection {
             Some(connection) => connection,

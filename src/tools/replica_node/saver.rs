@@ -19,7 +19,7 @@ pub(super) struct Saver {
     pub(super) handle: Handle<Replica>,
     pub(super) reporter: Reporter,
     /// The current error message while saving fails, otherwise `None`.
-    pub(super) not_saved: watch::Sender<Option<String>>,
+    pub(super) save_error: watch::Sender<Option<String>>,
 }
 
 #[derive(Debug)]
@@ -48,24 +48,24 @@ impl Task {
 
 impl Saver {
     /// Handles events until the channel is closed.
-    pub(super) async fn run(self, mut told: mpsc::UnboundedReceiver<Event>) {
+    pub(super) async fn run(self, mut events: mpsc::UnboundedReceiver<Event>) {
         // Writes that are saved in a file, but not yet truncated from the log.
         let mut saved: Option<Arc<Saved>> = None;
-        while let Some(event) = told.recv().await {
+        while let Some(event) = events.recv().await {
             let Some(mut task) = Task::of(event) else { continue };
             // Retry until the task succeeds. A later task replaces the failing one, because it means that the leader has changed.
             while let Err(error) = self.attempt(&task, &mut saved).await {
-                self.fails(&error);
+                self.report_error(&error);
                 tokio::select! {
                     () = tokio::time::sleep(SAVE_PAUSE) => {}
-                    later = told.recv() => match later.map(Task::of) {
+                    later = events.recv() => match later.map(Task::of) {
                         None => return,
                         Some(None) => {}
                         Some(Some(later)) => task = later,
                     },
                 }
             }
-            self.not_saved.send_replace(None);
+            self.save_error.send_replace(None);
         }
     }
 
@@ -73,9 +73,9 @@ impl Saver {
         let files = self.files.clone();
         match task {
             Task::Save(rejected) => {
-                if let Some(void) = saved.clone() {
+                if let Some(obsolete) = saved.clone() {
                     let files = files.clone();
-                    threads::blocking("rejected", move || files.discard(&void)).await?;
+                    threads::blocking("rejected", move || files.discard(&obsolete)).await?;
                     *saved = None;
                 }
                 let what = Arc::clone(rejected);
@@ -95,14 +95,14 @@ impl Saver {
         Ok(())
     }
 
-    fn fails(&self, error: &io::Error) {
+    fn report_error(&self, error: &io::Error) {
         let why = format!(
             "cannot save the writes that the leader does not have: {error}. The node retries, and rolls back nothing until then"
         );
-        let is_news = self.not_saved.borrow().as_ref() != Some(&why);
+        let is_news = self.save_error.borrow().as_ref() != Some(&why);
         if is_news {
             self.reporter.not_saved(&why);
-            self.not_saved.send_replace(Some(why));
+            self.save_error.send_replace(Some(why));
         }
     }
 }

@@ -7,29 +7,29 @@ use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use super::args::{Args, NAME};
-use super::kinship::Kinship;
-use super::names::Names;
-use super::recovery::Found;
+use super::cluster_id::ClusterIdTask;
+use super::names::NameDiscovery;
+use super::recovery::RecoveredNode;
 use super::report::Reporter;
 use super::saver::Saver;
 use crate::cli::{Failure, Kind, Output, ready, signals};
 use crate::defaults::{CONNECT_TIMEOUT, DRAIN};
 use crate::http::machine::Halted;
-use crate::http::replica::{Api, NodeInfo, ReplicaSpeech, SEMI_SYNC_WITHOUT_VOTE, Subscribers};
+use crate::http::replica::{Api, NodeInfo, ReplicaProtocol, SEMI_SYNC_WITHOUT_VOTE, Subscribers};
 use crate::http::roster::Roster;
+use crate::net::advertise::ServerAddress;
 use crate::net::disk::{self, Reserve};
 use crate::net::driver::{Driver, Handle};
+use crate::net::fault_injection::FaultyTransport;
 use crate::net::full_disk;
 use crate::net::identity::random_id::RandomId;
 use crate::net::links::Links;
 use crate::net::node;
-use crate::net::place::Place;
 use crate::net::tcp;
-use crate::net::trouble::Trouble;
 use crate::net::writer::{DiskMetrics, RecordKind, Writer};
 use crate::replica::{Event, Record, Replica, Replication, Rule};
 use crate::tools::entropy;
-use crate::tools::node::{Listen, begin, first_request, likely, look_out, names};
+use crate::tools::node::{Listen, first_request, guess_advertised_addr, names, wait_for_founding, warn_if_unreachable};
 
 /// A complete snapshot replaces all earlier records of the log.
 const RECORDS: RecordKind<Record> =
@@ -42,21 +42,22 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     if args.replication == Replication::SemiSync && args.rule != Rule::Vote {
         tracing::warn!("{SEMI_SYNC_WITHOUT_VOTE}");
     }
-    for idle in args.idle() {
-        tracing::warn!("{idle}");
+    for warning in args.option_warnings() {
+        tracing::warn!("{warning}");
     }
     ready::forget(args.ready_file.as_deref());
     let listener = bind(&args).await?;
     let addr = listener.local_addr().map_err(|error| Failure::local(format!("cannot serve: {error}")))?;
-    let own = args.advertise.clone().unwrap_or_else(|| likely(addr).to_string());
-    let place = args.advertise.clone().map_or(Place::Listening(addr), Place::Said);
+    let own = args.advertise.clone().unwrap_or_else(|| guess_advertised_addr(addr).to_string());
+    let place = args.advertise.clone().map_or(ServerAddress::Listening(addr), ServerAddress::Said);
 
-    let Found { dir, mut log, machine, known, cluster, names: remembered, has_begun, rejected } = args.recover(&own)?;
+    let RecoveredNode { dir, mut log, machine, known, cluster, names: stored_names, has_begun, rejected } =
+        args.recover(&own)?;
     let dir = Arc::new(Mutex::new(dir)); // keeps the directory locked until the node exits
     let known = known.map(Arc::new);
     let disk = DiskMetrics::default();
     let reserve = Reserve::default();
-    reserve.is_for(machine.state().snapshot_bytes());
+    reserve.set_snapshot_bytes(machine.state().snapshot_bytes());
     log.keep(reserve.clone());
     if let Some(known) = &known {
         known.watch(disk.clone());
@@ -65,7 +66,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let writer = writer.map_err(|error| Failure::local(format!("cannot start the disk thread: {error}")))?;
     let (links, boot) = (Links::default(), RandomId(entropy()?));
     let roster =
-        Roster::<ReplicaSpeech>::new(args.id, args.settings(), boot, args.named(), known.clone(), links.clone());
+        Roster::<ReplicaProtocol>::new(args.id, args.settings(), boot, args.named(), known.clone(), links.clone());
     let cluster = Arc::new(cluster);
     let roster = Arc::new(roster.and_unnamed(args.unnamed()).of(Arc::clone(&cluster)));
 
@@ -74,31 +75,36 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let reporter = Reporter::start(output, subscribers.feed.clone(), args.id, args.rule, Arc::clone(&roster));
     let reporter =
         reporter.map_err(|error| Failure::local(format!("cannot start the thread that prints events: {error}")))?;
-    let (tell, told) = mpsc::unbounded_channel();
-    let news = Arc::new(Notify::new());
+    let (event_sender, event_receiver) = mpsc::unbounded_channel();
+    let role_changed = Arc::new(Notify::new());
     let on_event = {
-        let (subscribers, reporter, news) = (subscribers.clone(), reporter.clone(), Arc::clone(&news));
+        let (subscribers, reporter, role_changed) = (subscribers.clone(), reporter.clone(), Arc::clone(&role_changed));
         move |event| match event {
             Event::Answered { id, answer } => subscribers.answer(id, answer),
             event => {
                 reporter.event(&event);
                 if matches!(event, Event::RoleChanged { .. }) {
-                    news.notify_one();
+                    role_changed.notify_one();
                 }
-                let _ = tell.send(event); // fails only if the saver has stopped
+                let _ = event_sender.send(event); // fails only if the saver has stopped
             }
         }
     };
-    let transport = Trouble::new(links, args.replication_delay, 0.0, entropy()?);
+    let transport = FaultyTransport::new(links, args.replication_delay, 0.0, entropy()?);
     let (driver, handle) = Driver::new(machine, entropy()?, args.busy_poll, writer, transport, on_event);
 
-    tokio::spawn(look_out(place.clone(), args.peers.iter().flatten().map(|peer| peer.addr.clone()).collect()));
-    let drawn = RandomId(entropy()?);
+    tokio::spawn(warn_if_unreachable(
+        place.clone(),
+        args.peers.iter().flatten().map(|peer| peer.addr.clone()).collect(),
+    ));
+    let new_id = RandomId(entropy()?);
     let (of, kin, to_place, is_first) = (Arc::clone(&roster), handle.clone(), place.clone(), !has_begun);
-    tokio::spawn(Kinship { cluster, roster: of, handle: kin, place: to_place, drawn, is_first, news }.run());
-    let (not_saved, cannot_save) = watch::channel(None);
-    let saver = Saver { files: rejected.clone(), handle: handle.clone(), reporter: reporter.clone(), not_saved };
-    tokio::spawn(saver.run(told));
+    tokio::spawn(
+        ClusterIdTask { cluster, roster: of, handle: kin, place: to_place, new_id, is_first, role_changed }.run(),
+    );
+    let (save_error, cannot_save) = watch::channel(None);
+    let saver = Saver { files: rejected.clone(), handle: handle.clone(), reporter: reporter.clone(), save_error };
+    tokio::spawn(saver.run(event_receiver));
     let called = args.listen.as_deref().into_iter().chain(args.advertise.as_deref());
     let info = NodeInfo {
         id: args.id,
@@ -125,8 +131,8 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
 
     let patience = DRAIN.min(*args.election_timeout.end());
     let (refused, mut is_refused) = oneshot::channel();
-    let learned = BTreeMap::new();
-    let named = Names { roster, handle, place, remembered, dir: Arc::clone(&dir), has_begun, learned };
+    let names_by_addr = BTreeMap::new();
+    let named = NameDiscovery { roster, handle, place, stored_names, dir: Arc::clone(&dir), has_begun, names_by_addr };
     let stop_refused = stop.clone();
     tokio::spawn(async move {
         if let Err(why) = start(named, Arc::new(args), own).await {
@@ -139,7 +145,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         ready::stopping();
         leaving.feed.end();
         api.hand_over(patience).await;
-        if let Some(why) = disk.stands_still() {
+        if let Some(why) = disk.stall_reason() {
             tracing::warn!("{why}: stopping without the requests that wait for the disk");
             leaving.give_up();
         }
@@ -156,7 +162,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
 }
 
 /// Discovers the names of the peers, checks that no peer rejects this node, and then starts the machine.
-async fn start(mut named: Names, args: Arc<Args>, own: String) -> Result<(), Failure> {
+async fn start(mut named: NameDiscovery, args: Arc<Args>, own: String) -> Result<(), Failure> {
     named.learn(&args, &own).await?;
     let others = named.roster.peers().len() + named.roster.unnamed().len() - args.named().len();
     tracing::info!("{}", args.config(others, 0).guarantee());
@@ -165,7 +171,7 @@ async fn start(mut named: Names, args: Arc<Args>, own: String) -> Result<(), Fai
     // Contact every reachable peer first, so that a node whose settings are rejected does not become a leader on its own.
     roster.may_start(CONNECT_TIMEOUT).await.map_err(|why| Failure::new(Kind::Peer, why))?;
     match roster.known_peers() {
-        Some(known) => begin(known).await,
+        Some(known) => wait_for_founding(known).await,
         None => named.forget_directories(),
     }
     roster.start();

@@ -32,7 +32,7 @@ use crate::sync::{Copies, Keep};
 )]
 pub struct Args {
     #[command(subcommand)]
-    pub(super) what: What,
+    pub(super) what: Command,
     /// Where in DIR the user is, if DIR was left out
     #[arg(long, global = true, hide = true, value_name = "PATH")]
     pub(super) below: Option<OsString>,
@@ -41,7 +41,7 @@ pub struct Args {
 }
 
 #[derive(Debug, Subcommand)]
-pub(super) enum What {
+pub(super) enum Command {
     /// Prepare a directory for synchronisation, and print its id
     Init {
         /// Directory to prepare; created if it does not exist
@@ -252,7 +252,7 @@ pub(super) enum What {
     },
 }
 
-impl What {
+impl Command {
     pub(super) const fn dir(&self) -> &PathBuf {
         match self {
             Self::Run(run) | Self::Once { run, .. } => &run.dir,

@@ -19,12 +19,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::engine::{News, Outbox};
+use super::engine::{Input, Outbox};
 use super::home::Home;
-use super::rate::Rate;
+use super::rate::RateLimiter;
 use crate::cli::{Failure, Kind};
 use crate::merge::DeviceId;
-use crate::net::noise::{End, HandshakeError, Introduction, Shaken, shake_hands};
+use crate::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
 use crate::net::session::Session;
 use crate::net::tcp;
 use crate::sync::{MAX_MESSAGE, Message};
@@ -33,25 +33,25 @@ use crate::wire::Wire;
 /// The greeting that both sides send at the start of a connection.
 const PROTOCOL: &str = "netbelt sync-peer 1\n";
 /// Time limit for connecting, and again for the handshake.
-const HANDSHAKE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A connection is closed if the peer accepts no data for this time (`TCP_USER_TIMEOUT`).
-const GONE: Duration = Duration::from_secs(30);
+const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum total size of the received messages that the engine has not processed yet.
-const WAITING: usize = 64 << 20;
+const MAX_INBOX_BYTES: usize = 64 << 20;
 /// Number of bytes that are encrypted in one batch, and size of the read buffer.
 const CHUNK: usize = 256 << 10;
 /// Range of the exponential backoff between attempts to connect to the same address.
-const PAUSES: std::ops::RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(10);
+const RECONNECT_BACKOFF: std::ops::RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(10);
 
 /// A restarted peer replaces its old connection. More than this many replacements in a row, each within `SHORT_CONNECTION`, mean that two
 /// processes use the same key.
-const TAKEOVERS: u32 = 3;
-const QUICK: Duration = Duration::from_secs(10);
+const MAX_TAKEOVERS: u32 = 3;
+const SHORT_CONNECTION: Duration = Duration::from_secs(10);
 /// When two processes use the same key, the current connection is kept for this time and the other process is rejected.
-const ONE_OF_TWO: Duration = Duration::from_secs(60);
+const DUPLICATE_KEY_LOCKOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy)]
-struct Connected {
+struct Connection {
     number: u64,
     /// True if the device with the smaller id opened the connection.
     is_preferred: bool,
@@ -61,30 +61,30 @@ struct Connected {
 }
 
 /// The connections of one directory to its peers.
-pub(super) struct Meeting {
+pub(super) struct Connections {
     home: Home,
-    news: Sender<News>,
+    news: Sender<Input>,
     memory: Arc<Semaphore>,
     /// Rate limits for sending and for receiving, in this order.
-    rates: Arc<[Rate; 2]>,
+    rates: Arc<[RateLimiter; 2]>,
     next: AtomicU64,
     /// The last connection error for each address.
-    missed: Mutex<BTreeMap<String, (Kind, String)>>,
+    last_errors: Mutex<BTreeMap<String, (Kind, String)>>,
     /// True if any peer has ever been connected.
-    has_met: AtomicBool,
-    connected: Mutex<BTreeMap<DeviceId, Connected>>,
+    has_connected: AtomicBool,
+    connected: Mutex<BTreeMap<DeviceId, Connection>>,
 }
 
-impl Meeting {
-    pub(super) fn new(home: Home, news: Sender<News>, rates: Arc<[Rate; 2]>) -> Self {
+impl Connections {
+    pub(super) fn new(home: Home, news: Sender<Input>, rates: Arc<[RateLimiter; 2]>) -> Self {
         Self {
             home,
             news,
-            memory: Arc::new(Semaphore::new(WAITING)),
+            memory: Arc::new(Semaphore::new(MAX_INBOX_BYTES)),
             rates,
             next: AtomicU64::new(1),
-            missed: Mutex::default(),
-            has_met: AtomicBool::new(false),
+            last_errors: Mutex::default(),
+            has_connected: AtomicBool::new(false),
             connected: Mutex::default(),
         }
     }
@@ -97,25 +97,25 @@ impl Meeting {
         self.connected().contains_key(&peer)
     }
 
-    fn connected(&self) -> MutexGuard<'_, BTreeMap<DeviceId, Connected>> {
+    fn connected(&self) -> MutexGuard<'_, BTreeMap<DeviceId, Connection>> {
         self.connected.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn missed(&self) -> MutexGuard<'_, BTreeMap<String, (Kind, String)>> {
-        self.missed.lock().unwrap_or_else(PoisonError::into_inner)
+    fn last_errors(&self) -> MutexGuard<'_, BTreeMap<String, (Kind, String)>> {
+        self.last_errors.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the error for a timeout without a connected peer. The message lists the failed attempts.
-    pub(super) fn nobody(&self, looked_around: bool) -> Failure {
-        if self.has_met.load(Ordering::Relaxed) {
+    pub(super) fn no_peer_error(&self, used_discovery: bool) -> Failure {
+        if self.has_connected.load(Ordering::Relaxed) {
             let why = "the connection was lost before everything was synchronised, and no peer connected again in time: check \
                        that sync-peer run is still running there";
             return Failure::new(Kind::Unreachable, why);
         }
-        let missed = self.missed();
+        let missed = self.last_errors();
         let refuses = missed.values().any(|(kind, _)| *kind == Kind::Peer);
         let mut tried: Vec<_> = missed.iter().map(|(addr, (_, why))| format!("{addr}: {why}")).collect();
-        if looked_around {
+        if used_discovery {
             let id = self.home.id();
             tried.push(format!("the local network has no peer that this directory trusts and that trusts {id}"));
         }
@@ -129,37 +129,40 @@ impl Meeting {
 
     /// Connects to `addr` and reconnects forever. `is_named` is true if the address is from the command line. Otherwise it was recorded
     /// during pairing, and may be outdated.
-    pub(super) async fn keep_up(&self, addr: &str, is_named: bool) {
-        let mut pause = *PAUSES.start();
-        self.missed().insert(addr.to_owned(), (Kind::Unreachable, "no answer yet".to_owned()));
+    pub(super) async fn keep_connected(&self, addr: &str, is_named: bool) {
+        let mut pause = *RECONNECT_BACKOFF.start();
+        self.last_errors().insert(addr.to_owned(), (Kind::Unreachable, "no answer yet".to_owned()));
         loop {
             let began = Instant::now();
-            let ended = match timeout(HANDSHAKE, tcp::dial(addr)).await {
-                Ok(Ok(stream)) => self.meet(stream, End::Dials, None).await.map_err(|error| explained(&error)),
+            let ended = match timeout(HANDSHAKE_TIMEOUT, tcp::dial(addr)).await {
+                Ok(Ok(stream)) => {
+                    self.run_connection(stream, End::Dials, None).await.map_err(|error| classify_error(&error))
+                }
                 Ok(Err(error)) => Err((Kind::Unreachable, format!("cannot connect: {error}"))),
                 Err(_) => Err((Kind::Unreachable, "cannot connect: no answer".to_owned())),
             };
             match ended {
                 Ok(peer) => {
-                    self.missed().insert(addr.to_owned(), (Kind::Unreachable, "the connection was closed".to_owned()));
+                    self.last_errors()
+                        .insert(addr.to_owned(), (Kind::Unreachable, "the connection was closed".to_owned()));
                     // Do not reconnect while another connection to the same peer is open.
                     while self.is_connected(peer) {
-                        tokio::time::sleep(*PAUSES.start()).await;
+                        tokio::time::sleep(*RECONNECT_BACKOFF.start()).await;
                     }
-                    if began.elapsed() >= QUICK {
-                        pause = *PAUSES.start();
+                    if began.elapsed() >= SHORT_CONNECTION {
+                        pause = *RECONNECT_BACKOFF.start();
                     }
                 }
-                Err(why) => self.miss(addr, &why, is_named),
+                Err(why) => self.record_error(addr, &why, is_named),
             }
             tokio::time::sleep(pause).await;
-            pause = (2 * pause).min(*PAUSES.end());
+            pause = (2 * pause).min(*RECONNECT_BACKOFF.end());
         }
     }
 
     /// Records why a connection to `addr` failed, and logs the reason if it has changed.
-    fn miss(&self, addr: &str, why: &(Kind, String), is_named: bool) {
-        let before = self.missed().insert(addr.to_owned(), why.clone());
+    fn record_error(&self, addr: &str, why: &(Kind, String), is_named: bool) {
+        let before = self.last_errors().insert(addr.to_owned(), why.clone());
         match why {
             _ if before.as_ref() == Some(why) => {}
             (_, why) if is_named => tracing::warn!("{addr}: {why}"),
@@ -168,22 +171,22 @@ impl Meeting {
     }
 
     /// Connects to a peer that discovery has found.
-    pub(super) async fn visit(&self, addr: SocketAddr) {
+    pub(super) async fn connect_discovered(&self, addr: SocketAddr) {
         let Ok(stream) = tcp::connect_to(&[addr]).await else { return }; // the peer has exited, or is reachable at another address
-        match self.meet(stream, End::Dials, None).await {
+        match self.run_connection(stream, End::Dials, None).await {
             Ok(_) => {}
             Err(HandshakeError::Broken(error)) => tracing::debug!("{addr}, which was found by discovery: {error}"),
-            Err(error) => self.miss(&addr.to_string(), &explained(&error), true),
+            Err(error) => self.record_error(&addr.to_string(), &classify_error(&error), true),
         }
     }
 
     /// Performs the handshake and exchanges messages until the connection ends. Returns the id of the peer.
     /// `handshake_permit` limits concurrent handshakes, and is released after the handshake.
-    pub(super) async fn meet(
+    pub(super) async fn run_connection(
         &self,
         mut stream: TcpStream,
         end: End,
-        turn: Option<OwnedSemaphorePermit>,
+        handshake_permit: Option<OwnedSemaphorePermit>,
     ) -> Result<DeviceId, HandshakeError> {
         stream.set_nodelay(true)?;
         let keepalive = TcpKeepalive::new()
@@ -191,14 +194,14 @@ impl Meeting {
             .with_interval(Duration::from_secs(5))
             .with_retries(3);
         SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
-        SockRef::from(&stream).set_tcp_user_timeout(Some(GONE))?;
+        SockRef::from(&stream).set_tcp_user_timeout(Some(SEND_TIMEOUT))?;
         let own = Introduction { protocol: PROTOCOL, key: &self.home.key, hello: self.home.folder.as_bytes() };
         let shaken =
             shake_hands(&mut stream, end, &own, |key, folder| self.admit(DeviceId(key.to_bytes()), folder, end));
-        let Shaken { state, admitted: peer, .. } =
-            timeout(HANDSHAKE, shaken).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-        drop(turn);
-        if let Some(connection) = self.connect(peer, end) {
+        let CompletedHandshake { state, admitted: peer, .. } =
+            timeout(HANDSHAKE_TIMEOUT, shaken).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+        drop(handshake_permit);
+        if let Some(connection) = self.register(peer, end) {
             self.exchange(stream, state, peer, connection).await;
             let mut connected = self.connected();
             if connected.get(&peer).is_some_and(|current| current.number == connection) {
@@ -209,7 +212,7 @@ impl Meeting {
     }
 
     /// Registers a new connection and returns its number. Returns `None` if an existing connection to the peer has priority.
-    fn connect(&self, peer: DeviceId, end: End) -> Option<u64> {
+    fn register(&self, peer: DeviceId, end: End) -> Option<u64> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         // If both peers connect at the same time, both keep the connection that the peer with the smaller id opened.
         let is_preferred = (self.home.id() < peer) == (end == End::Dials);
@@ -219,19 +222,19 @@ impl Meeting {
             if before.is_preferred && !is_preferred {
                 return None;
             }
-            if before.takeovers == TAKEOVERS && before.since.elapsed() < ONE_OF_TWO {
+            if before.takeovers == MAX_TAKEOVERS && before.since.elapsed() < DUPLICATE_KEY_LOCKOUT {
                 drop(connected);
                 let why = "two running directories have this id, because one is a copy of the other, so only one of them is connected: stop \
                            sync-peer for the copy, and run sync-peer init --new-id DIR there";
-                self.miss(&format!("peer {peer}"), &(Kind::Peer, why.to_owned()), true);
+                self.record_error(&format!("peer {peer}"), &(Kind::Peer, why.to_owned()), true);
                 return None;
             }
-            if before.is_preferred == is_preferred && before.since.elapsed() < QUICK {
+            if before.is_preferred == is_preferred && before.since.elapsed() < SHORT_CONNECTION {
                 takeovers = before.takeovers + 1;
             }
         }
-        connected.insert(peer, Connected { number, is_preferred, since: Instant::now(), takeovers });
-        self.has_met.store(true, Ordering::Relaxed);
+        connected.insert(peer, Connection { number, is_preferred, since: Instant::now(), takeovers });
+        self.has_connected.store(true, Ordering::Relaxed);
         Some(number)
     }
 
@@ -253,7 +256,7 @@ impl Meeting {
         }
         // Only the listening side checks the folder name, because only its rejection is reported on both sides.
         if end == End::Listens {
-            self.home.is_for(folder)?;
+            self.home.check_folder_name(folder)?;
         }
         Ok(peer)
     }
@@ -263,8 +266,8 @@ impl Meeting {
         let (messages, queue) = unbounded_channel();
         let bytes = Arc::new(AtomicUsize::new(0));
         let cut = CancellationToken::new();
-        let outbox = Outbox { connection, messages, bytes: Arc::clone(&bytes), cut: cut.clone() };
-        if self.news.send(News::Joined { peer, outbox }).is_err() {
+        let outbox = Outbox { connection, messages, bytes: Arc::clone(&bytes), disconnect: cut.clone() };
+        if self.news.send(Input::Joined { peer, outbox }).is_err() {
             return; // the engine has stopped
         }
         let seals = Session::noise(Arc::clone(&state), MAX_MESSAGE + 1);
@@ -280,7 +283,7 @@ impl Meeting {
             }
             why => tracing::debug!("the connection to peer {peer} was closed: {why:?}"),
         }
-        let _ = self.news.send(News::Left { peer, connection });
+        let _ = self.news.send(Input::Left { peer, connection });
     }
 
     async fn write(
@@ -300,13 +303,13 @@ impl Meeting {
                 sizes += message.size();
                 session.seal(&mut frames, &message);
             }
-            for piece in frames.chunks(self.rates[0].piece()) {
+            for piece in frames.chunks(self.rates[0].max_write_size()) {
                 self.rates[0].take(piece.len()).await;
                 stream.write_all(piece).await?;
             }
             frames.clear();
             bytes.fetch_sub(sizes, Ordering::Relaxed);
-            let _ = self.news.send(News::Takes); // the engine may have stopped
+            let _ = self.news.send(Input::Writable); // the engine may have stopped
         }
         Ok(())
     }
@@ -320,11 +323,11 @@ impl Meeting {
     ) -> io::Result<()> {
         let mut arrived = BytesMut::with_capacity(CHUNK);
         loop {
-            while let Some(bytes) = session.open(&mut arrived).map_err(is_wrong)? {
-                let message = Message::decode(bytes).map_err(is_wrong)?;
-                let size = u32::try_from(message.size().min(WAITING)).expect("messages are short");
+            while let Some(bytes) = session.open(&mut arrived).map_err(protocol_error)? {
+                let message = Message::decode(bytes).map_err(protocol_error)?;
+                let size = u32::try_from(message.size().min(MAX_INBOX_BYTES)).expect("messages are short");
                 let permit = Arc::clone(&self.memory).acquire_many_owned(size).await.map_err(io::Error::other)?;
-                if self.news.send(News::Said { peer, connection, message, permit }).is_err() {
+                if self.news.send(Input::Received { peer, connection, message, permit }).is_err() {
                     return Ok(());
                 }
             }
@@ -338,12 +341,12 @@ impl Meeting {
     }
 }
 
-fn explained(error: &HandshakeError) -> (Kind, String) {
+fn classify_error(error: &HandshakeError) -> (Kind, String) {
     let kind = if let HandshakeError::Broken(_) = error { Kind::Unreachable } else { Kind::Peer };
     (kind, error.to_string())
 }
 
 /// Wraps an error that means the peer has violated the protocol.
-fn is_wrong(error: impl std::error::Error + Send + Sync + 'static) -> io::Error {
+fn protocol_error(error: impl std::error::Error + Send + Sync + 'static) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }

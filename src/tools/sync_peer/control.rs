@@ -12,16 +12,16 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::oneshot;
 
-use super::engine::News;
-use super::question::{Answer, Question};
+use super::engine::Input;
+use super::request::{Request, Response};
 
 /// Maximum size of a request. A path has up to 32 KiB, and hexadecimal encoding doubles its size.
-const LONGEST: u64 = 128 << 10;
+const MAX_REQUEST_BYTES: u64 = 128 << 10;
 
 /// An open handle to `.sync`. The socket is addressed through `/proc/self/fd`, because a socket path is limited to 107 bytes.
-struct Place(File);
+struct SocketDir(File);
 
-impl Place {
+impl SocketDir {
     fn of(dir: &Path) -> io::Result<Self> {
         File::open(dir.join(".sync")).map(Self)
     }
@@ -32,8 +32,8 @@ impl Place {
 }
 
 /// Binds the control socket, and spawns a task that serves requests until the process exits.
-pub(super) fn serve(dir: &Path, news: Sender<News>) -> io::Result<()> {
-    let place = Place::of(dir)?;
+pub(super) fn serve(dir: &Path, news: Sender<Input>) -> io::Result<()> {
+    let place = SocketDir::of(dir)?;
     let _ = fs::remove_file(place.path()); // remove the stale socket of an earlier process
     let listener = UnixListener::bind(place.path())?;
     fs::set_permissions(place.path(), Permissions::from_mode(0o600))?;
@@ -41,7 +41,7 @@ pub(super) fn serve(dir: &Path, news: Sender<News>) -> io::Result<()> {
         while let Ok((stream, _)) = listener.accept().await {
             let news = news.clone();
             tokio::spawn(async move {
-                if let Err(error) = answer(stream, &news).await {
+                if let Err(error) = serve_connection(stream, &news).await {
                     tracing::debug!("cannot answer a request of another command: {error}");
                 }
             });
@@ -50,14 +50,14 @@ pub(super) fn serve(dir: &Path, news: Sender<News>) -> io::Result<()> {
     Ok(())
 }
 
-async fn answer(stream: UnixStream, news: &Sender<News>) -> io::Result<()> {
+async fn serve_connection(stream: UnixStream, news: &Sender<Input>) -> io::Result<()> {
     let (reads, mut writes) = stream.into_split();
-    let (mut reads, mut line) = (BufReader::new(reads.take(LONGEST)), Vec::new());
+    let (mut reads, mut line) = (BufReader::new(reads.take(MAX_REQUEST_BYTES)), Vec::new());
     reads.read_until(b'\n', &mut line).await?;
     let question = serde_json::from_slice(&line)?;
     let (asker, answer) = oneshot::channel();
-    let _ = news.send(News::Asked { question, asker }); // if the engine has stopped, `answer` fails below
-    let answer: Answer = tokio::select! {
+    let _ = news.send(Input::Request { question, asker }); // if the engine has stopped, `answer` fails below
+    let answer: Response = tokio::select! {
         answer = answer => answer.unwrap_or_else(|_| Err("sync-peer run stopped before it answered".to_owned())),
         _ = reads.read_u8() => return Ok(()), // the client has disconnected
     };
@@ -67,8 +67,8 @@ async fn answer(stream: UnixStream, news: &Sender<News>) -> io::Result<()> {
 }
 
 /// Sends a request to the process that synchronises `dir`. Returns `None` if no such process runs.
-pub(super) async fn ask(dir: &Path, question: &Question) -> io::Result<Option<Answer>> {
-    let place = Place::of(dir)?;
+pub(super) async fn send(dir: &Path, question: &Request) -> io::Result<Option<Response>> {
+    let place = SocketDir::of(dir)?;
     let mut stream = match UnixStream::connect(place.path()).await {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused) => {
             return Ok(None);

@@ -11,7 +11,7 @@ use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep_until};
 
-use super::connect::Meeting;
+use super::connect::Connections;
 use crate::datagram::socket::{own_addresses, own_interfaces};
 use crate::merge::DeviceId;
 use crate::net::beacon::Beacon;
@@ -22,7 +22,7 @@ const GROUP: Ipv4Addr = Ipv4Addr::new(239, 195, 110, 98);
 const GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff12, 0, 0, 0, 0, 0, 0x6e62, 0x7331);
 const PORT: u16 = 27182;
 /// Range of the interval between announcements. It starts short so that peers connect quickly, and then doubles.
-const PAUSES: std::ops::RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(20);
+const ANNOUNCE_INTERVALS: std::ops::RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(20);
 
 /// The sockets for the IPv4 and IPv6 discovery groups.
 pub(super) struct Group {
@@ -77,8 +77,8 @@ impl Group {
     pub(super) async fn receive(&self, buffer: &mut [u8]) -> (usize, SocketAddr) {
         loop {
             tokio::select! {
-                () = is_readable(self.v4.as_ref()) => {}
-                () = is_readable(self.v6.as_ref()) => {}
+                () = wait_readable(self.v4.as_ref()) => {}
+                () = wait_readable(self.v6.as_ref()) => {}
             }
             // Ignore receive errors, because they only report that an earlier send failed.
             let sockets = [&self.v4, &self.v6].into_iter().flatten();
@@ -89,7 +89,7 @@ impl Group {
     }
 }
 
-async fn is_readable(socket: Option<&UdpSocket>) {
+async fn wait_readable(socket: Option<&UdpSocket>) {
     match socket {
         Some(socket) => drop(socket.readable().await),
         None => std::future::pending().await,
@@ -101,16 +101,16 @@ async fn is_readable(socket: Option<&UdpSocket>) {
 ///
 /// # Errors
 /// Fails if no multicast socket can be opened.
-pub(super) async fn discover(meeting: Arc<Meeting>, port: u16, interface: Option<&str>) -> io::Result<()> {
+pub(super) async fn discover(meeting: Arc<Connections>, port: u16, interface: Option<&str>) -> io::Result<()> {
     let group = Group::join(interface)?;
-    let (mut pause, mut next, mut buffer) = (*PAUSES.start(), Instant::now(), [0; 1500]);
+    let (mut pause, mut next, mut buffer) = (*ANNOUNCE_INTERVALS.start(), Instant::now(), [0; 1500]);
     let (mut called, mut has_twin) = (BTreeMap::new(), false);
     loop {
         tokio::select! {
             () = sleep_until(next) => {
                 group.announce(&beacon(&meeting).announce(port, nonce())).await;
                 next = Instant::now() + pause;
-                pause = (2 * pause).min(*PAUSES.end());
+                pause = (2 * pause).min(*ANNOUNCE_INTERVALS.end());
             }
             (len, from) = group.receive(&mut buffer) => {
                 let beacon = beacon(&meeting);
@@ -119,7 +119,7 @@ pub(super) async fn discover(meeting: Arc<Meeting>, port: u16, interface: Option
                 if peer == meeting.home().id() {
                     let is_own = at == port && own_addresses().map_or(true, |own| own.contains(&from.ip()));
                     if !is_own && !std::mem::replace(&mut has_twin, true) {
-                        tracing::warn!("{}", twin(&meeting, with_port(from, at)));
+                        tracing::warn!("{}", duplicate_id_warning(&meeting, with_port(from, at)));
                     }
                     continue;
                 }
@@ -128,13 +128,13 @@ pub(super) async fn discover(meeting: Arc<Meeting>, port: u16, interface: Option
                 }
                 if meeting.home().id() < peer {
                     // Skip duplicates, because each announcement arrives over both IPv4 and IPv6.
-                    if called.insert(peer, Instant::now()).is_some_and(|last| last.elapsed() < *PAUSES.start() / 2) {
+                    if called.insert(peer, Instant::now()).is_some_and(|last| last.elapsed() < *ANNOUNCE_INTERVALS.start() / 2) {
                         continue;
                     }
                     let (meeting, addr) = (Arc::clone(&meeting), with_port(from, at));
-                    tokio::spawn(async move { meeting.visit(addr).await });
+                    tokio::spawn(async move { meeting.connect_discovered(addr).await });
                 } else {
-                    next = next.min(Instant::now() + *PAUSES.start()); // announce soon, so that the other peer can connect
+                    next = next.min(Instant::now() + *ANNOUNCE_INTERVALS.start()); // announce soon, so that the other peer can connect
                 }
             }
         }
@@ -142,7 +142,7 @@ pub(super) async fn discover(meeting: Arc<Meeting>, port: u16, interface: Option
 }
 
 /// Returns the warning for another directory with the same id. Two such directories replace each other's connections.
-fn twin(meeting: &Meeting, there: SocketAddr) -> String {
+fn duplicate_id_warning(meeting: &Connections, there: SocketAddr) -> String {
     let dir = meeting.home().root.display();
     format!(
         "{there} has the same id as {dir}, because one of them is a copy, and only one of them can be synchronised. Stop the copy, run \
@@ -156,7 +156,7 @@ pub(super) fn with_port(mut host: SocketAddr, port: u16) -> SocketAddr {
     host
 }
 
-fn beacon(meeting: &Meeting) -> Beacon {
+fn beacon(meeting: &Connections) -> Beacon {
     let trusted = meeting.home().trusted().unwrap_or_default();
     // Include the local id, so that a copy of this directory also recognises the announcement.
     let ids = trusted.into_keys().chain([meeting.home().id()]);

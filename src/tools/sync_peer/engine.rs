@@ -13,12 +13,12 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::event_output::Event;
 use super::home::Home;
-use super::paths::put;
-use super::question::{Answer, Open, Question};
-use super::recent::Recent;
-use super::say::Event;
-use super::standing::Standing;
+use super::paths::put_path;
+use super::recent_notices::RecentNotices;
+use super::request::{PendingRequest, Request, Response};
+use super::status::SyncStatus;
 
 use crate::folder::{Change, Disk, Store};
 use crate::merge::{DeviceId, WallTime};
@@ -27,33 +27,33 @@ use crate::sync::{Clock, Copies, Engine, Keep, Message, Notice, Work};
 use crate::tools::counted;
 
 /// Maximum bytes queued for one peer. The value keeps a fast network busy, but does not delay small messages for long.
-const QUEUE: usize = 2 << 20;
+const MAX_QUEUE_BYTES: usize = 2 << 20;
 /// Interval between full scans, which find changes that the file watcher has missed.
-const RESCAN: Duration = Duration::from_secs(3600);
+const RESCAN_INTERVAL: Duration = Duration::from_secs(3600);
 /// Delay before the first removal of old versions. Later removals run once a day.
-const CLEAN: Duration = Duration::from_secs(600);
+const FIRST_CLEAN_DELAY: Duration = Duration::from_secs(600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Maximum number of further inputs that are handled in one batch.
-const TOGETHER: usize = 1000;
+const INPUT_BATCH: usize = 1000;
 /// Interval between full scans while the file watcher does not work.
-const BLIND: Duration = Duration::from_secs(60);
+const UNWATCHED_SCAN_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval between status updates while the engine is busy.
-const TELL: Duration = Duration::from_secs(1);
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An input to the engine thread.
-pub(super) enum News {
+pub(super) enum Input {
     /// A peer has connected.
     Joined { peer: DeviceId, outbox: Outbox },
     /// The connection with this number has ended.
     Left { peer: DeviceId, connection: u64 },
     /// A message from a peer. `permit` accounts for the memory of the message until it is processed.
-    Said { peer: DeviceId, connection: u64, message: Message, permit: OwnedSemaphorePermit },
+    Received { peer: DeviceId, connection: u64, message: Message, permit: OwnedSemaphorePermit },
     /// Changes on the disk, and the time up to which they were collected.
     Changed(Vec<Change>, WallTime),
     /// The send queue of a peer has space again.
-    Takes,
+    Writable,
     /// A request from a local `sync-peer` command.
-    Asked { question: Question, asker: oneshot::Sender<Answer> },
+    Request { question: Request, asker: oneshot::Sender<Response> },
     /// Closes the engine and ends the thread.
     Stop,
 }
@@ -64,7 +64,7 @@ pub(super) struct Outbox {
     pub(super) messages: UnboundedSender<Message>,
     pub(super) bytes: Arc<AtomicUsize>,
     /// Closes the connection at once, and discards the queued messages.
-    pub(super) cut: CancellationToken,
+    pub(super) disconnect: CancellationToken,
 }
 
 /// Returns the monotonic time since `epoch`, and the wall-clock time.
@@ -90,7 +90,11 @@ pub(super) struct Limits {
 impl Limits {
     /// With a rate limit, the queue holds about 100 ms of data, so that small messages are not delayed for long.
     pub(super) fn new(rate: Option<usize>, keep: Keep) -> Self {
-        Self { queue: rate.map_or(QUEUE, |rate| (rate / 10).clamp(QUEUE / 32, QUEUE)), keep, copies: Copies::Existing }
+        Self {
+            queue: rate.map_or(MAX_QUEUE_BYTES, |rate| (rate / 10).clamp(MAX_QUEUE_BYTES / 32, MAX_QUEUE_BYTES)),
+            keep,
+            copies: Copies::Existing,
+        }
     }
 }
 
@@ -103,14 +107,15 @@ pub(super) fn run(
     mut engine: Engine<Disk>,
     epoch: Instant,
     limits: Limits,
-    inbox: &Receiver<News>,
-    tell: impl Fn(&Event<'_>),
-    mut stands: impl FnMut(Standing),
+    inbox: &Receiver<Input>,
+    on_event: impl Fn(&Event<'_>),
+    mut on_status: impl FnMut(SyncStatus),
 ) -> io::Result<()> {
-    let (mut outboxes, mut questions) = (BTreeMap::<DeviceId, Outbox>::new(), Vec::<Open>::new());
-    let mut recent = Recent::default();
+    let (mut outboxes, mut questions) = (BTreeMap::<DeviceId, Outbox>::new(), Vec::<PendingRequest>::new());
+    let mut recent = RecentNotices::default();
     let mut scan_began = Some(epoch);
-    let (mut rescan_at, mut clean_at, mut tell_at) = (epoch + RESCAN, epoch + CLEAN, epoch + TELL);
+    let (mut rescan_at, mut clean_at, mut tell_at) =
+        (epoch + RESCAN_INTERVAL, epoch + FIRST_CLEAN_DELAY, epoch + STATUS_INTERVAL);
     loop {
         let mut wait = match engine.work(clock(epoch))? {
             Work::More => Some(Duration::ZERO),
@@ -119,7 +124,7 @@ pub(super) fn run(
         if Instant::now() >= rescan_at {
             engine.scan_all();
             scan_began = Some(rescan_at);
-            rescan_at += RESCAN;
+            rescan_at += RESCAN_INTERVAL;
             wait = Some(Duration::ZERO);
         }
         if Instant::now() >= clean_at {
@@ -137,26 +142,26 @@ pub(super) fn run(
             }
         }
         while let Some(notice) = engine.next_notice() {
-            questions.iter_mut().for_each(|question| question.hear(&notice));
-            tell(&Event::Notice(&notice));
+            questions.iter_mut().for_each(|question| question.on_notice(&notice));
+            on_event(&Event::Notice(&notice));
             recent.push(notice);
         }
-        let rests = wait != Some(Duration::ZERO);
+        let is_idle = wait != Some(Duration::ZERO);
         if engine.has_looked()
             && let Some(began) = scan_began.take()
         {
-            tell(&Event::Scanned { files: engine.files(), took: began.elapsed() });
+            on_event(&Event::Scanned { files: engine.files(), took: began.elapsed() });
         }
-        for question in questions.iter_mut().filter(|_| rests) {
-            if question.begin(&mut engine)? {
+        for question in questions.iter_mut().filter(|_| is_idle) {
+            if question.advance(&mut engine)? {
                 wait = Some(Duration::ZERO);
             }
         }
-        let now = (rests || Instant::now() >= tell_at).then(|| standing(&engine, outboxes.keys()));
-        questions.retain_mut(|question| !question.is_over(now.as_ref().filter(|_| rests)));
+        let now = (is_idle || Instant::now() >= tell_at).then(|| current_status(&engine, outboxes.keys()));
+        questions.retain_mut(|question| !question.try_respond(now.as_ref().filter(|_| is_idle)));
         if let Some(now) = now {
-            tell_at = Instant::now() + TELL;
-            stands(now);
+            tell_at = Instant::now() + STATUS_INTERVAL;
+            on_status(now);
         }
         let next_at = rescan_at.min(clean_at).saturating_duration_since(Instant::now());
         let first = match inbox.recv_timeout(wait.map_or(next_at, |wait| wait.min(next_at))) {
@@ -166,38 +171,38 @@ pub(super) fn run(
         };
         // Handle inputs in batches, so that the engine processes their work together. The loop handles every input that it takes from the
         // channel.
-        for news in first.into_iter().chain(inbox.try_iter().take(if engine.has_enough() { 0 } else { TOGETHER })) {
+        for news in first.into_iter().chain(inbox.try_iter().take(if engine.has_enough() { 0 } else { INPUT_BATCH })) {
             match news {
-                News::Joined { peer, outbox } => {
+                Input::Joined { peer, outbox } => {
                     if outboxes.insert(peer, outbox).is_some() {
                         engine.leave(peer);
                     } else {
-                        tell(&Event::Joined(peer));
+                        on_event(&Event::Joined(peer));
                     }
                     engine.join(peer);
-                    keep_trusted(home, &mut engine, &mut outboxes, &tell); // the list may have changed since the handshake
+                    reload_trusted(home, &mut engine, &mut outboxes, &on_event); // the list may have changed since the handshake
                 }
-                News::Left { peer, connection } => {
+                Input::Left { peer, connection } => {
                     if outboxes.get(&peer).is_some_and(|outbox| outbox.connection == connection) {
                         outboxes.remove(&peer);
                         engine.leave(peer);
-                        tell(&Event::Left(peer));
+                        on_event(&Event::Left(peer));
                     }
                 }
-                News::Said { peer, connection, message, permit } => {
+                Input::Received { peer, connection, message, permit } => {
                     if outboxes.get(&peer).is_some_and(|outbox| outbox.connection == connection)
                         && let Err(what) = engine.receive(peer, message)?
                     {
                         let offence = Notice::Offence { peer, what };
-                        tell(&Event::Notice(&offence));
+                        on_event(&Event::Notice(&offence));
                         recent.push(offence);
                         outboxes.remove(&peer); // dropping the outbox closes the connection
                         engine.leave(peer);
-                        tell(&Event::Left(peer));
+                        on_event(&Event::Left(peer));
                     }
                     drop(permit);
                 }
-                News::Changed(changes, at) => {
+                Input::Changed(changes, at) => {
                     for change in changes {
                         match change {
                             Change::Path(path) => engine.touch(path, false),
@@ -208,43 +213,43 @@ pub(super) fn run(
                         }
                     }
                 }
-                News::Takes => {}
-                News::Asked { question, asker } => {
-                    if matches!(question, Question::Trust) {
-                        keep_trusted(home, &mut engine, &mut outboxes, &tell);
+                Input::Writable => {}
+                Input::Request { question, asker } => {
+                    if matches!(question, Request::Trust) {
+                        reload_trusted(home, &mut engine, &mut outboxes, &on_event);
                     }
-                    let now = standing(&engine, outboxes.keys());
-                    questions.push(Open::new(question, asker, &mut engine, &now, &recent));
+                    let now = current_status(&engine, outboxes.keys());
+                    questions.push(PendingRequest::new(question, asker, &mut engine, &now, &recent));
                 }
-                News::Stop => return engine.close(),
+                Input::Stop => return engine.close(),
             }
         }
     }
 }
 
 /// Reloads the list of trusted peers and disconnects all other peers. If the list cannot be read, no peer is trusted.
-fn keep_trusted(
+fn reload_trusted(
     home: &Home,
     engine: &mut Engine<Disk>,
     outboxes: &mut BTreeMap<DeviceId, Outbox>,
-    tell: impl Fn(&Event<'_>),
+    on_event: impl Fn(&Event<'_>),
 ) {
     let trusted = home.trusted().unwrap_or_else(|error| {
         tracing::error!("{error}; no peer is trusted until this is fixed");
         BTreeMap::new()
     });
     for (peer, outbox) in outboxes.extract_if(.., |peer, _| !trusted.contains_key(peer)) {
-        outbox.cut.cancel();
+        outbox.disconnect.cancel();
         engine.leave(peer);
-        tell(&Event::Left(peer));
+        on_event(&Event::Left(peer));
     }
     engine.allow(trusted);
 }
 
-fn standing<'a>(engine: &Engine<Disk>, peers: impl Iterator<Item = &'a DeviceId> + Clone) -> Standing {
+fn current_status<'a>(engine: &Engine<Disk>, peers: impl Iterator<Item = &'a DeviceId> + Clone) -> SyncStatus {
     let troubles = engine.troubles().map(|(path, why)| {
         let mut skipped = json!({});
-        put(&mut skipped, "path", path);
+        put_path(&mut skipped, "path", path);
         skipped["why"] = why.into();
         skipped
     });
@@ -252,20 +257,20 @@ fn standing<'a>(engine: &Engine<Disk>, peers: impl Iterator<Item = &'a DeviceId>
         let why = "to confirm their deletion, use sync-peer wait DIR --yes-delete";
         json!({ "path": counted(files as u64, "file"), "why": why })
     });
-    Standing {
-        lacking: peers.clone().filter(|peer| engine.is_lacking(**peer)).map(ToString::to_string).collect(),
+    SyncStatus {
+        blocked: peers.clone().filter(|peer| engine.is_lacking(**peer)).map(ToString::to_string).collect(),
         ignoring: peers.clone().filter(|peer| engine.is_read_only_for(**peer)).map(ToString::to_string).collect(),
         refused: peers.clone().filter(|peer| engine.is_refused(**peer)).map(ToString::to_string).collect(),
         peers: peers.map(|peer| (peer.to_string(), engine.is_in_step(*peer))).collect(),
         is_settled: engine.is_settled(),
-        troubles: troubles.chain(doubtful).collect(),
-        left: engine.left(),
+        skipped: troubles.chain(doubtful).collect(),
+        remaining: engine.left(),
     }
 }
 
 /// Watches the directory for changes until the engine stops. Blocks the calling thread. While the watcher fails, requests periodic full
 /// scans.
-pub(super) fn watch(disk: &Disk, news: &Sender<News>) {
+pub(super) fn watch(disk: &Disk, news: &Sender<Input>) {
     let mut told = None;
     while let Err(error) = watch_until_it_fails(disk, news) {
         let why = error.to_string();
@@ -274,27 +279,27 @@ pub(super) fn watch(disk: &Disk, news: &Sender<News>) {
             told = Some(why);
         }
         let all = vec![Change::Rules, Change::Tree(crate::merge::RelPath::root())];
-        if news.send(News::Changed(all, wall_time())).is_err() {
+        if news.send(Input::Changed(all, wall_time())).is_err() {
             return;
         }
-        std::thread::park_timeout(BLIND);
+        std::thread::park_timeout(UNWATCHED_SCAN_INTERVAL);
     }
 }
 
-fn watch_until_it_fails(disk: &Disk, news: &Sender<News>) -> io::Result<()> {
+fn watch_until_it_fails(disk: &Disk, news: &Sender<Input>) -> io::Result<()> {
     let is_ignored = |_: &crate::merge::RelPath| false;
     Store::make(disk)?; // on the first start, the engine may not have created the store yet
     let mut watcher = crate::folder::Watcher::new(disk, is_ignored)?;
     // Request a full scan to find changes from before the watcher started.
     let all = vec![Change::Rules, Change::Tree(crate::merge::RelPath::root())];
-    let _ = news.send(News::Changed(all, wall_time()));
+    let _ = news.send(Input::Changed(all, wall_time()));
     loop {
         if let Some(warning) = watcher.warning() {
             tracing::warn!("{warning}");
         }
         watcher.wait()?;
         let changes: Vec<_> = watcher.changes(disk, is_ignored)?.into_iter().collect();
-        if news.send(News::Changed(changes, wall_time())).is_err() {
+        if news.send(Input::Changed(changes, wall_time())).is_err() {
             return Ok(());
         }
     }

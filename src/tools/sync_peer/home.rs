@@ -40,7 +40,7 @@ struct Folder {
 
 /// A line of `.sync/peers.jsonl`.
 #[derive(Serialize, Deserialize)]
-struct Trusted {
+struct PeerRecord {
     id: String,
     read_only: bool,
     /// The name that the user has given to the peer.
@@ -52,14 +52,14 @@ struct Trusted {
 }
 
 #[derive(Clone)]
-struct Friend {
+struct TrustedPeer {
     access: Access,
     name: Option<String>,
     addr: Option<String>,
 }
 
 /// An exclusive lock on the directory, held until this value is dropped.
-pub(super) struct Claim {
+pub(super) struct DirLock {
     _lock: File,
     boot: PathBuf,
 }
@@ -68,7 +68,7 @@ impl Home {
     /// Prepares a directory for synchronisation and creates its key. For a prepared directory, changes the folder name or, with `new_id`,
     /// the key.
     pub(super) fn init(root: &Path, folder: Option<String>, new_id: bool) -> Result<Self, Failure> {
-        fs::create_dir_all(root).map_err(|error| cannot("create", root, &error))?;
+        fs::create_dir_all(root).map_err(|error| path_error("create", root, &error))?;
         let own = root.join(".sync");
         let is_ready = own.join("folder.json").exists();
         if let (true, false, Some(folder)) = (is_ready, new_id, &folder) {
@@ -99,13 +99,13 @@ impl Home {
             (None, true) => read_folder(root)?.folder,
             (None, false) => name().unwrap_or_else(|| "folder".to_owned()),
         };
-        fs::create_dir_all(&own).map_err(|error| cannot("create", &own, &error))?;
+        fs::create_dir_all(&own).map_err(|error| path_error("create", &own, &error))?;
         let mut secret = [0; 32];
         getrandom::fill(&mut secret)
             .map_err(|error| Failure::local(format!("cannot get random numbers from the system: {error}")))?;
         write(&own.join("key"), format!("{}\n", hex::of(&secret)).as_bytes(), 0o600)?;
         let home = Self { root: root.to_owned(), key: SigningKey::from_bytes(&secret), folder: folder.clone() };
-        let at = fs::metadata(root).map_err(|error| cannot("access", root, &error))?;
+        let at = fs::metadata(root).map_err(|error| path_error("access", root, &error))?;
         let folder =
             Folder { format: FORMAT, folder, incarnation: crate::tools::entropy()?, inode: at.ino(), device: at.dev() };
         write_folder(root, &folder)?;
@@ -121,7 +121,7 @@ impl Home {
     pub(super) fn open(root: &Path) -> Result<Self, Failure> {
         let folder = read_folder(root)?;
         let path = root.join(".sync/key");
-        let text = fs::read_to_string(&path).map_err(|error| cannot("read", &path, &error))?;
+        let text = fs::read_to_string(&path).map_err(|error| path_error("read", &path, &error))?;
         let secret = hex::parse(text.as_bytes()).ok().and_then(|bytes| bytes.try_into().ok());
         let secret = secret.ok_or_else(|| {
             Failure::local(format!(
@@ -138,7 +138,7 @@ impl Home {
     }
 
     /// Checks that a peer uses the same folder name. The error message is shown on both sides.
-    pub(super) fn is_for(&self, theirs: &[u8]) -> Result<(), String> {
+    pub(super) fn check_folder_name(&self, theirs: &[u8]) -> Result<(), String> {
         if theirs == self.folder.as_bytes() {
             return Ok(());
         }
@@ -148,11 +148,11 @@ impl Home {
     }
 
     /// Locks the directory and returns the start parameters for the engine. A directory that was copied or restored gets a new incarnation.
-    pub(super) fn claim(&self) -> Result<(Claim, Life), Failure> {
+    pub(super) fn lock_for_engine(&self) -> Result<(DirLock, Life), Failure> {
         let lock = lock(&self.root)?;
         hide_from_git(&self.root)?;
         let mut folder = read_folder(&self.root)?;
-        let at = fs::metadata(&self.root).map_err(|error| cannot("access", &self.root, &error))?;
+        let at = fs::metadata(&self.root).map_err(|error| path_error("access", &self.root, &error))?;
         let boot = self.root.join(".sync/boot");
         if folder.device != at.dev() && boot.exists() {
             write(&boot, b"elsewhere\n", 0o600)?; // the disk may have been unplugged, which can lose as much data as a power failure
@@ -161,21 +161,21 @@ impl Home {
             (folder.inode, folder.device, folder.incarnation) = (at.ino(), at.dev(), crate::tools::entropy()?);
             write_folder(&self.root, &folder)?;
         }
-        let lost_power = fs::read(&boot).is_ok_and(|before| before != this_boot());
+        let lost_power = fs::read(&boot).is_ok_and(|before| before != boot_id());
         if !lost_power {
-            write(&boot, &this_boot(), 0o600)?;
+            write(&boot, &boot_id(), 0o600)?;
         }
         let life = Life { incarnation: folder.incarnation, next: crate::tools::entropy()?, lost_power };
-        Ok((Claim { _lock: lock, boot }, life))
+        Ok((DirLock { _lock: lock, boot }, life))
     }
 
     /// Records that all files have been checked after a power failure. Until then, every start repeats the check.
-    pub(super) fn has_recovered(&self) -> Result<(), Failure> {
-        write(&self.root.join(".sync/boot"), &this_boot(), 0o600)
+    pub(super) fn mark_recovered(&self) -> Result<(), Failure> {
+        write(&self.root.join(".sync/boot"), &boot_id(), 0o600)
     }
 
     /// Stores the incarnation that the next start will use.
-    pub(super) fn go_on_as(&self, incarnation: u64) -> Result<(), Failure> {
+    pub(super) fn set_incarnation(&self, incarnation: u64) -> Result<(), Failure> {
         let folder = read_folder(&self.root)?;
         if folder.incarnation != incarnation {
             write_folder(&self.root, &Folder { incarnation, ..folder })?;
@@ -198,34 +198,34 @@ impl Home {
         Ok(self.read_peers()?.into_values().filter_map(|peer| peer.addr).collect())
     }
 
-    fn read_peers(&self) -> Result<BTreeMap<DeviceId, Friend>, Failure> {
-        let path = self.peers();
+    fn read_peers(&self) -> Result<BTreeMap<DeviceId, TrustedPeer>, Failure> {
+        let path = self.peers_path();
         let text = match fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-            Err(error) => return Err(cannot("read", &path, &error)),
+            Err(error) => return Err(path_error("read", &path, &error)),
         };
         let peer = |line: &str| {
-            let Trusted { id, read_only, name, addr } = serde_json::from_str(line).ok()?;
+            let PeerRecord { id, read_only, name, addr } = serde_json::from_str(line).ok()?;
             let access = if read_only { Access::ReadOnly } else { Access::ReadWrite };
-            Some((id.parse().ok()?, Friend { access, name, addr }))
+            Some((id.parse().ok()?, TrustedPeer { access, name, addr }))
         };
         let bad = |number: usize| Failure::local(format!("{}, line {}: not a valid peer", path.display(), number + 1));
         text.lines().enumerate().map(|(number, line)| peer(line).ok_or_else(|| bad(number))).collect()
     }
 
     /// Replaces the list of trusted peers. Peers that stay in the list keep their name and address.
-    pub(super) fn trust(&self, peers: &BTreeMap<DeviceId, Access>) -> Result<(), Failure> {
+    pub(super) fn set_trusted(&self, peers: &BTreeMap<DeviceId, Access>) -> Result<(), Failure> {
         let before = self.read_peers()?;
         let friend = |(id, access): (&DeviceId, &Access)| {
             let (name, addr) = before.get(id).cloned().map_or((None, None), |peer| (peer.name, peer.addr));
-            (*id, Friend { access: *access, name, addr })
+            (*id, TrustedPeer { access: *access, name, addr })
         };
         self.write_peers(&peers.iter().map(friend).collect())
     }
 
     /// Sets the display name of a trusted peer.
-    pub(super) fn call(&self, device: DeviceId, name: &str) -> Result<(), Failure> {
+    pub(super) fn set_name(&self, device: DeviceId, name: &str) -> Result<(), Failure> {
         self.change_peer(device, |peer| peer.name = Some(name.to_owned()))
     }
 
@@ -234,7 +234,7 @@ impl Home {
         self.change_peer(device, |peer| peer.addr = Some(addr.to_owned()))
     }
 
-    fn change_peer(&self, device: DeviceId, change: impl FnOnce(&mut Friend)) -> Result<(), Failure> {
+    fn change_peer(&self, device: DeviceId, change: impl FnOnce(&mut TrustedPeer)) -> Result<(), Failure> {
         let mut peers = self.read_peers()?;
         if let Some(peer) = peers.get_mut(&device) {
             change(peer);
@@ -242,24 +242,24 @@ impl Home {
         self.write_peers(&peers)
     }
 
-    fn write_peers(&self, peers: &BTreeMap<DeviceId, Friend>) -> Result<(), Failure> {
-        let line = |(id, peer): (&DeviceId, &Friend)| {
-            let Friend { access, name, addr } = peer.clone();
-            let peer = Trusted { id: id.to_string(), read_only: access == Access::ReadOnly, name, addr };
+    fn write_peers(&self, peers: &BTreeMap<DeviceId, TrustedPeer>) -> Result<(), Failure> {
+        let line = |(id, peer): (&DeviceId, &TrustedPeer)| {
+            let TrustedPeer { access, name, addr } = peer.clone();
+            let peer = PeerRecord { id: id.to_string(), read_only: access == Access::ReadOnly, name, addr };
             serde_json::to_string(&peer).expect("a peer is JSON") + "\n"
         };
-        write(&self.peers(), peers.iter().map(line).collect::<String>().as_bytes(), 0o600)
+        write(&self.peers_path(), peers.iter().map(line).collect::<String>().as_bytes(), 0o600)
     }
 
-    pub(super) fn peers(&self) -> PathBuf {
+    pub(super) fn peers_path(&self) -> PathBuf {
         self.root.join(".sync/peers.jsonl")
     }
 }
 
-impl Claim {
+impl DirLock {
     /// Records a clean shutdown and releases the lock.
     pub(super) fn release(self) {
-        if fs::read(&self.boot).is_ok_and(|boot| boot == this_boot()) {
+        if fs::read(&self.boot).is_ok_and(|boot| boot == boot_id()) {
             let _ = fs::remove_file(&self.boot); // if this fails, a start after a reboot checks all files
         }
     }
@@ -269,7 +269,7 @@ impl Claim {
 fn lock(root: &Path) -> Result<File, Failure> {
     let path = root.join(".sync/lock");
     let lock = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-    let lock = lock.map_err(|error| cannot("open", &path, &error))?;
+    let lock = lock.map_err(|error| path_error("open", &path, &error))?;
     flock(&lock, FlockOperation::NonBlockingLockExclusive)
         .map_err(|_| Failure::local(format!("another sync-peer process uses {}: stop it first", root.display())))?;
     Ok(lock)
@@ -284,7 +284,7 @@ fn is_unfinished(own: &Path) -> bool {
 }
 
 /// Returns the kernel's boot id, which changes at each reboot.
-fn this_boot() -> Vec<u8> {
+fn boot_id() -> Vec<u8> {
     fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default()
 }
 
@@ -308,9 +308,9 @@ fn read_folder(root: &Path) -> Result<Folder, Failure> {
             root.display(),
             root.display()
         )),
-        _ => cannot("read", &path, &error),
+        _ => path_error("read", &path, &error),
     })?;
-    let folder: Folder = serde_json::from_slice(&text).map_err(|error| cannot("read", &path, &error))?;
+    let folder: Folder = serde_json::from_slice(&text).map_err(|error| path_error("read", &path, &error))?;
     if folder.format > FORMAT {
         return Err(Failure::local(format!(
             "{} has format {}, and this sync-peer supports only format {FORMAT}: use a newer version",
@@ -343,9 +343,9 @@ pub(super) fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Failure>
         fs::rename(&new, path)?;
         path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
     };
-    written().map_err(|error| cannot("write", path, &error))
+    written().map_err(|error| path_error("write", path, &error))
 }
 
-pub(super) fn cannot(what: &str, path: &Path, error: &dyn std::fmt::Display) -> Failure {
+pub(super) fn path_error(what: &str, path: &Path, error: &dyn std::fmt::Display) -> Failure {
     Failure::local(format!("cannot {what} {}: {error}", path.display()))
 }

@@ -13,11 +13,11 @@ pub(super) fn read_log(dir: &Path, is_strict: bool) -> Result<History, Failure> 
     let home = Home::open(dir)?;
     let bad = |what: &dyn std::fmt::Display| Failure::local(format!("{}: {what}", dir.display()));
     let disk = Disk::open(dir).map_err(|error| bad(&error))?;
-    sync::read_log(&disk, is_strict).map_err(|error| bad(&unread_log(&home, &error)))
+    sync::read_log(&disk, is_strict).map_err(|error| bad(&log_error_message(&home, &error)))
 }
 
 /// Returns the message for a log that cannot be read, with advice if the log is damaged.
-pub(super) fn unread_log(home: &Home, error: &LogError) -> String {
+pub(super) fn log_error_message(home: &Home, error: &LogError) -> String {
     match error {
         LogError::Disk(error) => error.to_string(),
         LogError::Damaged { .. } => format!(

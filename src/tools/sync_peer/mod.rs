@@ -18,39 +18,39 @@ use crate::wire::hex;
 mod args;
 mod connect;
 mod control;
+mod device_names;
 mod discover;
 mod engine;
+mod event_output;
+mod history;
 mod home;
 mod lines;
 mod log;
 mod pair;
-mod past;
+mod path_args;
 mod paths;
-mod people;
-mod picture;
-mod place;
 mod progress;
-mod question;
 mod rate;
-mod recent;
+mod recent_notices;
 mod report;
-mod say;
+mod request;
 mod screen;
-mod standing;
+mod status;
 mod synchronise;
 mod top;
+mod trace;
 mod verify;
 
 pub use args::Args;
-use args::What;
+use args::Command;
 use engine::Limits;
 use home::Home;
-use paths::shown;
-use question::{Answer, Question};
+use paths::display_path;
+use request::{Request, Response};
 use synchronise::Mode;
 
 /// Interval at which `sync-peer wait` checks whether the synchronisation is blocked.
-const ASK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Tool for Args {
     const NAME: &'static str = "sync-peer";
@@ -60,16 +60,16 @@ impl Tool for Args {
     }
 
     fn complete(arguments: Vec<OsString>) -> Vec<OsString> {
-        place::add_directory(arguments)
+        path_args::add_directory(arguments)
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
         let below = self.below.as_deref();
-        let path_in = |dir: &Path, path: &OsStr| place::path_in(dir, below, path);
+        let path_in = |dir: &Path, path: &OsStr| path_args::path_in(dir, below, path);
         match self.what {
-            What::Init { dir, folder, new_id } => say_id(&Home::init(&dir, folder, new_id)?, output),
-            What::Id { dir } => say_id(&Home::open(&dir)?, output),
-            What::Trust { dir, id, read_only, name } => {
+            Command::Init { dir, folder, new_id } => print_id(&Home::init(&dir, folder, new_id)?, output),
+            Command::Id { dir } => print_id(&Home::open(&dir)?, output),
+            Command::Trust { dir, id, read_only, name } => {
                 let home = Home::open(&dir)?;
                 if id == home.id() {
                     return Err(Failure::usage(format!(
@@ -79,15 +79,15 @@ impl Tool for Args {
                 }
                 let mut peers = home.trusted()?;
                 peers.insert(id, if read_only { Access::ReadOnly } else { Access::ReadWrite });
-                home.trust(&peers)?;
-                name.map_or(Ok(()), |name| home.call(id, &name))?;
-                synchronise::ask_now(&home, &Question::Trust).await.map(drop)
+                home.set_trusted(&peers)?;
+                name.map_or(Ok(()), |name| home.set_name(id, &name))?;
+                synchronise::send_quick_request(&home, &Request::Trust).await.map(drop)
             }
-            What::Pair { dir, addr, listen, name, no_discovery, timeout } => {
-                let (home, wish) = (Home::open(&dir)?, pair::Wish { addr, listen, name, no_discovery, timeout });
+            Command::Pair { dir, addr, listen, name, no_discovery, timeout } => {
+                let (home, wish) = (Home::open(&dir)?, pair::PairOptions { addr, listen, name, no_discovery, timeout });
                 signals::interruptible(pair::pair(&home, wish, output)).await
             }
-            What::Untrust { dir, id } => {
+            Command::Untrust { dir, id } => {
                 let home = Home::open(&dir)?;
                 let mut peers = home.trusted()?;
                 if peers.remove(&id).is_none() {
@@ -95,25 +95,25 @@ impl Tool for Args {
                     let why = format!("{dir} does not trust {id}: sync-peer status {dir} lists the trusted peers");
                     return Err(Failure::new(Kind::No, why));
                 }
-                home.trust(&peers)?;
-                synchronise::ask_now(&home, &Question::Trust).await.map(drop)
+                home.set_trusted(&peers)?;
+                synchronise::send_quick_request(&home, &Request::Trust).await.map(drop)
             }
-            What::Run(run) => {
+            Command::Run(run) => {
                 let shows_progress = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
                 let mode = Mode { once: None, stop: signals::stop_token()?, shows_progress };
                 synchronise::synchronise(run, mode, output).await
             }
             // A signal interrupts `once` before the synchronisation is complete, so the command must exit with an error.
-            What::Once { run, timeout } => {
+            Command::Once { run, timeout } => {
                 let shows_progress = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
                 let mode = Mode { once: Some(timeout), stop: CancellationToken::new(), shows_progress };
                 signals::interruptible(synchronise::synchronise(run, mode, output)).await
             }
-            What::Wait { dir, peer, reachable, yes_delete, timeout } => {
+            Command::Wait { dir, peer, reachable, yes_delete, timeout } => {
                 let home = Home::open(&dir)?;
                 signals::interruptible(wait(&home, &peer, reachable, yes_delete, timeout, output)).await
             }
-            What::Top { dir } => {
+            Command::Top { dir } => {
                 console::set_colors_enabled(self.common.colours(&std::io::stdout()));
                 let stop = signals::stop_token()?;
                 tokio::select! {
@@ -121,50 +121,50 @@ impl Tool for Args {
                     () = stop.cancelled() => Ok(()), // a signal is a normal way to end `top`
                 }
             }
-            What::Status { dir } => report::status(&dir, output).await,
-            What::Conflicts { dir } => report::conflicts(&dir, output),
-            What::Log { dir, path, trace: false } => {
+            Command::Status { dir } => report::status(&dir, output).await,
+            Command::Conflicts { dir } => report::conflicts(&dir, output),
+            Command::Log { dir, path, trace: false } => {
                 report::log(&dir, &path.map_or(Ok(RelPath::root()), |path| path_in(&dir, path.as_ref()))?, output)
             }
-            What::Log { dir, path, trace: true } => {
-                picture::trace(&dir, &path_in(&dir, path.unwrap_or_default().as_ref())?, output)
+            Command::Log { dir, path, trace: true } => {
+                trace::trace(&dir, &path_in(&dir, path.unwrap_or_default().as_ref())?, output)
             }
-            What::Blame { dir, path } => {
-                signals::interruptible(past::blame(&dir, &path_in(&dir, &path)?, output)).await
+            Command::Blame { dir, path } => {
+                signals::interruptible(history::blame(&dir, &path_in(&dir, &path)?, output)).await
             }
-            What::Why { dir, path } => past::why(&dir, &path_in(&dir, &path)?, output),
-            What::Ls { dir, path, at, remote } => {
+            Command::Why { dir, path } => history::why(&dir, &path_in(&dir, &path)?, output),
+            Command::Ls { dir, path, at, remote } => {
                 let path = path.map_or(Ok(RelPath::root()), |path| path_in(&dir, &path))?;
-                let at = if let Some(device) = remote { past::last_heard_of(&dir, device).await? } else { at };
-                past::ls(&dir, &path, at.as_deref(), output)
+                let at = if let Some(device) = remote { history::last_event_of(&dir, device).await? } else { at };
+                history::ls(&dir, &path, at.as_deref(), output)
             }
-            What::Diff { dir, from, to, patch } => {
-                signals::interruptible(past::diff(&dir, &from, to.as_deref(), patch, output)).await
+            Command::Diff { dir, from, to, patch } => {
+                signals::interruptible(history::diff(&dir, &from, to.as_deref(), patch, output)).await
             }
-            What::Checkout { dir, out, at } => {
-                signals::interruptible(past::checkout(&dir, at.as_deref(), &out, output)).await
+            Command::Checkout { dir, out, at } => {
+                signals::interruptible(history::checkout(&dir, at.as_deref(), &out, output)).await
             }
-            What::Forget { dir, path, timeout } => {
+            Command::Forget { dir, path, timeout } => {
                 signals::interruptible(forget(
                     &Home::open(&dir)?,
-                    &place::only_path_in(&dir, below, &path)?,
+                    &path_args::unambiguous_path_in(&dir, below, &path)?,
                     timeout,
                     output,
                 ))
                 .await
             }
-            What::Restore { dir, path, at, timeout } => {
+            Command::Restore { dir, path, at, timeout } => {
                 signals::interruptible(restore(&Home::open(&dir)?, &path_in(&dir, &path)?, at, timeout, output)).await
             }
-            What::Verify { dir } => verify::verify(&dir, output),
-            What::Gc { dir, keep, dry_run } => {
+            Command::Verify { dir } => verify::verify(&dir, output),
+            Command::Gc { dir, keep, dry_run } => {
                 signals::interruptible(clean(&Home::open(&dir)?, keep.into(), dry_run, output)).await
             }
         }
     }
 }
 
-fn say_id(home: &Home, output: &Output) -> Result<(), Failure> {
+fn print_id(home: &Home, output: &Output) -> Result<(), Failure> {
     let id = home.id();
     output.result(&json!({ "event": "id", "id": id.to_string(), "folder": home.folder }), || id.to_string())
 }
@@ -188,23 +188,23 @@ async fn wait(
         (true, _) => Vec::new(),
         (false, []) if trusted.is_empty() && yes_delete.is_some() => {
             let files = yes_delete.unwrap_or_default();
-            let answer = synchronise::ask_now(home, &Question::Confirm { files }).await?;
-            return answer.map(drop).ok_or_else(|| is_not_running(home));
+            let answer = synchronise::send_quick_request(home, &Request::Confirm { files }).await?;
+            return answer.map(drop).ok_or_else(|| not_running_error(home));
         }
         (false, []) if trusted.is_empty() => {
             let dir = home.root.display();
             return Err(Failure::usage(format!("{dir} has no peers yet: add one with sync-peer pair {dir}")));
         }
-        (false, []) => question::texts(trusted.keys()),
-        (false, peers) => question::texts(peers),
+        (false, []) => request::id_strings(trusted.keys()),
+        (false, peers) => request::id_strings(peers),
     };
-    let question = Question::Wait { peers: peers.clone(), yes_delete };
+    let question = Request::Wait { peers: peers.clone(), yes_delete };
     let answer = tokio::select! {
-        answer = timeout(time, synchronise::ask_other(home, &question)) => answer,
-        now = they_cannot(home, &peers) => return Err(synchronise::cannot(&now)),
+        answer = timeout(time, synchronise::send_request(home, &question)) => answer,
+        now = wait_until_blocked(home, &peers) => return Err(synchronise::blocked_error(&now)),
     };
-    let Ok(answer) = answer else { return Err(not_in_step(home, &peers).await) };
-    let now = answer?.ok_or_else(|| is_not_running(home))?;
+    let Ok(answer) = answer else { return Err(wait_timeout_error(home, &peers).await) };
+    let now = answer?.ok_or_else(|| not_running_error(home))?;
     let now = now.map_err(|why| Failure::new(Kind::No, why))?;
     output.result(&json!({ "event": "in_step", "peers": now["peers"], "skipped": now["skipped"] }), || {
         let refused = now["refused"].as_array().is_some_and(|refused| !refused.is_empty());
@@ -213,39 +213,39 @@ async fn wait(
         let count = if peers.is_empty() { connected } else { peers.len() };
         format!("in sync with {}{but}", counted(count as u64, "peer"))
     })?;
-    standing::skipped(&now)
+    status::fail_if_skipped(&now)
 }
 
-fn is_not_running(home: &Home) -> Failure {
+fn not_running_error(home: &Home) -> Failure {
     let dir = home.root.display();
     Failure::new(Kind::Unreachable, format!("sync-peer run is not running for {dir}: start it first"))
 }
 
 /// Returns the status once the synchronisation with `peers` has been blocked for `BLOCKED_TIMEOUT`.
-async fn they_cannot(home: &Home, peers: &[String]) -> Value {
-    let (mut since, mut warn_at) = (Instant::now(), Some(Instant::now() + 2 * synchronise::LACKS));
+async fn wait_until_blocked(home: &Home, peers: &[String]) -> Value {
+    let (mut since, mut warn_at) = (Instant::now(), Some(Instant::now() + 2 * synchronise::BLOCKED_TIMEOUT));
     loop {
-        tokio::time::sleep(ASK).await;
-        let now = synchronise::ask_now(home, &Question::Status).await.ok().flatten().and_then(Result::ok);
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let now = synchronise::send_quick_request(home, &Request::Status).await.ok().flatten().and_then(Result::ok);
         // Skipped files make the wait fail only after all changes have stopped. Users may keep changing files, so warn early.
-        if let Some(Err(skipped)) = now.as_ref().map(standing::skipped)
+        if let Some(Err(skipped)) = now.as_ref().map(status::fail_if_skipped)
             && warn_at.take_if(|at| *at <= Instant::now()).is_some()
         {
             tracing::warn!("still waiting, and {skipped}");
         }
-        match now.filter(|now| standing::cannot(now, peers)) {
-            Some(now) if since.elapsed() >= synchronise::LACKS => return now,
+        match now.filter(|now| status::is_blocked(now, peers)) {
+            Some(now) if since.elapsed() >= synchronise::BLOCKED_TIMEOUT => return now,
             Some(_) => {}
             None => since = Instant::now(),
         }
     }
 }
 
-async fn not_in_step(home: &Home, peers: &[String]) -> Failure {
-    let asked = timeout(Duration::from_secs(1), synchronise::ask_other(home, &Question::Status)).await;
+async fn wait_timeout_error(home: &Home, peers: &[String]) -> Failure {
+    let asked = timeout(Duration::from_secs(1), synchronise::send_request(home, &Request::Status)).await;
     let now = asked.ok().and_then(Result::ok).flatten().and_then(Result::ok).unwrap_or_default();
-    if standing::cannot(&now, peers) {
-        return synchronise::cannot(&now);
+    if status::is_blocked(&now, peers) {
+        return synchronise::blocked_error(&now);
     }
     let (there, lacks) = (&now["peers"], |peer: &&String| now["peers"][peer.as_str()] != true);
     let late: Vec<_> = peers.iter().filter(lacks).collect();
@@ -275,18 +275,18 @@ async fn restore(
     time: Duration,
     output: &Output,
 ) -> Result<(), Failure> {
-    let question = Question::Restore { path: hex::of(path.as_bytes()), at };
+    let question = Request::Restore { path: hex::of(path.as_bytes()), at };
     let late = |_| {
         let why = "timed out, perhaps because a peer must send the old version: raise --timeout";
         Failure::new(Kind::Deadline, why)
     };
     let limits = Limits::new(None, Keep { age: Duration::MAX, bytes: u64::MAX });
-    let answer = timeout(time, synchronise::ask(home, question, limits)).await.map_err(late)??;
+    let answer = timeout(time, synchronise::request_or_run(home, question, limits)).await.map_err(late)??;
     let done = answer.map_err(|why| Failure::new(Kind::No, why))?;
     for one in done["restored"].as_array().into_iter().flatten() {
-        output.result(one, || shown(one))?;
+        output.result(one, || display_path(one))?;
     }
-    standing::skipped(&json!({ "skipped": done["not"] }))
+    status::fail_if_skipped(&json!({ "skipped": done["not"] }))
 }
 
 async fn forget(home: &Home, path: &RelPath, time: Duration, output: &Output) -> Result<(), Failure> {
@@ -294,27 +294,28 @@ async fn forget(home: &Home, path: &RelPath, time: Duration, output: &Output) ->
         let why = "forget does not accept the whole directory, because all peers would lose all files: pass its paths";
         return Err(Failure::usage(why));
     }
-    let question = Question::Forget { path: hex::of(path.as_bytes()) };
+    let question = Request::Forget { path: hex::of(path.as_bytes()) };
     let late = |_| {
         let why = "timed out before everything was deleted: sync-peer run completes the deletion, and sync-peer status \
                    shows what prevents it";
         Failure::new(Kind::Deadline, why)
     };
     let limits = Limits::new(None, Keep { age: Duration::MAX, bytes: u64::MAX });
-    let answer = timeout(time, synchronise::ask(home, question, limits)).await.map_err(late)??;
+    let answer = timeout(time, synchronise::request_or_run(home, question, limits)).await.map_err(late)??;
     let done = answer.map_err(|why| Failure::new(Kind::No, format!("'{path}': {why}")))?;
     for one in done["forgotten"].as_array().into_iter().flatten() {
-        output.result(one, || shown(one))?;
+        output.result(one, || display_path(one))?;
     }
     for one in done["same"].as_array().into_iter().flatten() {
-        output.result(one, || format!("{} has the same content as a forgotten file, and keeps it", shown(one)))?;
+        output
+            .result(one, || format!("{} has the same content as a forgotten file, and keeps it", display_path(one)))?;
     }
     Ok(())
 }
 
 async fn clean(home: &Home, keep: Keep, is_dry: bool, output: &Output) -> Result<(), Failure> {
-    let question = Question::Clean { keep: keep.age, bytes: keep.bytes, is_dry };
-    let answer: Answer = synchronise::ask(home, question, Limits::new(None, keep)).await?;
+    let question = Request::Clean { keep: keep.age, bytes: keep.bytes, is_dry };
+    let answer: Response = synchronise::request_or_run(home, question, Limits::new(None, keep)).await?;
     let done = answer.map_err(|why| Failure::new(Kind::No, why))?;
     let number = |key: &str| done[key].as_u64().unwrap_or_default();
     let (contents, bytes, left) = (number("contents"), number("bytes"), number("left"));

@@ -20,8 +20,8 @@ use super::home::Home;
 use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output};
 use crate::merge::DeviceId;
-use crate::net::noise::{End, HandshakeError, Introduction, Shaken, shake_hands};
-use crate::net::pairing::{Code, Pairing, Saying};
+use crate::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
+use crate::net::pairing::{Code, Pairing, PairingMessage};
 use crate::net::session::Session;
 use crate::net::tcp;
 use crate::sync::Access;
@@ -32,15 +32,15 @@ use crate::tools::{bind_failure, resolve};
 const PROTOCOL: &str = "netbelt sync-peer pair 1\n";
 /// The first bytes of a pairing announcement.
 const MAGIC: &[u8; 4] = b"nbp1";
-const LONGEST: usize = 64;
+const MAX_MESSAGE_BYTES: usize = 64;
 /// Interval between announcements, and between attempts to connect.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of concurrent handshakes.
-const AT_ONCE: usize = 64;
+const MAX_HANDSHAKES: usize = 64;
 /// Time limit for each of these steps: connecting, the handshake, and agreeing on the code.
-const HANDSHAKE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(super) struct Wish {
+pub(super) struct PairOptions {
     /// Address of the other side. If `None`, this side listens and searches the local network.
     pub(super) addr: Option<String>,
     pub(super) listen: String,
@@ -51,7 +51,7 @@ pub(super) struct Wish {
 }
 
 /// An encrypted connection to another `sync-peer pair` process.
-struct Met {
+struct PairingConnection {
     stream: TcpStream,
     seals: Session,
     opens: Session,
@@ -61,15 +61,15 @@ struct Met {
     binding: [u8; 32],
 }
 
-pub(super) async fn pair(home: &Home, wish: Wish, output: &Output) -> Result<(), Failure> {
+pub(super) async fn pair(home: &Home, options: PairOptions, output: &Output) -> Result<(), Failure> {
     let late = |what: &str| {
         let why = format!("{what} in time, so no peer was added: try again, or raise --timeout");
         Failure::new(Kind::Deadline, why)
     };
     let hint = Mutex::new(String::new());
-    let found = match &wish.addr {
-        Some(addr) => timeout(wish.timeout, call(home, addr, &hint)).await,
-        None => timeout(wish.timeout, find(home, &wish, &hint, output)).await,
+    let found = match &options.addr {
+        Some(addr) => timeout(options.timeout, dial(home, addr, &hint)).await,
+        None => timeout(options.timeout, find(home, &options, &hint, output)).await,
     };
     let mut met = found.map_err(|_| {
         let hint = hint.lock().unwrap_or_else(PoisonError::into_inner);
@@ -77,8 +77,10 @@ pub(super) async fn pair(home: &Home, wish: Wish, output: &Output) -> Result<(),
         Failure::new(Kind::Deadline, format!("found no other sync-peer pair in time, so no peer was added{hint}"))
     })??;
     let broken = |error: io::Error| Failure::new(Kind::Closed, format!("{error}. No peer was added: try again"));
-    let code =
-        timeout(HANDSHAKE, met.agree()).await.map_err(|_| late("the other side did not answer"))?.map_err(broken)?;
+    let code = timeout(HANDSHAKE_TIMEOUT, met.agree_on_code())
+        .await
+        .map_err(|_| late("the other side did not answer"))?
+        .map_err(broken)?;
     if met.peer == home.id() {
         let dir = home.root.display();
         let why = "both directories have the same key, because one is a copy of the other";
@@ -87,7 +89,7 @@ pub(super) async fn pair(home: &Home, wish: Wish, output: &Output) -> Result<(),
             format!("{why}: run sync-peer init --new-id {dir} on one side, and pair them again"),
         ));
     }
-    let until = Instant::now() + wish.timeout;
+    let until = Instant::now() + options.timeout;
     if io::stdin().is_terminal() {
         // Discard earlier input, because a "yes" typed before the code was shown confirms nothing.
         tcflush(io::stdin(), QueueSelector::IFlush)
@@ -97,16 +99,16 @@ pub(super) async fn pair(home: &Home, wish: Wish, output: &Output) -> Result<(),
         format!("{code}\nDoes the other side show the same code? Type yes or no:")
     })?;
     // Wait for both answers. A "no" from either side ends the wait at once.
-    let mut answer = pin!(answer());
+    let mut answer = pin!(read_confirmation());
     let (mut own, mut theirs) = (None, None);
     while own.is_none_or(|own| own) && theirs.is_none_or(|theirs| theirs) && (own, theirs) != (Some(true), Some(true)) {
         tokio::select! {
             answered = &mut answer, if own.is_none() => {
                 let is_same = answered.map_err(|error| Failure::local(format!("cannot read your answer: {error}. No peer was added")))?;
-                met.say(Saying::Verdict(is_same)).await.map_err(broken)?;
+                met.send(PairingMessage::Verdict(is_same)).await.map_err(broken)?;
                 own = Some(is_same);
             }
-            said = met.hear(), if theirs.is_none() => theirs = Some(said.map_err(broken)? == Saying::Verdict(true)),
+            said = met.receive(), if theirs.is_none() => theirs = Some(said.map_err(broken)? == PairingMessage::Verdict(true)),
             () = sleep_until(until) => return Err(late(if own.is_none() { "you did not answer" } else { "the other side did not answer" })),
         }
     }
@@ -123,22 +125,28 @@ pub(super) async fn pair(home: &Home, wish: Wish, output: &Output) -> Result<(),
     }
     let mut peers = home.trusted()?;
     peers.entry(met.peer).or_insert(Access::ReadWrite);
-    home.trust(&peers)?;
-    if let Some(name) = &wish.name {
-        home.call(met.peer, name)?;
+    home.set_trusted(&peers)?;
+    if let Some(name) = &options.name {
+        home.set_name(met.peer, name)?;
     }
-    if let Some(addr) = &wish.addr {
+    if let Some(addr) = &options.addr {
         home.record_addr(met.peer, addr)?;
     }
-    let name = wish.name.as_deref();
+    let name = options.name.as_deref();
     output.result(&json!({ "event": "paired", "id": met.peer.to_string(), "name": name }), || {
         format!("{} trusts {}", home.root.display(), name.map_or_else(|| met.peer.to_string(), str::to_owned))
     })
 }
 
 /// Listens for connections and searches the local network. Returns the first connection that completes the handshake.
-async fn find(home: &Home, wish: &Wish, hint: &Mutex<String>, output: &Output) -> Result<Met, Failure> {
-    let listener = tcp::bind(&wish.listen, &resolve(&wish.listen).await?).map_err(|error| bind_failure(&error))?;
+async fn find(
+    home: &Home,
+    options: &PairOptions,
+    hint: &Mutex<String>,
+    output: &Output,
+) -> Result<PairingConnection, Failure> {
+    let listener =
+        tcp::bind(&options.listen, &resolve(&options.listen).await?).map_err(|error| bind_failure(&error))?;
     let addr = listener.local_addr().map_err(|error| Failure::local(format!("cannot listen: {error}")))?;
     output.result(&json!({ "event": "waits", "addr": addr.to_string() }), || {
         let port = addr.port();
@@ -147,7 +155,7 @@ async fn find(home: &Home, wish: &Wish, hint: &Mutex<String>, output: &Output) -
         )
     })?;
     let mut acceptor = tcp::Acceptor::new(listener);
-    let group = if wish.no_discovery { None } else { Group::join(None).ok() };
+    let group = if options.no_discovery { None } else { Group::join(None).ok() };
     let number = crate::tools::entropy()?;
     let folder = *blake3::hash(home.folder.as_bytes()).as_bytes();
     let packet = [&MAGIC[..], &number.to_be_bytes(), &addr.port().to_be_bytes(), &folder[..8]].concat();
@@ -162,30 +170,30 @@ async fn find(home: &Home, wish: &Wish, hint: &Mutex<String>, output: &Output) -
                 None => std::future::pending().await,
             }
         };
-        let has_room = shaking.len() < AT_ONCE;
+        let has_room = shaking.len() < MAX_HANDSHAKES;
         tokio::select! {
             () = sleep_until(next) => {
                 if let Some(group) = &group {
                     group.announce(&packet).await;
                 }
-                next = Instant::now() + PAUSE;
+                next = Instant::now() + RETRY_INTERVAL;
             }
             (stream, _) = acceptor.next(), if has_room => {
                 let home = home.clone();
-                shaking.spawn(async move { (None, shake(&home, stream, End::Listens).await) });
+                shaking.spawn(async move { (None, handshake(&home, stream, End::Listens).await) });
             }
-            (len, from) = heard => match announced(&buffer[..len]) {
+            (len, from) = heard => match parse_announcement(&buffer[..len]) {
                 Some((.., others)) if others != folder[..8] => {
                     let other = "a device on the network pairs a different folder name: change one name with sync-peer init DIR --folder NAME";
-                    remember(hint, other);
+                    record_hint(hint, other);
                 }
                 // The side with the smaller random number connects.
                 Some((theirs, port, _)) if number < theirs && has_room => {
                     let (home, to) = (home.clone(), with_port(from, port));
                     if called.insert(to) {
                         shaking.spawn(async move {
-                            let met = match timeout(HANDSHAKE, tcp::connect_to(&[to])).await {
-                                Ok(Ok(stream)) => shake(&home, stream, End::Dials).await,
+                            let met = match timeout(HANDSHAKE_TIMEOUT, tcp::connect_to(&[to])).await {
+                                Ok(Ok(stream)) => handshake(&home, stream, End::Dials).await,
                                 _ => Err(io::Error::from(io::ErrorKind::TimedOut).into()),
                             };
                             (Some(to), met)
@@ -198,7 +206,7 @@ async fn find(home: &Home, wish: &Wish, hint: &Mutex<String>, output: &Output) -
                 called.retain(|called| Some(*called) != to); // allow a retry after the next announcement
                 match met {
                     Ok(met) => return Ok(met),
-                    Err(error) => remember(hint, &format!("another device tried to pair: {error}")),
+                    Err(error) => record_hint(hint, &format!("another device tried to pair: {error}")),
                 }
             }
         }
@@ -206,7 +214,7 @@ async fn find(home: &Home, wish: &Wish, hint: &Mutex<String>, output: &Output) -
 }
 
 /// Logs a possible reason why no peer was found, and saves it for the timeout error. Does not log the same reason twice in a row.
-fn remember(hint: &Mutex<String>, what: &str) {
+fn record_hint(hint: &Mutex<String>, what: &str) {
     let text = format!("; {what}");
     let mut hint = hint.lock().unwrap_or_else(PoisonError::into_inner);
     if *hint != text {
@@ -216,11 +224,11 @@ fn remember(hint: &Mutex<String>, what: &str) {
 }
 
 /// Connects to `addr` and performs the handshake. Retries until the other side listens.
-async fn call(home: &Home, addr: &str, hint: &Mutex<String>) -> Result<Met, Failure> {
+async fn dial(home: &Home, addr: &str, hint: &Mutex<String>) -> Result<PairingConnection, Failure> {
     loop {
         match tcp::dial(addr).await {
             Ok(stream) => {
-                return shake(home, stream, End::Dials).await.map_err(|error| {
+                return handshake(home, stream, End::Dials).await.map_err(|error| {
                     let advice = match error {
                         HandshakeError::Broken(_) => {
                             ". The program at this address must be sync-peer pair, and not sync-peer run"
@@ -230,59 +238,61 @@ async fn call(home: &Home, addr: &str, hint: &Mutex<String>) -> Result<Met, Fail
                     Failure::new(Kind::Peer, format!("{addr}: {error}{advice}"))
                 });
             }
-            Err(error) => remember(hint, &format!("{addr}: {error}")),
+            Err(error) => record_hint(hint, &format!("{addr}: {error}")),
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
 /// Parses an announcement into the sender's random number, its port, and the first 8 bytes of the hash of its folder name.
-fn announced(packet: &[u8]) -> Option<(u64, u16, [u8; 8])> {
+fn parse_announcement(packet: &[u8]) -> Option<(u64, u16, [u8; 8])> {
     let rest = packet.strip_prefix(MAGIC)?;
     let (number, rest) = rest.split_first_chunk::<8>()?;
     let (port, rest) = rest.split_first_chunk::<2>()?;
     Some((u64::from_be_bytes(*number), u16::from_be_bytes(*port), rest.try_into().ok()?))
 }
 
-async fn shake(home: &Home, mut stream: TcpStream, end: End) -> Result<Met, HandshakeError> {
+async fn handshake(home: &Home, mut stream: TcpStream, end: End) -> Result<PairingConnection, HandshakeError> {
     stream.set_nodelay(true)?;
     let own = Introduction { protocol: PROTOCOL, key: &home.key, hello: home.folder.as_bytes() };
-    let admit =
-        |key: &ed25519_dalek::VerifyingKey, folder: &[u8]| home.is_for(folder).map(|()| DeviceId(key.to_bytes()));
-    let shaken = timeout(HANDSHAKE, shake_hands(&mut stream, end, &own, admit)).await;
-    let Shaken { state, admitted: peer, binding } = shaken.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-    let (seals, opens) = (Session::noise(state.clone(), LONGEST), Session::noise(state, LONGEST));
-    Ok(Met { stream, seals, opens, arrived: BytesMut::new(), peer, end, binding })
+    let admit = |key: &ed25519_dalek::VerifyingKey, folder: &[u8]| {
+        home.check_folder_name(folder).map(|()| DeviceId(key.to_bytes()))
+    };
+    let shaken = timeout(HANDSHAKE_TIMEOUT, shake_hands(&mut stream, end, &own, admit)).await;
+    let CompletedHandshake { state, admitted: peer, binding } =
+        shaken.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+    let (seals, opens) = (Session::noise(state.clone(), MAX_MESSAGE_BYTES), Session::noise(state, MAX_MESSAGE_BYTES));
+    Ok(PairingConnection { stream, seals, opens, arrived: BytesMut::new(), peer, end, binding })
 }
 
-impl Met {
+impl PairingConnection {
     /// Runs the pairing protocol, and returns the code that the users compare.
-    async fn agree(&mut self) -> io::Result<Code> {
+    async fn agree_on_code(&mut self) -> io::Result<Code> {
         let mut nonce = [0; 16];
         getrandom::fill(&mut nonce).map_err(io::Error::other)?;
         let (mut pairing, mut next) = Pairing::new(self.end, self.binding, nonce);
         loop {
             if let Some(saying) = next {
-                self.say(saying).await?;
+                self.send(saying).await?;
             }
-            let (answer, code) = pairing.hear(self.hear().await?).map_err(io::Error::other)?;
+            let (answer, code) = pairing.receive(self.receive().await?).map_err(io::Error::other)?;
             next = answer;
             if let Some(code) = code {
                 if let Some(saying) = next {
-                    self.say(saying).await?;
+                    self.send(saying).await?;
                 }
                 return Ok(code);
             }
         }
     }
 
-    async fn say(&mut self, saying: Saying) -> io::Result<()> {
+    async fn send(&mut self, saying: PairingMessage) -> io::Result<()> {
         let mut frames = BytesMut::new();
         self.seals.seal(&mut frames, &saying);
         self.stream.write_all(&frames).await
     }
 
-    async fn hear(&mut self) -> io::Result<Saying> {
+    async fn receive(&mut self) -> io::Result<PairingMessage> {
         loop {
             if let Some(bytes) = self.opens.open(&mut self.arrived).map_err(io::Error::other)? {
                 return crate::wire::Wire::decode(bytes).map_err(io::Error::other);
@@ -295,7 +305,7 @@ impl Met {
 }
 
 /// Reads lines from stdin until the user types yes or no. Returns true for yes.
-async fn answer() -> io::Result<bool> {
+async fn read_confirmation() -> io::Result<bool> {
     let (tell, told) = oneshot::channel();
     let read = move || {
         let mut lines = stdio::stdin().lines();

@@ -6,20 +6,20 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 /// Limits the bytes per second in one direction, across all connections.
-pub(super) struct Rate {
+pub(super) struct RateLimiter {
     /// Bytes per second, or `None` for no limit.
     limit: Option<usize>,
     /// Earliest time at which the next transfer may start.
     next: Mutex<Option<Instant>>,
 }
 
-impl Rate {
+impl RateLimiter {
     pub(super) const fn new(limit: Option<usize>) -> Self {
         Self { limit, next: Mutex::new(None) }
     }
 
     /// Returns the maximum size of one write: the bytes allowed in 100 ms, but at least 1 KiB.
-    pub(super) fn piece(&self) -> usize {
+    pub(super) fn max_write_size(&self) -> usize {
         self.limit.map_or(usize::MAX, |limit| (limit / 10).max(1024))
     }
 
@@ -45,7 +45,7 @@ mod tests {
 
     #[test]
     fn rate_is_enforced_and_idle_time_allows_no_burst() {
-        let (rate, now, seconds) = (Rate::new(Some(1000)), Instant::now(), Duration::from_secs);
+        let (rate, now, seconds) = (RateLimiter::new(Some(1000)), Instant::now(), Duration::from_secs);
         let last = (0..31).map(|_| rate.reserve(now, 100, 1000)).last().unwrap();
         assert_eq!(last - now, seconds(3));
         let later = now + seconds(60);

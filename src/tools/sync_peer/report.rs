@@ -6,13 +6,13 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use super::device_names::{DeviceNames, short_id};
 use super::home::Home;
 use super::log::read_log;
-use super::paths::{about, put, shown};
-use super::people::{People, short};
-use super::question::Question;
-use super::synchronise::ask_now;
-use super::verify::lacking;
+use super::paths::{display_path, path_event, put_path};
+use super::request::Request;
+use super::synchronise::send_quick_request;
+use super::verify::count_mismatches;
 use crate::cli::{Failure, Kind, Output};
 use crate::folder::{Disk, Inventory};
 use crate::merge::{Entry, Event, History, RelPath};
@@ -21,7 +21,7 @@ use crate::tools::counted;
 
 pub(super) async fn status(dir: &Path, output: &Output) -> Result<(), Failure> {
     let (history, home) = (read_log(dir, false)?, Home::open(dir)?);
-    let now = ask_now(&home, &Question::Status).await?;
+    let now = send_quick_request(&home, &Request::Status).await?;
     let (runs, mut now) = (now.is_some(), now.and_then(Result::ok).unwrap_or_default());
     let tree = history.tree();
     let sizes =
@@ -32,7 +32,7 @@ pub(super) async fn status(dir: &Path, output: &Output) -> Result<(), Failure> {
     let disk = Disk::open(dir).map_err(cannot)?;
     let log = sync::log_bytes(&disk).map_err(cannot)?;
     if !runs {
-        let (files, bytes) = lacking(&disk, tree).map_err(cannot)?;
+        let (files, bytes) = count_mismatches(&disk, tree).map_err(cannot)?;
         now["left"] = json!({ "files": files, "bytes": bytes });
     }
     let kept = history_bytes(dir).map_err(cannot)?;
@@ -104,7 +104,7 @@ pub(super) async fn status(dir: &Path, output: &Output) -> Result<(), Failure> {
             text += &format!("\npeer {name}{id}{may}{is}");
         }
         for one in now["skipped"].as_array().into_iter().flatten() {
-            text += &format!("\ncannot synchronise {}: {}", shown(one), one["why"].as_str().unwrap_or_default());
+            text += &format!("\ncannot synchronise {}: {}", display_path(one), one["why"].as_str().unwrap_or_default());
         }
         text
     })
@@ -123,20 +123,20 @@ fn history_bytes(dir: &Path) -> io::Result<u64> {
 pub(super) fn conflicts(dir: &Path, output: &Output) -> Result<(), Failure> {
     let history = read_log(dir, false)?;
     for (copy, of) in history.tree().conflicts() {
-        let mut json = about("conflict", of, json!({}));
-        put(&mut json, "copy", copy);
+        let mut json = path_event("conflict", of, json!({}));
+        put_path(&mut json, "copy", copy);
         output.result(&json, || format!("{copy}\t{of}"))?;
     }
     Ok(())
 }
 
 pub(super) fn log(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Failure> {
-    let (history, people) = (read_log(dir, false)?, People::of(&Home::open(dir)?)?);
-    let path = told_as(&history, path);
+    let (history, people) = (read_log(dir, false)?, DeviceNames::of(&Home::open(dir)?)?);
+    let path = logged_path(&history, path);
     let is_wanted = |other: &RelPath| path.is_root() || other == path || other.is_below(path);
     let mut events = history.events().filter(|event| is_wanted(&event.change.path)).peekable();
     if events.peek().is_none() && !path.is_root() {
-        return Err(never(path));
+        return Err(unknown_path_error(path));
     }
     let what = |event: &Event| match &event.change.entry {
         None => ("deleted", None),
@@ -147,27 +147,27 @@ pub(super) fn log(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Fai
     let json = |event: &Event| {
         let (what, size) = what(event);
         let mut json = json!({
-            "event": "change", "id": event.id.to_string(), "time": event.time.to_string(), "device": event.author.device.to_string(), "name": people.known(&event.author.device),
+            "event": "change", "id": event.id.to_string(), "time": event.time.to_string(), "device": event.author.device.to_string(), "name": people.given_name(&event.author.device),
             "what": what,
         });
-        put(&mut json, "path", &event.change.path);
+        put_path(&mut json, "path", &event.change.path);
         json["bytes"] = size.into();
         json
     };
     let text = |event: &Event| {
         let (what, size) = what(event);
         let size = size.map_or_else(String::new, |size| format!("  {}", counted(size, "byte")));
-        let (event_id, who) = (short(&event.id), people.name(&event.author.device));
+        let (event_id, who) = (short_id(&event.id), people.name(&event.author.device));
         format!("{}  {event_id}  {who:<8}  {what:<7}  {}{size}", event.time, event.change.path)
     };
     output.results(events, json, text)
 }
 
 /// Returns the path under which the log records `path`. For a conflict copy, which has no events, this is the path of the original file.
-pub(super) fn told_as<'a>(history: &'a History, path: &'a RelPath) -> &'a RelPath {
+pub(super) fn logged_path<'a>(history: &'a History, path: &'a RelPath) -> &'a RelPath {
     history.tree().at(path).and_then(|node| node.copy_of.as_ref()).unwrap_or(path)
 }
 
-pub(super) fn never(path: &RelPath) -> Failure {
+pub(super) fn unknown_path_error(path: &RelPath) -> Failure {
     Failure::new(Kind::No, format!("the log has no path '{path}': pass a path relative to the directory"))
 }

@@ -21,7 +21,7 @@ const CLEAR: &str = "\x1b[2J";
 
 /// A full-screen view. The terminal is restored when the view is dropped, and when the process panics.
 pub(super) struct Screen {
-    before: Arc<Before>,
+    saved: Arc<SavedModes>,
     output: Term,
     /// Rows and columns of the terminal when `lines` were drawn.
     size: (u16, u16),
@@ -31,13 +31,13 @@ pub(super) struct Screen {
 }
 
 /// The terminal modes from before the view was opened.
-struct Before {
+struct SavedModes {
     terminal: File,
     modes: Termios,
     restored: Once,
 }
 
-impl Before {
+impl SavedModes {
     /// Restores the terminal at most once, because a second restore would move the cursor and overwrite a panic message.
     fn restore(&self) {
         self.restored.call_once(|| {
@@ -50,7 +50,7 @@ impl Before {
 
 impl Screen {
     /// Switches the terminal to full-screen raw mode. Cancels `quit` when the user presses q, Escape or Ctrl-C.
-    pub(super) fn open(left: CancellationToken) -> io::Result<Self> {
+    pub(super) fn open(quit: CancellationToken) -> io::Result<Self> {
         let terminal = keyboard()?;
         let mut keys = terminal.try_clone()?;
         let modes = tcgetattr(&terminal)?;
@@ -62,12 +62,12 @@ impl Screen {
             while let Ok(length @ 1..) = keys.read(&mut bytes)
                 && !ends_the_view(&bytes[..length])
             {}
-            left.cancel();
+            quit.cancel();
         })?;
-        let before = Arc::new(Before { terminal, modes, restored: Once::new() });
-        restore_at_panic(Arc::clone(&before));
-        let screen = Self { before, output: Term::stdout(), size: (0, 0), lines: Vec::new(), resized };
-        tcsetattr(&screen.before.terminal, OptionalActions::Now, &raw)?;
+        let saved = Arc::new(SavedModes { terminal, modes, restored: Once::new() });
+        restore_at_panic(Arc::clone(&saved));
+        let screen = Self { saved, output: Term::stdout(), size: (0, 0), lines: Vec::new(), resized };
+        tcsetattr(&screen.saved.terminal, OptionalActions::Now, &raw)?;
         print(ENTER)?;
         Ok(screen)
     }
@@ -112,7 +112,7 @@ fn print(text: &str) -> io::Result<()> {
 
 impl Drop for Screen {
     fn drop(&mut self) {
-        self.before.restore();
+        self.saved.restore();
     }
 }
 
@@ -129,7 +129,7 @@ fn ends_the_view(keys: &[u8]) -> bool {
 }
 
 /// Installs a panic hook that restores the terminal first. Otherwise the panic message would vanish with the alternate screen.
-fn restore_at_panic(before: Arc<Before>) {
+fn restore_at_panic(before: Arc<SavedModes>) {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         before.restore();

@@ -16,15 +16,15 @@ use tokio_util::sync::CancellationToken;
 use tracing::Span;
 
 use super::args::Run;
-use super::connect::Meeting;
-use super::engine::{self, Limits, News};
-use super::home::{Claim, Home};
-use super::log::unread_log;
+use super::connect::Connections;
+use super::engine::{self, Input, Limits};
+use super::event_output::{Event, EventPrinter};
+use super::home::{DirLock, Home};
+use super::log::log_error_message;
 use super::progress::Progress;
-use super::question::{Answer, Question};
-use super::rate::Rate;
-use super::say::{Event, Teller};
-use super::standing::{Standing, skipped};
+use super::rate::RateLimiter;
+use super::request::{Request, Response};
+use super::status::{SyncStatus, fail_if_skipped};
 use super::{control, discover};
 use crate::cli::{Failure, Kind, Output, ready};
 use crate::folder::{Disk, is_absent};
@@ -35,41 +35,42 @@ use crate::threads;
 use crate::tools::{bind_failure, resolve};
 
 /// Interval between checks that the directory has not been moved or replaced.
-const LOOK: Duration = Duration::from_secs(2);
+const PATH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// If no peer has connected after this time, a hint is logged.
-const ALONE: Duration = Duration::from_secs(15);
+const NO_PEER_HINT_DELAY: Duration = Duration::from_secs(15);
 
 /// The synchronisation must stay blocked for this time before a command fails.
-pub(super) const LACKS: Duration = Duration::from_secs(3);
+pub(super) const BLOCKED_TIMEOUT: Duration = Duration::from_secs(3);
 /// Error message for a synchronisation that is blocked on the side of the peer.
-const CANNOT: &str = "some files could not be synchronised on the other side: sync-peer status there shows the reasons";
+const BLOCKED_ON_PEER: &str =
+    "some files could not be synchronised on the other side: sync-peer status there shows the reasons";
 /// Error message for a synchronisation that is blocked because a peer ignores the changes of this directory.
 const READ_ONLY: &str = "a peer ignores the changes made here, because it trusts this directory as read-only: to allow changes, run \
                          sync-peer trust DIR ID on the machine of the peer";
 
 /// Time limit for control requests that need no waiting, such as `Status`.
-const ANSWER: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent incoming handshakes, if the open-file limit allows it. Further connections wait to be accepted.
-const STRANGERS: usize = 2000;
+const MAX_HANDSHAKES: usize = 2000;
 
 /// Handle to the thread that runs the engine for one directory.
 struct Worker {
     dir: PathBuf,
-    news: Sender<News>,
+    news: Sender<Input>,
     /// Completes when the engine has read the log.
     opened: oneshot::Receiver<()>,
-    stands: watch::Receiver<Standing>,
+    status: watch::Receiver<SyncStatus>,
     end: oneshot::Receiver<Result<(), String>>,
     thread: JoinHandle<()>,
-    claim: Claim,
+    claim: DirLock,
 }
 
 impl Worker {
-    fn start(home: &Home, limits: Limits, yes_delete: Option<usize>, told: Teller) -> Result<Self, Failure> {
-        let (claim, life) = home.claim()?;
+    fn start(home: &Home, limits: Limits, yes_delete: Option<usize>, printer: EventPrinter) -> Result<Self, Failure> {
+        let (claim, life) = home.lock_for_engine()?;
         let (news, inbox) = channel();
-        let (standing, stands) = watch::channel(Standing::default());
+        let (standing, status) = watch::channel(SyncStatus::default());
         let ((open_now, opened), (ended, end)) = (oneshot::channel(), oneshot::channel());
         let (home, trusted, disk) = (home.clone(), home.trusted()?, open(home)?);
         let (epoch, dir) = (Instant::now(), home.root.clone());
@@ -77,7 +78,7 @@ impl Worker {
         let work = move || {
             let _span = span.enter();
             let read = Engine::open(disk, home.key.clone(), life, engine::clock(epoch));
-            let worked = read.map_err(|error| unread_log(&home, &error)).and_then(|mut engine| {
+            let worked = read.map_err(|error| log_error_message(&home, &error)).and_then(|mut engine| {
                 let _ = open_now.send(()); // the receiver may have been dropped
                 engine.allow(trusted);
                 engine.keep_old_versions(limits.keep);
@@ -85,25 +86,25 @@ impl Worker {
                 if let Some(files) = yes_delete {
                     engine.allow_deletes(files);
                 }
-                let stands = |now| drop(standing.send_replace(now));
+                let status = |now| drop(standing.send_replace(now));
                 let tell = |event: &Event<'_>| {
                     let noted = match event {
-                        Event::Notice(Notice::Reborn { incarnation }) => home.go_on_as(*incarnation),
-                        Event::Notice(Notice::Recovered) => home.has_recovered(),
+                        Event::Notice(Notice::Reborn { incarnation }) => home.set_incarnation(*incarnation),
+                        Event::Notice(Notice::Recovered) => home.mark_recovered(),
                         _ => Ok(()),
                     };
                     if let Err(error) = noted {
                         tracing::error!("{error}");
                     }
-                    told.tell(event);
+                    printer.print(event);
                 };
-                engine::run(&home, engine, epoch, limits, &inbox, tell, stands).map_err(|error| error.to_string())
+                engine::run(&home, engine, epoch, limits, &inbox, tell, status).map_err(|error| error.to_string())
             });
-            told.summary(epoch.elapsed());
+            printer.summary(epoch.elapsed());
             let _ = ended.send(worked); // the `Worker` may have been dropped
         };
-        let thread = threads::spawn("engine", work).map_err(|error| no_thread(&error))?;
-        Ok(Self { dir, news, opened, stands, end, thread, claim })
+        let thread = threads::spawn("engine", work).map_err(|error| spawn_error(&error))?;
+        Ok(Self { dir, news, opened, status, end, thread, claim })
     }
 
     /// Waits until the engine thread exits unexpectedly, and returns the error.
@@ -117,7 +118,7 @@ impl Worker {
     }
 
     async fn stop(self) {
-        let _ = self.news.send(News::Stop); // fails only if the engine has already stopped
+        let _ = self.news.send(Input::Stop); // fails only if the engine has already stopped
         let _ = timeout(Duration::from_secs(5), self.end).await;
         if self.thread.is_finished() {
             self.claim.release();
@@ -129,33 +130,33 @@ fn open(home: &Home) -> Result<Disk, Failure> {
     Disk::open(&home.root).map_err(|error| Failure::local(format!("cannot open {}: {error}", home.root.display())))
 }
 
-fn no_thread(error: &std::io::Error) -> Failure {
+fn spawn_error(error: &std::io::Error) -> Failure {
     Failure::local(format!("cannot start a thread: {error}"))
 }
 
 /// Sends a request to the process that synchronises the directory. If no such process runs, starts a temporary engine to handle the
 /// request.
-pub(super) async fn ask(home: &Home, question: Question, limits: Limits) -> Result<Answer, Failure> {
-    if let Some(answer) = ask_other(home, &question).await? {
+pub(super) async fn request_or_run(home: &Home, question: Request, limits: Limits) -> Result<Response, Failure> {
+    if let Some(answer) = send_request(home, &question).await? {
         return Ok(answer);
     }
-    let mut worker = Worker::start(home, limits, None, Teller::aside())?;
+    let mut worker = Worker::start(home, limits, None, EventPrinter::warnings_only())?;
     let (asker, answer) = oneshot::channel();
-    let _ = worker.news.send(News::Asked { question, asker });
+    let _ = worker.news.send(Input::Request { question, asker });
     let Ok(answer) = answer.await else { return Err(worker.failed().await) };
     worker.stop().await;
     Ok(answer)
 }
 
 /// Sends a request to the process that synchronises the directory. Returns `None` if no such process runs.
-pub(super) async fn ask_other(home: &Home, question: &Question) -> Result<Option<Answer>, Failure> {
+pub(super) async fn send_request(home: &Home, question: &Request) -> Result<Option<Response>, Failure> {
     let cannot = |error| Failure::local(format!("sync-peer run for {} does not answer: {error}", home.root.display()));
-    control::ask(&home.root, question).await.map_err(cannot)
+    control::send(&home.root, question).await.map_err(cannot)
 }
 
 /// Like `send_request`, but with a time limit. For requests that get an immediate response.
-pub(super) async fn ask_now(home: &Home, question: &Question) -> Result<Option<Answer>, Failure> {
-    timeout(ANSWER, ask_other(home, question)).await.map_err(|_| {
+pub(super) async fn send_quick_request(home: &Home, question: &Request) -> Result<Option<Response>, Failure> {
+    timeout(RESPONSE_TIMEOUT, send_request(home, question)).await.map_err(|_| {
         let why = format!("sync-peer run for {} does not answer", home.root.display());
         Failure::new(Kind::Deadline, why)
     })?
@@ -172,9 +173,9 @@ pub(super) struct Mode {
 
 /// Synchronises one or more directories. With several directories, each has its own thread and continues if another one fails.
 pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result<(), Failure> {
-    let rates = Arc::new([Rate::new(run.rate), Rate::new(run.rate)]);
+    let rates = Arc::new([RateLimiter::new(run.rate), RateLimiter::new(run.rate)]);
     if run.more.is_empty() {
-        return synchronise_one(run, mode, rates, Teller::new(output, None), output).await;
+        return synchronise_one(run, mode, rates, EventPrinter::new(output, None), output).await;
     }
     let mut places = BTreeSet::new();
     let mut one = |(dir, number): (&PathBuf, u16)| {
@@ -195,7 +196,7 @@ pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result
         let work = move |runtime: &Runtime| {
             let dir = run.dir.display().to_string();
             let _span = tracing::error_span!("directory", %dir).entered(); // error level, so that the directory appears in messages of every level
-            let told = || Teller::new(&output, Some(dir.clone()));
+            let told = || EventPrinter::new(&output, Some(dir.clone()));
             let result = runtime.block_on(synchronise_one(run, mode, rates, told(), &output));
             if let Err(failure) = &result {
                 tracing::error!("{}", failure.message);
@@ -204,7 +205,7 @@ pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result
             }
             drop(tell.send(result)); // the receiver is dropped if the command was interrupted
         };
-        threads::with_runtime("directory", work).map_err(|error| no_thread(&error))?;
+        threads::with_runtime("directory", work).map_err(|error| spawn_error(&error))?;
         ends.push(ended);
     }
     let mut result = Ok(());
@@ -231,8 +232,8 @@ fn nth_port(listen: &str, number: u16) -> Result<String, Failure> {
 async fn synchronise_one(
     run: Run,
     Mode { once, stop, shows_progress }: Mode,
-    rates: Arc<[Rate; 2]>,
-    told: Teller,
+    rates: Arc<[RateLimiter; 2]>,
+    printer: EventPrinter,
     output: &Output,
 ) -> Result<(), Failure> {
     ready::forget(run.ready_file.as_deref());
@@ -249,15 +250,15 @@ async fn synchronise_one(
         bound.map_err(|error| Failure::usage(format!("cannot use --interface {interface}: {error}")))?;
     }
     let limits = Limits { copies: run.copies.into(), ..Limits::new(run.rate, run.history.into()) };
-    let mut worker = Worker::start(&home, limits, run.yes_delete, told)?;
-    let meeting = Arc::new(Meeting::new(home.clone(), worker.news.clone(), rates));
+    let mut worker = Worker::start(&home, limits, run.yes_delete, printer)?;
+    let meeting = Arc::new(Connections::new(home.clone(), worker.news.clone(), rates));
     if home.trusted()?.is_empty() {
         let dir = run.dir.display();
         tracing::warn!("{dir} has no peers yet: add one with sync-peer pair {dir}");
     } else if once.is_none() {
-        let (id, mut stands) = (home.id(), worker.stands.clone());
+        let (id, mut stands) = (home.id(), worker.status.clone());
         tokio::spawn(async move {
-            if timeout(ALONE, stands.wait_for(|now| !now.peers.is_empty())).await.is_err() {
+            if timeout(NO_PEER_HINT_DELAY, stands.wait_for(|now| !now.peers.is_empty())).await.is_err() {
                 tracing::info!(
                     "no peer is connected yet: check that sync-peer run is running there, and that it trusts {id}"
                 );
@@ -267,7 +268,7 @@ async fn synchronise_one(
     let (watched, news) = (open(&home)?, worker.news.clone());
     let span = Span::current();
     let watch = move || span.in_scope(|| engine::watch(&watched, &news));
-    drop(threads::spawn("watcher", watch).map_err(|error| no_thread(&error))?);
+    drop(threads::spawn("watcher", watch).map_err(|error| spawn_error(&error))?);
     if let Err(error) = control::serve(&run.dir, worker.news.clone()) {
         tracing::warn!("other sync-peer commands cannot reach this process: {error}");
     }
@@ -281,23 +282,23 @@ async fn synchronise_one(
         return Err(failure);
     }
     tracing::info!("folder '{}', id {}", home.folder, home.id());
-    meet_all(&meeting, &run, addr.port(), tcp::Acceptor::new(listener));
+    start_connections(&meeting, &run, addr.port(), tcp::Acceptor::new(listener));
 
-    let (mut stands, last) = (worker.stands.clone(), worker.stands.clone());
+    let (mut stands, last) = (worker.status.clone(), worker.status.clone());
     let mut progress = Progress::new(shows_progress);
-    let anybody = |now: &Standing| now.is_settled && now.peers.values().any(|is_in_step| *is_in_step);
-    let is_done = |now: &Standing| {
-        progress.show(now.left);
+    let anybody = |now: &SyncStatus| now.is_settled && now.peers.values().any(|is_in_step| *is_in_step);
+    let is_done = |now: &SyncStatus| {
+        progress.show(now.remaining);
         once.is_some() && anybody(now)
     };
     let result = tokio::select! {
         () = stop.cancelled() => Ok(()),
         failure = worker.failed() => return Err(failure),
         // `wait_for` fails if the engine thread has exited, which must not count as success.
-        Ok(now) = stands.wait_for(is_done) => skipped(&now.json()),
-        () = nobody_can(last.clone()), if once.is_some() => Err(cannot(&last.borrow().json())),
-        () = crate::tools::at(once.map(|timeout| began + timeout)) => Err(not_in_time(&last.borrow(), &meeting, !run.no_discovery)),
-        () = is_displaced(&run.dir) => Err(Failure::local(format!(
+        Ok(now) = stands.wait_for(is_done) => fail_if_skipped(&now.json()),
+        () = wait_until_all_blocked(last.clone()), if once.is_some() => Err(blocked_error(&last.borrow().json())),
+        () = crate::tools::at(once.map(|timeout| began + timeout)) => Err(timeout_error(&last.borrow(), &meeting, !run.no_discovery)),
+        () = wait_until_displaced(&run.dir) => Err(Failure::local(format!(
             "{} was moved, unmounted or replaced, or its .sync was removed: put it back, and start sync-peer again",
             run.dir.display()
         ))),
@@ -310,17 +311,19 @@ async fn synchronise_one(
 }
 
 /// Returns the error for a blocked synchronisation. It lists the locally skipped files, or else points to the peer.
-pub(super) fn cannot(now: &serde_json::Value) -> Failure {
+pub(super) fn blocked_error(now: &serde_json::Value) -> Failure {
     let peers = |key: &str| now[key].as_array().cloned().unwrap_or_default();
     let (lacking, ignoring) = (peers("lacking"), peers("ignoring"));
     let is_read_only = !lacking.is_empty() && lacking.iter().all(|peer| ignoring.contains(peer));
-    skipped(now).err().unwrap_or_else(|| Failure::new(Kind::No, if is_read_only { READ_ONLY } else { CANNOT }))
+    fail_if_skipped(now)
+        .err()
+        .unwrap_or_else(|| Failure::new(Kind::No, if is_read_only { READ_ONLY } else { BLOCKED_ON_PEER }))
 }
 
 /// Waits until the synchronisation with all connected peers has been blocked for `BLOCKED_TIMEOUT`.
-async fn nobody_can(mut stands: watch::Receiver<Standing>) {
-    while stands.wait_for(Standing::nobody_can).await.is_ok() {
-        if timeout(LACKS, stands.wait_for(|now| !now.nobody_can())).await.is_err() {
+async fn wait_until_all_blocked(mut stands: watch::Receiver<SyncStatus>) {
+    while stands.wait_for(SyncStatus::are_all_blocked).await.is_ok() {
+        if timeout(BLOCKED_TIMEOUT, stands.wait_for(|now| !now.are_all_blocked())).await.is_err() {
             return;
         }
     }
@@ -328,7 +331,7 @@ async fn nobody_can(mut stands: watch::Receiver<Standing>) {
 }
 
 /// Waits until `dir` is moved, removed or replaced. The engine's open files would then no longer be the files that the user edits.
-async fn is_displaced(dir: &Path) {
+async fn wait_until_displaced(dir: &Path) {
     // Include the inode of the lock file, to detect that `.sync` was removed and created again.
     let place = || {
         let (at, own) = (std::fs::metadata(dir)?, std::fs::metadata(dir.join(".sync/lock"))?);
@@ -337,17 +340,17 @@ async fn is_displaced(dir: &Path) {
     let Ok(before) = place() else { return };
     // Only a missing path counts as a move. Other errors are ignored.
     while place().map_or_else(|error| !is_absent(&error), |now| now == before) {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(PATH_CHECK_INTERVAL).await;
     }
 }
 
 /// Spawns the tasks that connect to known addresses, discover peers, and accept incoming connections.
-fn meet_all(meeting: &Arc<Meeting>, run: &Run, port: u16, mut accepting: tcp::Acceptor) {
+fn start_connections(meeting: &Arc<Connections>, run: &Run, port: u16, mut accepting: tcp::Acceptor) {
     let known = meeting.home().addrs().unwrap_or_default().into_iter().filter(|addr| !run.peer.contains(addr));
     let known: Vec<_> = known.collect();
     for (peer, is_named) in run.peer.iter().map(|peer| (peer, true)).chain(known.iter().map(|peer| (peer, false))) {
         let (meeting, peer) = (Arc::clone(meeting), peer.clone());
-        tokio::spawn(async move { meeting.keep_up(&peer, is_named).await });
+        tokio::spawn(async move { meeting.keep_connected(&peer, is_named).await });
     }
     if !run.no_discovery {
         let (meeting, interface) = (Arc::clone(meeting), run.interface.clone());
@@ -359,13 +362,13 @@ fn meet_all(meeting: &Arc<Meeting>, run: &Run, port: u16, mut accepting: tcp::Ac
     }
     let meeting = Arc::clone(meeting);
     tokio::spawn(async move {
-        let turns = Arc::new(Semaphore::new(tcp::most_connections(STRANGERS)));
+        let turns = Arc::new(Semaphore::new(tcp::most_connections(MAX_HANDSHAKES)));
         loop {
             let turn = Arc::clone(&turns).acquire_owned().await.ok(); // the semaphore is never closed
             let (stream, from) = accepting.next().await;
             let meeting = Arc::clone(&meeting);
             tokio::spawn(async move {
-                if let Err(error) = meeting.meet(stream, End::Listens, turn).await {
+                if let Err(error) = meeting.run_connection(stream, End::Listens, turn).await {
                     tracing::info!("{from}: {error}");
                 }
             });
@@ -373,9 +376,9 @@ fn meet_all(meeting: &Arc<Meeting>, run: &Run, port: u16, mut accepting: tcp::Ac
     });
 }
 
-fn not_in_time(now: &Standing, meeting: &Meeting, looked_around: bool) -> Failure {
+fn timeout_error(now: &SyncStatus, meeting: &Connections, used_discovery: bool) -> Failure {
     if now.peers.is_empty() {
-        return meeting.nobody(looked_around);
+        return meeting.no_peer_error(used_discovery);
     }
     Failure::new(Kind::Deadline, "timed out before everything was synchronised: raise --timeout")
 }

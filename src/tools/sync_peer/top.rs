@@ -10,27 +10,27 @@ use indicatif::{HumanBytes, HumanDuration};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
+use super::device_names::DeviceNames;
 use super::home::Home;
-use super::paths::shown;
-use super::people::People;
-use super::question::Question;
+use super::paths::display_path;
+use super::request::Request;
 use super::screen::Screen;
-use super::synchronise::ask_other;
+use super::synchronise::send_request;
 use crate::cli::escape::harmless;
 use crate::cli::{Failure, Kind, Output};
 use crate::merge::DeviceId;
 use crate::tools::counted;
 
 /// Interval between status requests.
-const PAUSE: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Number of past events that are shown at the start.
-const BEFORE: usize = 10;
+const INITIAL_EVENTS: usize = 10;
 /// Number of polls over which the download speed is averaged.
-const SAMPLES: usize = 20;
+const SPEED_SAMPLES: usize = 20;
 /// Number of rows that are reserved for the list of events.
-const LEAST: usize = 3;
+const MIN_EVENT_ROWS: usize = 3;
 /// Width of the progress bar of a file, in characters.
-const BAR: usize = 20;
+const BAR_WIDTH: usize = 20;
 
 /// Shows the live view until the user presses q. Without a terminal, or with `--json`, prints one line per event.
 pub(super) async fn top(dir: &Path, output: &Output) -> Result<(), Failure> {
@@ -38,11 +38,11 @@ pub(super) async fn top(dir: &Path, output: &Output) -> Result<(), Failure> {
     if !io::stdout().is_terminal() || output.is_json() {
         return follow(&home, output, None).await;
     }
-    let left = CancellationToken::new();
-    let view = View::open(left.clone())?;
+    let quit = CancellationToken::new();
+    let view = View::open(quit.clone())?;
     tokio::select! {
         ended = follow(&home, output, Some(view)) => ended,
-        () = left.cancelled() => Ok(()),
+        () = quit.cancelled() => Ok(()),
     }
 }
 
@@ -50,11 +50,11 @@ pub(super) async fn top(dir: &Path, output: &Output) -> Result<(), Failure> {
 async fn follow(home: &Home, output: &Output, mut view: Option<View>) -> Result<(), Failure> {
     let mut after = None;
     loop {
-        let question = Question::Watch { after: after.unwrap_or(0) };
-        let answer = match ask_other(home, &question).await {
+        let question = Request::Watch { after: after.unwrap_or(0) };
+        let answer = match send_request(home, &question).await {
             Err(_) if after.is_some() => {
-                tokio::time::sleep(PAUSE).await; // retry once, because the process may have stopped during the request
-                ask_other(home, &question).await?
+                tokio::time::sleep(POLL_INTERVAL).await; // retry once, because the process may have stopped during the request
+                send_request(home, &question).await?
             }
             answer => answer?,
         };
@@ -67,7 +67,7 @@ async fn follow(home: &Home, output: &Output, mut view: Option<View>) -> Result<
             return Err(Failure::new(Kind::Unreachable, why));
         };
         let told = list(&now["told"]);
-        let told = if after.is_none() { &told[told.len().saturating_sub(BEFORE)..] } else { told };
+        let told = if after.is_none() { &told[told.len().saturating_sub(INITIAL_EVENTS)..] } else { told };
         after = now["count"].as_u64();
         match &mut view {
             Some(view) => {
@@ -78,7 +78,7 @@ async fn follow(home: &Home, output: &Output, mut view: Option<View>) -> Result<
                 for one in told {
                     output.result(&one["event"], || text(&one["text"]).to_owned())?;
                 }
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
     }
@@ -86,53 +86,53 @@ async fn follow(home: &Home, output: &Output, mut view: Option<View>) -> Result<
 
 struct View {
     screen: Screen,
-    told: VecDeque<(bool, String)>,
+    events: VecDeque<(bool, String)>,
     /// Recent samples of the bytes that remain to be downloaded, each with its time.
-    left: VecDeque<(Instant, u64)>,
+    samples: VecDeque<(Instant, u64)>,
 }
 
 impl View {
-    fn open(left: CancellationToken) -> Result<Self, Failure> {
-        let screen = Screen::open(left).map_err(|error| no_terminal(&error))?;
-        Ok(Self { screen, told: VecDeque::new(), left: VecDeque::new() })
+    fn open(quit: CancellationToken) -> Result<Self, Failure> {
+        let screen = Screen::open(quit).map_err(|error| terminal_error(&error))?;
+        Ok(Self { screen, events: VecDeque::new(), samples: VecDeque::new() })
     }
 
     /// Waits until the view must be drawn again.
     async fn pause(&mut self) {
         tokio::select! {
-            () = tokio::time::sleep(PAUSE) => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
             () = self.screen.resized() => {}
         }
     }
 
     fn show(&mut self, home: &Home, now: &Value, told: &[Value]) -> Result<(), Failure> {
-        self.told.extend(told.iter().map(|one| (one["must"] == true, text(&one["text"]).to_owned())));
+        self.events.extend(told.iter().map(|one| (one["must"] == true, text(&one["text"]).to_owned())));
         let left = now["left"]["bytes"].as_u64().unwrap_or_default();
         #[expect(clippy::disallowed_methods, reason = "a speed for a person; nothing is decided by it")]
-        self.left.push_back((Instant::now(), left));
-        if self.left.len() > SAMPLES {
-            self.left.pop_front();
+        self.samples.push_back((Instant::now(), left));
+        if self.samples.len() > SPEED_SAMPLES {
+            self.samples.pop_front();
         }
         let (rows, _) = self.screen.size();
         let mut lines = vec![head(home, now), self.speed(left)];
-        let mut lists = [peers(home, now)?, coming(now), to_look_at(now)];
-        shorten(&mut lists, rows.saturating_sub(lines.len() + LEAST + 1));
+        let mut lists = [peers(home, now)?, downloads(now), needs_attention(now)];
+        shorten(&mut lists, rows.saturating_sub(lines.len() + MIN_EVENT_ROWS + 1));
         lines.extend(lists.into_iter().flatten());
         let room = rows.saturating_sub(lines.len() + 1);
         lines.push(title("Events"));
-        self.told.drain(..self.told.len().saturating_sub(room.saturating_sub(2)));
-        lines.extend(self.told.iter().map(|(must, text)| {
+        self.events.drain(..self.events.len().saturating_sub(room.saturating_sub(2)));
+        lines.extend(self.events.iter().map(|(must, text)| {
             let line = plain(&format!("  {text}"));
             if *must { yellow(line) } else { line }
         }));
         lines.resize(rows.saturating_sub(1), String::new());
         lines.push(dim("q closes this view; sync-peer run continues"));
-        self.screen.draw(lines).map_err(|error| no_terminal(&error))
+        self.screen.draw(lines).map_err(|error| terminal_error(&error))
     }
 
     /// Formats the download speed and the estimated remaining time.
     fn speed(&self, left: u64) -> String {
-        let Some((since, before)) = self.left.front().filter(|_| left > 0) else { return String::new() };
+        let Some((since, before)) = self.samples.front().filter(|_| left > 0) else { return String::new() };
         let speed = before.saturating_sub(left) as f64 / since.elapsed().as_secs_f64().max(0.001);
         if speed < 1.0 {
             return String::new();
@@ -154,7 +154,7 @@ fn head(home: &Home, now: &Value) -> String {
 }
 
 fn peers(home: &Home, now: &Value) -> Result<Vec<String>, Failure> {
-    let people = People::of(home)?;
+    let people = DeviceNames::of(home)?;
     let line = |device: &DeviceId| {
         let is = match &now["peers"][device.to_string()] {
             Value::Bool(true) => style("in sync").green().to_string(),
@@ -166,20 +166,20 @@ fn peers(home: &Home, now: &Value) -> Result<Vec<String>, Failure> {
     Ok([title("Peers")].into_iter().chain(home.trusted()?.keys().map(line)).collect())
 }
 
-fn coming(now: &Value) -> Vec<String> {
+fn downloads(now: &Value) -> Vec<String> {
     let lines = list(&now["coming"]).iter().map(|file| {
         let (left, size) = (file["left"].as_u64().unwrap_or_default(), file["bytes"].as_u64().unwrap_or_default());
-        let done = (BAR as u128 * u128::from(size.saturating_sub(left)) / u128::from(size.max(1))) as usize;
-        let bar = format!("[{}{}]", "=".repeat(done), " ".repeat(BAR - done.min(BAR)));
+        let done = (BAR_WIDTH as u128 * u128::from(size.saturating_sub(left)) / u128::from(size.max(1))) as usize;
+        let bar = format!("[{}{}]", "=".repeat(done), " ".repeat(BAR_WIDTH - done.min(BAR_WIDTH)));
         plain(&format!("  {bar} {:>10}  {}", HumanBytes(size).to_string(), text(&file["path"])))
     });
     titled("Missing files", lines)
 }
 
 /// Lists the skipped files and the conflict copies, which the user must resolve.
-fn to_look_at(now: &Value) -> Vec<String> {
+fn needs_attention(now: &Value) -> Vec<String> {
     let copies = list(&now["copies"]).iter().map(|copy| format!("  {}: conflict copy", text(copy)));
-    let skipped = list(&now["skipped"]).iter().map(|one| format!("  {}: {}", shown(one), text(&one["why"])));
+    let skipped = list(&now["skipped"]).iter().map(|one| format!("  {}: {}", display_path(one), text(&one["why"])));
     titled("Needs attention", skipped.chain(copies).map(|line| yellow(plain(&line))))
 }
 
@@ -224,7 +224,7 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-fn no_terminal(error: &io::Error) -> Failure {
+fn terminal_error(error: &io::Error) -> Failure {
     Failure::local(format!("cannot use the terminal: {error}"))
 }
 

@@ -7,24 +7,26 @@ use std::path::Path;
 use serde_json::json;
 
 use super::log::read_log;
-use super::paths::about;
+use super::paths::path_event;
 use crate::cli::{Failure, Kind, Output};
 use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind as Is, Manifest, Stat};
 use crate::merge::{Entry, PRIVATE, RelPath, Tree};
 use crate::tools::counted;
 
 /// Tolerance for modification times, in nanoseconds. The coarsest file systems have a resolution of two seconds.
-const COARSE: u64 = 2_000_000_000;
+const MTIME_TOLERANCE: u64 = 2_000_000_000;
 const DAMAGED: &str = "it has another content, though its size and time are as they were: it may be damaged";
 
 /// Returns the number and the total size of the files in `tree` that are missing on the disk or have another size or time. Reads no file
 /// contents.
-pub(super) fn lacking(disk: &Disk, tree: &Tree) -> io::Result<(u64, u64)> {
+pub(super) fn count_mismatches(disk: &Disk, tree: &Tree) -> io::Result<(u64, u64)> {
     let (rules, _) = IgnoreRules::read(disk)?;
     let (mut files, mut bytes) = (0, 0_u64);
     for (path, node) in tree.iter().filter(|(path, _)| !rules.is_ignored(path, false)) {
         let Entry::File { size, mtime, .. } = node.entry else { continue };
-        let is_it = |stat: &Stat| stat.kind == Is::File && stat.size == size && stat.mtime.0.abs_diff(mtime.0) < COARSE;
+        let is_it = |stat: &Stat| {
+            stat.kind == Is::File && stat.size == size && stat.mtime.0.abs_diff(mtime.0) < MTIME_TOLERANCE
+        };
         if !disk.find(path).is_ok_and(|stat| stat.as_ref().is_some_and(is_it)) {
             (files, bytes) = (files + 1, bytes.saturating_add(size));
         }
@@ -41,7 +43,7 @@ pub(super) fn verify(dir: &Path, output: &Output) -> Result<(), Failure> {
     let (mut files, mut bytes, mut different) = (0_u64, 0_u64, 0_u64);
     let mut differs = |path: &RelPath, what: &str| {
         different += 1;
-        output.result(&about("difference", path, json!({ "what": what })), || format!("{path}: {what}"))
+        output.result(&path_event("difference", path, json!({ "what": what })), || format!("{path}: {what}"))
     };
     let mut is_damaged = false;
     for (path, node) in history.tree().iter().filter(|(path, node)| !rules.is_ignored(path, node.entry.is_directory()))

@@ -91,14 +91,18 @@ fn interval(text: &str) -> Result<Duration, String> {
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Maximum number of bytes in flight on one connection. This limits the memory for a window of messages.
-const MOST_IN_FLIGHT: usize = 64 << 20;
+const MAX_BYTES_IN_FLIGHT: usize = 64 << 20;
 
 /// Maximum number of messages in flight on all connections. This limits the memory for their due times.
 const MOST_MESSAGES: usize = 16 << 20;
 
 fn size(text: &str) -> Result<usize, String> {
     let size = args::size(text)?;
-    if (1..=MOST_IN_FLIGHT).contains(&size) { Ok(size) } else { Err("it must be a size from 1 to 64MiB".to_owned()) }
+    if (1..=MAX_BYTES_IN_FLIGHT).contains(&size) {
+        Ok(size)
+    } else {
+        Err("it must be a size from 1 to 64MiB".to_owned())
+    }
 }
 
 fn rate(text: &str) -> Result<f64, String> {
@@ -112,7 +116,7 @@ pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Fai
     options.check()?;
     // Connect once first, so that an unreachable server gives a connection error instead of empty results.
     let probe = options.remote.connect(options.timeout).await.map_err(|error| unreachable(&error, "--timeout"))?;
-    if options.remote.own_port().is_some() {
+    if options.remote.fixed_source().is_some() {
         let _ = SockRef::from(&probe).set_linger(Some(Duration::ZERO)); // a normal close would block the port for a minute (TIME_WAIT)
     }
     drop(probe);
@@ -172,14 +176,14 @@ impl Options {
     /// Checks that the options are compatible and stay within the limits for memory and open files.
     fn check(&self) -> Result<(), Failure> {
         self.remote.check()?;
-        if let Some(own) = self.remote.own_port()
+        if let Some(own) = self.remote.fixed_source()
             && (self.conns > 1 || self.reconnect)
         {
             return Err(Failure::usage(format!(
                 "--bind {own} allows only one connection at a time: use --conns 1 without --reconnect, or remove the port"
             )));
         }
-        if self.size.saturating_mul(self.window) > MOST_IN_FLIGHT {
+        if self.size.saturating_mul(self.window) > MAX_BYTES_IN_FLIGHT {
             return Err(Failure::usage("--window times --size is more than 64MiB: reduce one of them"));
         }
         if self.conns.saturating_mul(self.window) > MOST_MESSAGES {
@@ -207,8 +211,8 @@ struct Report {
     measured: Measured,
     messages_per_s: Option<f64>,
     megabytes_per_s: Option<f64>,
-    schedule: Option<Due>,
-    silence: Option<Silence>,
+    schedule: Option<RateCheck>,
+    stall: Option<Stall>,
     /// Bytes that the server has read, with `--server-result`.
     reported: Option<u64>,
 }
@@ -220,8 +224,8 @@ impl Report {
         Self {
             messages_per_s,
             megabytes_per_s: messages_per_s.map(|per_s| per_s * options.size as f64 / 1e6),
-            schedule: options.rate.map(|rate| Due::of(rate, measured.seconds, answered)),
-            silence: silence(&tally, began, &measured, options.rate),
+            schedule: options.rate.map(|rate| RateCheck::of(rate, measured.seconds, answered)),
+            stall: detect_stall(&tally, began, &measured, options.rate),
             reported: None,
             options,
             tally,
@@ -269,7 +273,7 @@ impl Report {
         if let Some(info) = &self.tcp_info {
             add_tcp_info(&mut summary, info);
         }
-        if let Some(silence) = &self.silence {
+        if let Some(silence) = &self.stall {
             summary["last_reply_s"] = json!(measure::rounded_seconds(silence.after));
         }
         if let Some(error) = &tally.first_error {
@@ -319,7 +323,7 @@ impl Report {
                 if options.one_way { "sent" } else { "answered" }
             ));
         }
-        if let Some(Silence { after, per_s }) = self.silence {
+        if let Some(Stall { after, per_s }) = self.stall {
             lines.push(format!(
                 "the last reply arrived after {after:.1} s; the rate until then was {per_s:.0} messages/s"
             ));
@@ -364,35 +368,35 @@ impl Report {
 }
 
 /// Compares the messages that were due under `--rate` with the messages that were answered.
-struct Due {
+struct RateCheck {
     messages: u64,
     /// Whether the rate was reached. The tolerance is 1 %, plus the messages that may still be in flight at the end.
     is_kept: bool,
 }
 
-impl Due {
+impl RateCheck {
     fn of(rate: f64, seconds: f64, answered: u64) -> Self {
-        const ON_ITS_WAY: f64 = 0.05;
+        const IN_FLIGHT_SECONDS: f64 = 0.05;
         let due = rate * seconds;
         let behind = due - answered as f64;
-        Self { messages: due.round() as u64, is_kept: behind <= due / 100.0 + rate * ON_ITS_WAY + 2.0 }
+        Self { messages: due.round() as u64, is_kept: behind <= due / 100.0 + rate * IN_FLIGHT_SECONDS + 2.0 }
     }
 }
 
 /// Describes a run in which the replies stopped long before the end. The mean rate of such a run would be misleading.
-struct Silence {
+struct Stall {
     /// Seconds from the start of the measurement to the last reply.
     after: f64,
     /// Messages per second until the last reply.
     per_s: f64,
 }
 
-fn silence(tally: &Tally, began: Instant, measured: &Measured, rate: Option<f64>) -> Option<Silence> {
+fn detect_stall(tally: &Tally, began: Instant, measured: &Measured, rate: Option<f64>) -> Option<Stall> {
     let after = tally.last?.duration_since(began).as_secs_f64();
     let gap = measured.seconds - after;
     let is_long = gap > 0.1 && gap > measured.seconds / 10.0 && gap > tally.latency.max() as f64 / 1e9;
     // At a low rate, a long gap between two replies is normal.
     let is_silence = is_long && rate.is_none_or(|rate| gap > 3.0 / rate);
     let per_s = measure::per_second(tally.messages() as f64, after)?;
-    is_silence.then_some(Silence { after, per_s })
+    is_silence.then_some(Stall { after, per_s })
 }

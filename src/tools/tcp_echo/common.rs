@@ -43,7 +43,7 @@ impl Remote {
     }
 
     /// Returns the `--bind` address if it has a fixed port.
-    pub(super) fn own_port(&self) -> Option<SocketAddr> {
+    pub(super) fn fixed_source(&self) -> Option<SocketAddr> {
         self.bind.filter(|own| own.port() != 0)
     }
 

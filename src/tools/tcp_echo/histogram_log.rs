@@ -59,7 +59,7 @@ impl Log {
             );
         }
         let (length, highest) = (until - since, latency.max() as f64);
-        lines += &format!("{since:.3},{length:.3},{highest:.3},{}\n", BASE64.encode(in_stream(latency)));
+        lines += &format!("{since:.3},{length:.3},{highest:.3},{}\n", BASE64.encode(encode_in_zlib(latency)));
         self.file.write_all(lines.as_bytes())
     }
 }
@@ -69,7 +69,7 @@ fn failed(path: &Path, error: &io::Error) -> Failure {
 }
 
 /// Returns the V2 encoding of the histogram, wrapped in a zlib stream.
-fn in_stream(latency: &Histogram<u64>) -> Vec<u8> {
+fn encode_in_zlib(latency: &Histogram<u64>) -> Vec<u8> {
     let stream = zlib_stream(&encoded(latency));
     [&STREAM_COOKIE.to_be_bytes(), &(stream.len() as u32).to_be_bytes(), &stream[..]].concat()
 }

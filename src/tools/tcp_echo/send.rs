@@ -72,7 +72,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let mut printer = Printer { output, framing, replies: 0, in_line: false, notice: None };
     let exchange = async {
         match &message {
-            Some(message) => ask(&options, message, &mut client, &mut printer).await,
+            Some(message) => send_message(&options, message, &mut client, &mut printer).await,
             None => pipe(&options, &mut client, &mut printer).await,
         }
     };
@@ -130,7 +130,12 @@ fn message(options: &Options) -> Result<Option<String>, Failure> {
 }
 
 /// Sends `message` `--count` times and waits for each reply. Then prints any further data from the server.
-async fn ask(options: &Options, message: &str, client: &mut Client, printer: &mut Printer<'_>) -> Result<(), Failure> {
+async fn send_message(
+    options: &Options,
+    message: &str,
+    client: &mut Client,
+    printer: &mut Printer<'_>,
+) -> Result<(), Failure> {
     for number in 1..=options.count {
         let asked = Instant::now();
         let reply = client
@@ -143,7 +148,7 @@ async fn ask(options: &Options, message: &str, client: &mut Client, printer: &mu
         printer.reply(&reply, Some(asked.elapsed()))?;
     }
     let (_, nothing) = mpsc::channel(1);
-    let rest = client.stream(nothing, |payload| printer.reply(&payload, None).map_err(Stopped::Output)).await;
+    let rest = client.stream(nothing, |payload| printer.reply(&payload, None).map_err(StreamError::Output)).await;
     rest.map_err(|error| error.into_failure(&options.remote.addr))
 }
 
@@ -158,7 +163,7 @@ async fn pipe(options: &Options, client: &mut Client, printer: &mut Printer<'_>)
         }
     };
     threads::spawn("stdin", read).map_err(|error| Failure::local(format!("cannot read stdin: {error}")))?;
-    let streamed = client.stream(queue, |payload| printer.part(&payload).map_err(Stopped::Output)).await;
+    let streamed = client.stream(queue, |payload| printer.part(&payload).map_err(StreamError::Output)).await;
     printer.end_line()?;
     match stdin_trouble.try_recv() {
         Ok(trouble) => Err(trouble),
@@ -229,18 +234,18 @@ fn read_stdin(framing: Framing, max_frame: usize, messages: &mpsc::Sender<Bytes>
 }
 
 /// Why a stream ended early.
-enum Stopped {
+enum StreamError {
     Echo(EchoError),
     Output(Failure),
 }
 
-impl From<EchoError> for Stopped {
+impl From<EchoError> for StreamError {
     fn from(error: EchoError) -> Self {
         Self::Echo(error)
     }
 }
 
-impl Stopped {
+impl StreamError {
     fn into_failure(self, addr: &str) -> Failure {
         match self {
             Self::Echo(error) => explain(addr, &error),

@@ -24,7 +24,7 @@ use crate::net::{tcp, unix};
 use crate::tools::{bind_failure, counted, entropy, resolve};
 
 /// File descriptors that the runtime of one worker uses, for epoll, its waker and signal handling.
-const FILES_A_WORKER: usize = 4;
+const FILES_PER_WORKER: usize = 4;
 
 /// Run a server that echoes everything it receives
 #[derive(Clone, Debug, clap::Args)]
@@ -211,7 +211,7 @@ async fn listen(place: &str) -> Result<(Listener, String), Failure> {
 
 fn server_options(options: &Options, workers: usize) -> Result<server::Options, Failure> {
     let framing = options.frame.framing();
-    let of_workers = workers * FILES_A_WORKER;
+    let of_workers = workers * FILES_PER_WORKER;
     let max_connections =
         tcp::most_connections(options.max_conns.saturating_add(of_workers)).saturating_sub(of_workers).max(1);
     if max_connections < options.max_conns {

@@ -21,9 +21,9 @@ pub(super) struct Lines {
     json: bool,
     hex: bool,
     port: u16,
-    clock: Clock,
-    from: Address,
-    to: Address,
+    clock: TimeFormatter,
+    from: AddressFormatter,
+    to: AddressFormatter,
     scratch: String,
 }
 
@@ -55,9 +55,9 @@ impl Lines {
             json,
             hex,
             port,
-            clock: Clock::default(),
-            from: Address::default(),
-            to: Address::default(),
+            clock: TimeFormatter::default(),
+            from: AddressFormatter::default(),
+            to: AddressFormatter::default(),
             scratch: String::new(),
         }
     }
@@ -121,23 +121,23 @@ fn text<'a>(datagram: &Datagram<'a>) -> Option<&'a str> {
 
 /// Formats addresses and caches the last result, because consecutive datagrams often have the same address.
 #[derive(Debug, Default)]
-struct Address {
-    of: Option<SocketAddr>,
-    shown: String,
+struct AddressFormatter {
+    addr: Option<SocketAddr>,
+    text: String,
 }
 
-impl Address {
+impl AddressFormatter {
     fn show(&mut self, addr: SocketAddr) -> &str {
-        if self.of != Some(addr) {
-            self.of = Some(addr);
-            self.shown = shown_address(addr);
+        if self.addr != Some(addr) {
+            self.addr = Some(addr);
+            self.text = format_address(addr);
         }
-        &self.shown
+        &self.text
     }
 }
 
 /// Formats an address. An IPv4-mapped IPv6 address is shown as plain IPv4.
-pub(super) fn shown_address(addr: SocketAddr) -> String {
+pub(super) fn format_address(addr: SocketAddr) -> String {
     match addr.ip().to_canonical() {
         ip @ IpAddr::V4(_) => SocketAddr::new(ip, addr.port()).to_string(),
         IpAddr::V6(_) => addr.to_string(), // keeps the scope id
@@ -146,22 +146,22 @@ pub(super) fn shown_address(addr: SocketAddr) -> String {
 
 /// Formats times as RFC 3339 in UTC, with nanoseconds. The date and time are recomputed only when the second changes.
 #[derive(Debug, Default)]
-struct Clock {
+struct TimeFormatter {
     second: Option<u64>,
-    shown: String,
+    text: String,
 }
 
-impl Clock {
+impl TimeFormatter {
     fn show(&mut self, at: Duration) -> &str {
         const SECOND: usize = "2026-01-02T03:04:05".len();
         if self.second != Some(at.as_secs()) {
             self.second = Some(at.as_secs());
             let second = UNIX_EPOCH + Duration::from_secs(at.as_secs());
-            self.shown = humantime::format_rfc3339_seconds(second).to_string();
+            self.text = humantime::format_rfc3339_seconds(second).to_string();
         }
-        self.shown.truncate(SECOND);
-        write!(self.shown, ".{:09}Z", at.subsec_nanos()).expect("a String takes all");
-        &self.shown
+        self.text.truncate(SECOND);
+        write!(self.text, ".{:09}Z", at.subsec_nanos()).expect("a String takes all");
+        &self.text
     }
 }
 
@@ -263,7 +263,7 @@ mod tests {
         fn cached_time_format_matches_uncached_format(
             times in proptest::collection::vec((0..4_102_444_800_u64, 0..1_000_000_000_u32), 1..8),
         ) {
-            let mut clock = Clock::default();
+            let mut clock = TimeFormatter::default();
             for (seconds, nanos) in times {
                 let at = Duration::new(seconds, nanos);
                 let expected = humantime::format_rfc3339_nanos(UNIX_EPOCH + at).to_string();

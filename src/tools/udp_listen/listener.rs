@@ -9,7 +9,7 @@ use tokio::net::UdpSocket;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::options::Args;
-use super::report::{Event, Measured};
+use super::report::{Event, RunReport};
 use super::sink::Sink;
 use super::sources::Sources;
 use super::writer::{Chunk, Writers};
@@ -32,12 +32,12 @@ pub(super) struct Listener<'a> {
     receiver: Receiver,
     sink: Sink,
     /// Output that is not in the writers' queues yet.
-    waiting: Chunk,
+    pending: Chunk,
     /// Whether the summary can be written to stdout.
-    can_tell: bool,
+    can_print_summary: bool,
     started: Instant,
     /// Time of the last interval report, and the number of datagrams received until then.
-    reported: (Instant, u64),
+    last_report: (Instant, u64),
 }
 
 impl<'a> Listener<'a> {
@@ -47,12 +47,12 @@ impl<'a> Listener<'a> {
             args,
             output,
             socket,
-            receiver: Receiver::new(UDP_RECEIVE_BATCH, args.copied(), args.details()),
+            receiver: Receiver::new(UDP_RECEIVE_BATCH, args.copy_len(), args.details()),
             sink,
-            waiting: Chunk::default(),
-            can_tell: args.out_file().is_some(),
+            pending: Chunk::default(),
+            can_print_summary: args.out_file().is_some(),
             started,
-            reported: (started, 0),
+            last_report: (started, 0),
         }
     }
 
@@ -75,7 +75,7 @@ impl<'a> Listener<'a> {
         if let Some(failure) = failure {
             return Err(failure);
         }
-        if self.can_tell {
+        if self.can_print_summary {
             self.summary(end == End::Signal)?;
         }
         finished
@@ -96,7 +96,7 @@ impl<'a> Listener<'a> {
         let shows_there = self.args.out_file().is_none() && !self.args.common.quiet;
         let mut unread = pin!(closed::stdout());
         loop {
-            let left = self.left();
+            let left = self.remaining();
             if left == 0 {
                 return Ok(End::Count);
             }
@@ -112,32 +112,35 @@ impl<'a> Listener<'a> {
                 () = &mut unread, if shows_there => return Err(Failure::new(Kind::ClosedPipe, "")),
                 // Receiving has priority until a chunk of output is full. The output is queued as soon as no datagram is available.
                 received = self.receiver.receive(&self.socket, left, |datagram| {
-                    self.sink.take(&self.socket, &datagram);
-                }), if self.waiting.len() < UDP_CHUNK_BYTES => {
+                    self.sink.handle(&self.socket, &datagram);
+                }), if self.pending.len() < UDP_CHUNK_BYTES => {
                     received.map_err(|error| cannot_receive(&error))?;
                     // Kernel timestamps cost time for each datagram, so they are enabled only after a stamped datagram has arrived.
                     if !self.sink.runs.all().is_empty() {
                         self.receiver.ask_for_times(&self.socket).map_err(|error| cannot_receive(&error))?;
                     }
-                    self.waiting.append(&mut self.sink.chunk);
+                    self.pending.append(&mut self.sink.chunk);
                 }
-                () = writers.write(&mut self.waiting), if self.waiting.len() > 0 => {}
+                () = writers.write(&mut self.pending), if self.pending.len() > 0 => {}
             }
         }
     }
 
     /// Returns how many more datagrams `--count` allows.
-    fn left(&self) -> usize {
+    fn remaining(&self) -> usize {
         let left = self.args.count.map_or(u64::MAX, |count| count - self.sink.totals.packets);
         usize::try_from(left).unwrap_or(usize::MAX)
     }
 
     /// Drains the datagrams that have already arrived, and waits until all output is written.
     async fn finish(&mut self, end: End, writers: Writers) -> Result<(), Failure> {
-        writers.write(&mut self.waiting).await;
+        writers.write(&mut self.pending).await;
         let enough = Instant::now() + UDP_DRAIN;
-        while matches!(end, End::Duration | End::Signal) && self.left() > 0 && Instant::now() < enough {
-            match self.receiver.take(&self.socket, self.left(), |datagram| self.sink.take(&self.socket, &datagram)) {
+        while matches!(end, End::Duration | End::Signal) && self.remaining() > 0 && Instant::now() < enough {
+            match self
+                .receiver
+                .take(&self.socket, self.remaining(), |datagram| self.sink.handle(&self.socket, &datagram))
+            {
                 Ok(_) => writers.write(&mut self.sink.chunk).await,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                 Err(error) => return Err(cannot_receive(&error)),
@@ -145,7 +148,7 @@ impl<'a> Listener<'a> {
         }
         let (lines, packets) = writers.finish().await;
         // If writing the lines to stdout failed, writing the summary would fail too.
-        self.can_tell |= lines.is_ok();
+        self.can_print_summary |= lines.is_ok();
         let cannot_write = |option, file: &Path, error| {
             Failure::local(format!("cannot write to {option} {}: {error}", file.display()))
         };
@@ -160,18 +163,18 @@ impl<'a> Listener<'a> {
     /// Prints the statistics so far.
     fn interval(&mut self) -> Result<(), Failure> {
         let now = Instant::now();
-        let (before, packets_before) = std::mem::replace(&mut self.reported, (now, self.sink.totals.packets));
+        let (before, packets_before) = std::mem::replace(&mut self.last_report, (now, self.sink.totals.packets));
         let pps = (self.sink.totals.packets - packets_before) as f64 / (now - before).as_secs_f64();
-        let runs = self.sink.runs.news().map(Measured::new).collect();
+        let runs = self.sink.runs.news().map(RunReport::new).collect();
         let interval = Event { pps: Some(pps.round()), runs, ..self.event("interval") };
         if !self.output.is_json() {
             let _ = writeln!(stdio::stderr(), "{interval}"); // a failure of stderr cannot be reported
         } else if self.args.out_file().is_some() {
             self.output.result(&interval, String::new)?;
-        } else if self.waiting.lines.len() < UDP_QUEUE_BYTES {
+        } else if self.pending.lines.len() < UDP_QUEUE_BYTES {
             // The report is queued in order with the datagram lines. A stalled reader delays the report, but does not block this loop.
-            serde_json::to_writer(&mut self.waiting.lines, &interval).expect("a Vec takes all");
-            self.waiting.lines.push(b'\n');
+            serde_json::to_writer(&mut self.pending.lines, &interval).expect("a Vec takes all");
+            self.pending.lines.push(b'\n');
         }
         Ok(())
     }
@@ -179,7 +182,7 @@ impl<'a> Listener<'a> {
     /// Prints the final statistics, and warns if the kernel dropped datagrams.
     fn summary(&self, interrupted: bool) -> Result<(), Failure> {
         let summary = Event {
-            runs: self.sink.runs.all().iter().map(Measured::new).collect(),
+            runs: self.sink.runs.all().iter().map(RunReport::new).collect(),
             sources: self.sink.sources.as_ref().map(Sources::table),
             interrupted: Some(interrupted),
             ..self.event("summary")

@@ -41,10 +41,10 @@ impl Tool for Args {
             runs: Runs::new(now()),
             chunk: Chunk::default(),
             sources: self.sources.then(Sources::default),
-            kept: self.kept(),
-            captured: self.pcap.as_ref().map(|_| addr.port()),
+            snap_len: self.snap_len(),
+            capture_port: self.pcap.as_ref().map(|_| addr.port()),
             // With `--quiet`, datagrams are not printed.
-            form: (!self.common.quiet).then(|| Lines::new(output.is_json(), self.hex, addr.port())),
+            formatter: (!self.common.quiet).then(|| Lines::new(output.is_json(), self.hex, addr.port())),
             replier,
         };
         // Install the signal handlers only after the files are open. Opening a named pipe blocks until it has a reader, and a signal must

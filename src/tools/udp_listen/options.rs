@@ -19,7 +19,7 @@ use crate::datagram::group::Group;
 use crate::datagram::socket::{self, Listen};
 use crate::datagram::stamp::STAMP_BYTES;
 use crate::defaults::{UDP_MAX_DATAGRAM, UDP_MAX_RCVBUF, UDP_RCVBUF, UDP_REPLY_RATE};
-use crate::net::bind::another_may_do;
+use crate::net::bind::may_try_next_address;
 use crate::net::receiver::Details;
 use crate::tools::{append, resolve, udp_failure};
 
@@ -134,16 +134,16 @@ impl Args {
     }
 
     /// Returns the maximum number of bytes of each datagram that are printed, captured and echoed.
-    pub(super) fn kept(&self) -> usize {
+    pub(super) fn snap_len(&self) -> usize {
         self.size.map_or(UDP_MAX_DATAGRAM, |size| size.min(UDP_MAX_DATAGRAM))
     }
 
     /// Returns how many bytes of each datagram the kernel must copy. The stamp is always needed, and `--pcap` needs all bytes for the
     /// checksum.
-    pub(super) fn copied(&self) -> usize {
+    pub(super) fn copy_len(&self) -> usize {
         match self.details() {
             Details::Header => UDP_MAX_DATAGRAM,
-            Details::Destination => self.kept().max(STAMP_BYTES),
+            Details::Destination => self.snap_len().max(STAMP_BYTES),
             Details::Time | Details::None => STAMP_BYTES,
         }
     }
@@ -175,7 +175,7 @@ impl Args {
                     self.warn(&socket, addr);
                     return Ok(socket);
                 }
-                Err(datagram::Error::Bind { reason, addr }) if !another_may_do(&reason) => {
+                Err(datagram::Error::Bind { reason, addr }) if !may_try_next_address(&reason) => {
                     return Err(udp_failure(&datagram::Error::Bind { reason, addr }));
                 }
                 Err(error) => failed = failed.or(Some(error)),

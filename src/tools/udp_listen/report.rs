@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::lines::shown_address;
+use super::lines::format_address;
 use super::sources::Table;
 use crate::cli::measure::{microseconds, quantiles, quantiles_text, time};
 use crate::datagram::runs::Run;
@@ -29,7 +29,7 @@ pub(super) struct Event {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) withheld: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) runs: Vec<Measured>,
+    pub(super) runs: Vec<RunReport>,
     #[serde(flatten)]
     pub(super) sources: Option<Table>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -58,7 +58,7 @@ impl fmt::Display for Event {
 
 /// Statistics of one run of stamped datagrams, in the form for output.
 #[derive(Debug, Serialize)]
-pub(super) struct Measured {
+pub(super) struct RunReport {
     run: String,
     from: String,
     /// The first sequence number that is counted. Present only if the run started before the listener.
@@ -77,7 +77,7 @@ pub(super) struct Measured {
     text: String,
 }
 
-impl Measured {
+impl RunReport {
     pub(super) fn new(run: &Run) -> Self {
         let latency = run.latency.as_ref().map(|latency| {
             let mut json = json!({});
@@ -86,7 +86,7 @@ impl Measured {
         });
         Self {
             run: format!("{:016x}", run.id),
-            from: shown_address(run.from),
+            from: format_address(run.from),
             first: Some(run.first).filter(|first| *first > 1),
             sent: run.sent,
             received: run.received,
@@ -104,7 +104,7 @@ impl Measured {
 /// `run 5f3a91c2d0e4b7a6 from 192.0.2.1:40000: 990 of 1000 received, 10 lost (1.00 %), 3 reordered, 2 duplicates; jitter 12.3 us`
 fn text(run: &Run) -> String {
     let expected = run.expected();
-    let mut text = format!("run {:016x} from {}: {} of ", run.id, shown_address(run.from), run.received);
+    let mut text = format!("run {:016x} from {}: {} of ", run.id, format_address(run.from), run.received);
     text += if run.sent.is_some() { "" } else { "at least " };
     text += &format!("{expected} received");
     if run.first > 1 {

@@ -38,18 +38,18 @@ pub(super) struct Sink {
     pub(super) chunk: Chunk,
     pub(super) sources: Option<Sources>,
     /// Maximum number of bytes of each datagram that are printed, captured and echoed.
-    pub(super) kept: usize,
+    pub(super) snap_len: usize,
     /// The local port for the headers of captured packets. `None` without `--pcap`.
-    pub(super) captured: Option<u16>,
-    pub(super) form: Option<Lines>,
+    pub(super) capture_port: Option<u16>,
+    pub(super) formatter: Option<Lines>,
     pub(super) replier: Option<Replier>,
 }
 
 impl Sink {
     /// Handles a datagram that was received on `socket`.
-    pub(super) fn take(&mut self, socket: &UdpSocket, datagram: &Datagram<'_>) {
-        if let Some(port) = self.captured {
-            capture::append(datagram, port, self.kept, &mut self.chunk.packets);
+    pub(super) fn handle(&mut self, socket: &UdpSocket, datagram: &Datagram<'_>) {
+        if let Some(port) = self.capture_port {
+            capture::append(datagram, port, self.snap_len, &mut self.chunk.packets);
         }
         // An end marker consists only of the stamp. A longer datagram with such a stamp counts as ordinary data.
         let stamp = Stamp::read(datagram.bytes).filter(|stamp| !stamp.is_end || datagram.len == STAMP_BYTES);
@@ -60,14 +60,14 @@ impl Sink {
                 return;
             }
         }
-        let datagram = &Datagram { bytes: &datagram.bytes[..datagram.bytes.len().min(self.kept)], ..*datagram };
+        let datagram = &Datagram { bytes: &datagram.bytes[..datagram.bytes.len().min(self.snap_len)], ..*datagram };
         self.totals.packets += 1;
         self.totals.bytes += datagram.len as u64;
-        self.totals.truncated += u64::from(datagram.len > self.kept);
+        self.totals.truncated += u64::from(datagram.len > self.snap_len);
         if let Some(sources) = &mut self.sources {
-            sources.take(datagram.from, datagram.len);
+            sources.record(datagram.from, datagram.len);
         }
-        if let Some(form) = &mut self.form {
+        if let Some(form) = &mut self.formatter {
             form.append(datagram, stamp.as_ref(), &mut self.chunk.lines);
         }
         if let Some(replier) = &mut self.replier {
@@ -87,7 +87,7 @@ pub(super) struct Replier {
     own: Vec<IpAddr>,
     port: u16,
     started: Instant,
-    told: bool,
+    has_warned: bool,
 }
 
 impl Replier {
@@ -99,7 +99,7 @@ impl Replier {
             own: socket::own_addresses().map_err(|error| udp_failure(&error))?,
             port: addr.port(),
             started: Instant::now(),
-            told: false,
+            has_warned: false,
         })
     }
 
@@ -113,7 +113,7 @@ impl Replier {
             }
         };
         if !self.limit.allows(datagram.from.ip(), self.started.elapsed()) {
-            if !std::mem::replace(&mut self.told, true) {
+            if !std::mem::replace(&mut self.has_warned, true) {
                 tracing::warn!(
                     "{} exceeds --reply-rate, so some of its datagrams get no reply",
                     datagram.from.ip().to_canonical()

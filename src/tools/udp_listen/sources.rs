@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use serde::Serialize;
 
-use super::lines::shown_address;
+use super::lines::format_address;
 use crate::defaults::{UDP_SOURCES, UDP_SOURCES_SHOWN};
 use crate::tools::counted;
 
@@ -33,7 +33,7 @@ impl Amount {
 
 impl Sources {
     /// Counts one datagram of `bytes` bytes from the source `from`.
-    pub(super) fn take(&mut self, from: SocketAddr, bytes: usize) {
+    pub(super) fn record(&mut self, from: SocketAddr, bytes: usize) {
         let has_room = self.known.len() < UDP_SOURCES;
         let amount = match self.known.get_mut(&from) {
             Some(amount) => amount,
@@ -50,7 +50,7 @@ impl Sources {
         let (shown, rest) = all.split_at(all.len().min(UDP_SOURCES_SHOWN));
         let mut others = self.others;
         rest.iter().for_each(|(_, amount)| others.add(**amount));
-        let sources = shown.iter().map(|(from, amount)| Source { from: shown_address(**from), amount: **amount });
+        let sources = shown.iter().map(|(from, amount)| Source { from: format_address(**from), amount: **amount });
         Table { sources: sources.collect(), others: Some(others).filter(|others| others.packets > 0) }
     }
 }
@@ -91,9 +91,9 @@ mod tests {
         let addr = |number: usize| SocketAddr::from(([127, 0, (number >> 8) as u8, number as u8], 5));
         let all = UDP_SOURCES + 10;
         for number in 0..all {
-            sources.take(addr(number), 2);
+            sources.record(addr(number), 2);
         }
-        sources.take(addr(7), 3);
+        sources.record(addr(7), 3);
         assert_eq!(sources.known.len(), UDP_SOURCES);
         let table = sources.table();
         assert_eq!((table.sources[0].from.as_str(), table.sources[0].amount.bytes), ("127.0.0.7:5", 5));

@@ -72,17 +72,17 @@ impl Writers {
 pub(super) struct Writer {
     chunks: mpsc::UnboundedSender<(Vec<u8>, OwnedSemaphorePermit)>,
     /// Limits the size of the queue, with one permit per byte.
-    room: Arc<Semaphore>,
-    ended: oneshot::Receiver<io::Result<()>>,
+    capacity: Arc<Semaphore>,
+    result: oneshot::Receiver<io::Result<()>>,
 }
 
 impl Writer {
     /// Starts a thread that writes to `out`.
     pub(super) fn start(mut out: impl Write + Send + 'static) -> io::Result<Self> {
         let (chunks, mut queue) = mpsc::unbounded_channel::<(Vec<u8>, OwnedSemaphorePermit)>();
-        let room = Arc::new(Semaphore::new(UDP_QUEUE_BYTES));
+        let capacity = Arc::new(Semaphore::new(UDP_QUEUE_BYTES));
         let (end, ended) = oneshot::channel();
-        let space = Arc::clone(&room);
+        let space = Arc::clone(&capacity);
         threads::spawn("writer", move || {
             let mut write = || {
                 while let Some((chunk, _room)) = queue.blocking_recv() {
@@ -95,7 +95,7 @@ impl Writer {
             space.close();
             let _ = end.send(result); // the receiver may be dropped if the process is exiting
         })?;
-        Ok(Self { chunks, room, ended })
+        Ok(Self { chunks, capacity, result: ended })
     }
 
     /// Waits for space in the queue and moves the contents of `lines` into it. If the future is cancelled, nothing is queued. If the thread
@@ -106,7 +106,7 @@ impl Writer {
         }
         // A chunk that is larger than the queue takes all permits.
         let size = lines.len().min(UDP_QUEUE_BYTES) as u32;
-        let room = Arc::clone(&self.room).acquire_many_owned(size).await;
+        let room = Arc::clone(&self.capacity).acquire_many_owned(size).await;
         let lines = std::mem::take(lines);
         if let Ok(room) = room {
             let _ = self.chunks.send((lines, room)); // `failed` reports if the thread has stopped
@@ -121,6 +121,6 @@ impl Writer {
     /// Waits until all queued data is written, and returns the result of the thread.
     async fn finish(self) -> io::Result<()> {
         drop(self.chunks);
-        self.ended.await.unwrap_or_else(|_| Err(io::Error::other("the thread that writes the output has stopped")))
+        self.result.await.unwrap_or_else(|_| Err(io::Error::other("the thread that writes the output has stopped")))
     }
 }

@@ -130,7 +130,7 @@ impl Args {
 
     /// Returns the payloads to send, and their feeder if they come from stdin. Fails if a payload has more than `longest` bytes.
     pub(super) fn payloads(&self, longest: usize) -> Result<(Payloads, Option<Feeder>), Failure> {
-        let payloads = match self.filler() {
+        let payloads = match self.filler_size() {
             Some(size) if self.stamp && size < STAMP_BYTES => {
                 return Err(Failure::usage(format!(
                     "--size {size} is too small for --stamp: use at least {STAMP_BYTES} bytes"
@@ -167,18 +167,18 @@ impl Args {
     }
 
     /// Returns true if `--rate` was given in bits per second.
-    pub(super) const fn counts_bits(&self) -> bool {
+    pub(super) const fn is_rate_in_bits(&self) -> bool {
         matches!(self.rate, Some(Rate::Bits(_)))
     }
 
     /// Returns the size of the generated payloads, if `--size` or `--stamp` is given.
-    fn filler(&self) -> Option<usize> {
+    fn filler_size(&self) -> Option<usize> {
         self.size.or(self.stamp.then_some(UDP_STAMPED_BYTES))
     }
 
     /// Returns the maximum number of datagrams to send.
     pub(super) fn limit(&self) -> u64 {
-        let reads_stdin = self.text.is_empty() && self.filler().is_none();
+        let reads_stdin = self.text.is_empty() && self.filler_size().is_none();
         self.count.unwrap_or(if reads_stdin || self.duration.is_some() { u64::MAX } else { 1 })
     }
 }

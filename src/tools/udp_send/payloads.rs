@@ -89,7 +89,7 @@ impl Payloads {
     }
 
     /// Marks the first `count` payloads from [`next`](Self::next) as sent. Returns their total size in bytes.
-    pub(super) fn gone(&mut self, count: usize) -> u64 {
+    pub(super) fn mark_sent(&mut self, count: usize) -> u64 {
         match self {
             Self::Lines(lines) => lines.drain(..count).map(|line| line.len() as u64).sum(),
             alike => (alike.size().unwrap_or_default() * count) as u64,
@@ -157,7 +157,7 @@ mod tests {
     fn words_are_joined_into_one_repeated_payload() {
         let mut payloads = Payloads::words(&["hello".into(), "there".into()], false).unwrap();
         assert_eq!(shown(&mut payloads, 7, 2), ["hello there", "hello there"]);
-        assert_eq!(payloads.gone(2), 22);
+        assert_eq!(payloads.mark_sent(2), 22);
         assert_eq!(shown(&mut Payloads::words(&["68".into(), "69".into()], true).unwrap(), 0, 1), ["hi"]);
         assert!(Payloads::words(&["6".into()], true).unwrap_err().message.contains("half a byte"));
     }
@@ -175,7 +175,7 @@ mod tests {
     fn sent_lines_are_removed_from_queue() {
         let mut payloads = Payloads::Lines([b"a".to_vec(), b"bc".to_vec()].into());
         assert_eq!(shown(&mut payloads, 0, 9), ["a", "bc"]);
-        assert_eq!(payloads.gone(1), 1);
+        assert_eq!(payloads.mark_sent(1), 1);
         assert_eq!((shown(&mut payloads, 1, 9), payloads.len()), (vec!["bc".to_owned()], 1));
     }
 }

@@ -49,7 +49,7 @@ impl Inbox {
     }
 
     /// Records a reply. `sent` is the number of datagrams sent so far, and `last` is the time of the last send.
-    pub(super) fn take(&mut self, reply: &Datagram<'_>, sent: u64, last: Option<Instant>) {
+    pub(super) fn record(&mut self, reply: &Datagram<'_>, sent: u64, last: Option<Instant>) {
         self.replies += 1;
         // If more than one datagram was sent, only a stamp can match a reply to its request.
         let mut rtt = last.filter(|_| sent == 1).map(|last| last.elapsed());

@@ -35,7 +35,7 @@ pub(super) struct SendLoop<'a> {
     /// Source of further lines from stdin. `None` if stdin is not used or has ended.
     feeder: Option<Feeder>,
     /// An error from stdin. It is reported after all earlier lines have been sent.
-    bad: Option<Failure>,
+    input_error: Option<Failure>,
     pace: Option<Pace>,
     /// Creates the stamps. `None` without `--stamp`.
     run: Option<Run>,
@@ -45,7 +45,7 @@ pub(super) struct SendLoop<'a> {
     sent: u64,
     bytes: u64,
     /// When the last datagram was sent.
-    last: Option<Instant>,
+    last_sent_at: Option<Instant>,
 }
 
 impl<'a> SendLoop<'a> {
@@ -69,14 +69,14 @@ impl<'a> SendLoop<'a> {
             pace: args.pace(&payloads)?,
             payloads,
             feeder,
-            bad: None,
+            input_error: None,
             run,
             receiver: Receiver::new(UDP_RECEIVE_BATCH, kept, Details::None),
             inbox: Inbox::new(output.is_json(), args.hex, run.map(|run| run.id), started),
             started,
             sent: 0,
             bytes: 0,
-            last: None,
+            last_sent_at: None,
         })
     }
 
@@ -85,7 +85,7 @@ impl<'a> SendLoop<'a> {
             Ok(()) => self.wait(signals).await,
             Err(failure) => Err(failure),
         };
-        self.tell_end().await;
+        self.send_end_marker().await;
         if outcome.as_ref().is_err_and(|failure| failure.kind == Kind::ClosedPipe) {
             return outcome;
         }
@@ -111,27 +111,27 @@ impl<'a> SendLoop<'a> {
                 signal = signals.next() => self.signal(signal)?,
                 () = &mut end => return Ok(()),
                 received = self.receiver.receive(self.sender.socket(), usize::MAX, |datagram| {
-                    self.inbox.take(&datagram, self.sent, self.last);
-                }), if self.args.wait_reply.is_some() => self.received(received)?,
+                    self.inbox.record(&datagram, self.sent, self.last_sent_at);
+                }), if self.args.wait_reply.is_some() => self.print_replies(received)?,
                 ready = self.sender.ready(), if now > 0 => {
-                    ready.map_err(|error| self.failed(&error))?;
+                    ready.map_err(|error| self.socket_failure(&error))?;
                     self.send_now(now)?;
                 }
                 () = at(next), if must_wait => {}
-                count = more(&mut self.feeder, &mut lines), if wants_more => {
+                count = receive_lines(&mut self.feeder, &mut lines), if wants_more => {
                     if count == 0 {
                         self.feeder = None;
                     }
                     for line in lines {
                         match line {
                             Ok(line) => self.payloads.add(line),
-                            Err(bad) => (self.feeder, self.bad) = (None, Some(bad)),
+                            Err(bad) => (self.feeder, self.input_error) = (None, Some(bad)),
                         }
                     }
                 }
             }
         }
-        if let Some(bad) = self.bad.take() {
+        if let Some(bad) = self.input_error.take() {
             return Err(bad);
         }
         if self.sent == 0 {
@@ -145,18 +145,20 @@ impl<'a> SendLoop<'a> {
     /// Sends up to `count` datagrams, as many as the socket accepts without blocking.
     fn send_now(&mut self, count: usize) -> Result<(), Failure> {
         let stamp = self.run.map(|run| run.stamp(self.sent, self.started.elapsed()));
-        let sent =
-            self.sender.send(&self.payloads.next(self.sent, count, stamp)).map_err(|error| self.failed(&error))?;
+        let sent = self
+            .sender
+            .send(&self.payloads.next(self.sent, count, stamp))
+            .map_err(|error| self.socket_failure(&error))?;
         if sent > 0 {
-            self.bytes += self.payloads.gone(sent);
+            self.bytes += self.payloads.mark_sent(sent);
             self.sent += sent as u64;
-            self.last = Some(Instant::now());
+            self.last_sent_at = Some(Instant::now());
         }
         Ok(())
     }
 
     /// Sends the end marker with the number of stamped datagrams. The marker is repeated, because it can be lost.
-    async fn tell_end(&self) {
+    async fn send_end_marker(&self) {
         let Some(run) = self.run.filter(|_| self.sent > 0) else { return };
         for pause in UDP_END_PAUSES {
             tokio::time::sleep(pause).await;
@@ -170,16 +172,16 @@ impl<'a> SendLoop<'a> {
     /// Checks the socket for errors, and waits for replies if `--wait-reply` is given.
     async fn wait(&mut self, signals: &mut Signals) -> Result<(), Failure> {
         // If the receiver is local or nearby, the error for a closed port has already arrived.
-        self.sender.check().map_err(|error| self.failed(&error))?;
-        let (Some(patience), Some(last)) = (self.args.wait_reply, self.last) else { return Ok(()) };
+        self.sender.check().map_err(|error| self.socket_failure(&error))?;
+        let (Some(patience), Some(last)) = (self.args.wait_reply, self.last_sent_at) else { return Ok(()) };
         let mut end = pin!(at(last.checked_add(patience)));
         while self.sender.is_to_many() || self.inbox.replies < self.sent {
             tokio::select! {
                 biased;
                 signal = signals.next() => self.signal(signal)?,
                 received = self.receiver.receive(self.sender.socket(), usize::MAX, |datagram| {
-                    self.inbox.take(&datagram, self.sent, self.last);
-                }) => self.received(received)?,
+                    self.inbox.record(&datagram, self.sent, self.last_sent_at);
+                }) => self.print_replies(received)?,
                 () = &mut end => break,
             }
         }
@@ -222,15 +224,15 @@ impl<'a> SendLoop<'a> {
         }
     }
 
-    fn received(&mut self, received: io::Result<usize>) -> Result<(), Failure> {
-        received.map_err(|error| self.failed(&error))?;
+    fn print_replies(&mut self, received: io::Result<usize>) -> Result<(), Failure> {
+        received.map_err(|error| self.socket_failure(&error))?;
         let shown = self.output.bytes(&self.inbox.lines);
         self.inbox.lines.clear();
         shown
     }
 
     /// Converts a socket error into a failure with a hint for the user.
-    fn failed(&self, error: &io::Error) -> Failure {
+    fn socket_failure(&self, error: &io::Error) -> Failure {
         let to = self.to;
         match error.kind() {
             ErrorKind::ConnectionRefused => {
@@ -255,7 +257,7 @@ impl<'a> SendLoop<'a> {
 
     fn summary(&self, interrupted: bool) -> Result<(), Failure> {
         // The duration ends at the last send, and excludes the wait for replies.
-        let span = self.last.map_or(Duration::ZERO, |last| last - self.started);
+        let span = self.last_sent_at.map_or(Duration::ZERO, |last| last - self.started);
         let summary = Event { interrupted: Some(interrupted), ..self.event("summary", span) };
         if self.output.is_json() || self.sent > 1 || self.run.is_some() {
             self.output.result(&summary, || summary.to_string())?;
@@ -276,7 +278,7 @@ impl<'a> SendLoop<'a> {
             seconds: (seconds * 1e6).round() / 1e6,
             pps: if pps < 100.0 { (pps * 100.0).round() / 100.0 } else { pps.round() },
             mbit_per_s: (pps * mean * 8.0 / 1e3).round() / 1e3,
-            tells_bits: self.args.counts_bits(),
+            tells_bits: self.args.is_rate_in_bits(),
             run: self.run.map(|run| format!("{:016x}", run.id)),
             replies: self.args.wait_reply.map(|_| self.inbox.replies),
             round_trips: round_trips.map(|(_, times)| {
@@ -331,7 +333,7 @@ impl fmt::Display for Event {
 }
 
 /// Waits for more lines from stdin and appends them to `lines`. Returns their number, or 0 at the end of the input.
-async fn more(feeder: &mut Option<Feeder>, lines: &mut Vec<Result<Vec<u8>, Failure>>) -> usize {
+async fn receive_lines(feeder: &mut Option<Feeder>, lines: &mut Vec<Result<Vec<u8>, Failure>>) -> usize {
     match feeder {
         Some(feeder) => feeder.recv_many(lines, UDP_RECEIVE_BATCH).await,
         None => std::future::pending().await,

@@ -20,14 +20,14 @@ use crate::tools::at;
 
 use super::job::Work;
 use super::report::Printer;
-use super::signals::{Pause, Urgent};
+use super::signals::{PauseSignals, UrgentSignals};
 
 /// Handles signals while the jobs run.
 pub(super) struct Control {
     pub(super) work: Arc<Work>,
     pub(super) signals: Signals,
-    pub(super) urgent: Urgent,
-    pub(super) pause: Pause,
+    pub(super) urgent: UrgentSignals,
+    pub(super) pause: PauseSignals,
     pub(super) interval: Arc<Notify>,
     /// True with `--json`. The summary event then reports the interruption, and no notice is printed.
     pub(super) json: bool,
@@ -39,11 +39,14 @@ pub(super) type Printed = (Printer, Result<(), Failure>);
 
 impl Control {
     /// Handles signals until the printer finishes. Returns `None` if the printer misses its deadline after the jobs were cancelled.
-    pub(super) async fn until(&mut self, mut finished: oneshot::Receiver<Printed>) -> Result<Option<Printed>, Failure> {
+    pub(super) async fn run_until(
+        &mut self,
+        mut finished: oneshot::Receiver<Printed>,
+    ) -> Result<Option<Printed>, Failure> {
         let reader = watch_stdout();
         let mut closed = false;
-        let mut insisted = 0;
-        let mut patience = None;
+        let mut repeated_signals = 0;
+        let mut deadline = None;
         loop {
             tokio::select! {
                 done = &mut finished => {
@@ -51,49 +54,49 @@ impl Control {
                     let outcome = if closed { Err(Failure::new(Kind::ClosedPipe, "")) } else { outcome };
                     return Ok(Some((printer, outcome)));
                 }
-                asked = self.signals.next() => match asked {
+                request = self.signals.next() => match request {
                     Asked::Interval => self.interval.notify_one(),
                     Asked::Stop(number) if self.signal.is_none() => {
                         self.signal = Some(number);
                         self.work.stop.cancel();
-                        self.say("no new jobs start; a second signal ends the running jobs");
+                        self.print_notice("no new jobs start; a second signal ends the running jobs");
                     }
                     Asked::Stop(_) => {
-                        insisted += 1;
-                        self.work.end();
-                        if insisted > 1 {
+                        repeated_signals += 1;
+                        self.work.cancel_all();
+                        if repeated_signals > 1 {
                             self.work.cancel.kill.cancel();
                         }
-                        patience = patience.or_else(|| self.patience());
+                        deadline = deadline.or_else(|| self.shutdown_deadline());
                     }
                 },
                 number = self.urgent.next() => {
                     self.signal = Some(number);
-                    self.work.end();
-                    patience = self.patience();
+                    self.work.cancel_all();
+                    deadline = self.shutdown_deadline();
                 }
-                () = self.pause.asked() => self.pause.take(&self.work.groups).await,
-                () = closes(reader.as_ref()), if !closed => {
+                () = self.pause.wait_for_request() => self.pause.suspend(&self.work.groups).await,
+                () = wait_for_close(reader.as_ref()), if !closed => {
                     closed = true;
-                    self.work.unread.store(true, Ordering::Relaxed);
-                    self.work.end();
+                    self.work.is_stdout_closed.store(true, Ordering::Relaxed);
+                    self.work.cancel_all();
                 }
-                () = at(patience) => return Ok(None),
+                () = at(deadline) => return Ok(None),
             }
         }
     }
 
     /// Returns the deadline for terminating all jobs and printing their output.
-    fn patience(&self) -> Option<Instant> {
+    fn shutdown_deadline(&self) -> Option<Instant> {
         let grace = self.work.limits.grace;
         Instant::now().checked_add(grace.saturating_mul(2).saturating_add(Duration::from_secs(1)))
     }
 
-    fn say(&self, what: &str) {
+    fn print_notice(&self, what: &str) {
         if self.json {
             tracing::debug!("{what}");
         } else {
-            self.work.say(what);
+            self.work.print_notice(what);
         }
     }
 }
@@ -106,7 +109,7 @@ fn watch_stdout() -> Option<pipe::Sender> {
     if is_pipe { pipe::Sender::from_owned_fd_unchecked(stdout.into()).ok() } else { None }
 }
 
-async fn closes(reader: Option<&pipe::Sender>) {
+async fn wait_for_close(reader: Option<&pipe::Sender>) {
     if let Some(reader) = reader
         && reader.ready(Interest::ERROR).await.is_ok()
     {

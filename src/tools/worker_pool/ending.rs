@@ -10,14 +10,14 @@ use crate::pool::process::{self, End, Outcome};
 use crate::pool::template;
 
 #[derive(Debug)]
-pub(crate) struct Ending {
+pub(crate) struct AttemptResult {
     pub(super) status: Status,
     pub(super) exit: Option<i32>,
     pub(super) signal: Option<i32>,
     /// Stdout and stderr, if the command ran.
-    pub(super) printed: Option<(Capture, Capture)>,
+    pub(super) output: Option<(Capture, Capture)>,
     pub(super) left_behind: bool,
-    pub(super) trouble: Option<Trouble>,
+    pub(super) error: Option<JobError>,
 }
 
 /// The status of a job, as shown in the results.
@@ -34,7 +34,7 @@ pub(super) enum Status {
 
 /// A reason for a job's failure other than the command's own exit code.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Trouble {
+pub(super) enum JobError {
     #[error("line {0} is too long: a job can have at most {MAX_JOB_BYTES} bytes")]
     TooLong(u64),
     #[error(transparent)]
@@ -46,39 +46,39 @@ pub(super) enum Trouble {
     #[error("it tried to use the terminal: pass the input in a file or an option, or allow the terminal with --tty")]
     Terminal,
     #[error("it is still running after SIGKILL")]
-    Immortal,
+    Unkillable,
     /// The error message from a remote host.
     #[error("{0}")]
     Remote(String),
 }
 
-impl Ending {
+impl AttemptResult {
     /// Creates a result without an exit code or output.
-    pub(super) const fn new(status: Status, trouble: Option<Trouble>) -> Self {
-        Self { status, exit: None, signal: None, printed: None, left_behind: false, trouble }
+    pub(super) const fn new(status: Status, error: Option<JobError>) -> Self {
+        Self { status, exit: None, signal: None, output: None, left_behind: false, error }
     }
 }
 
-impl From<process::Error> for Ending {
+impl From<process::Error> for AttemptResult {
     fn from(error: process::Error) -> Self {
         Self { exit: Some(error.exit_code()), ..Self::new(Status::Failed, Some(error.into())) }
     }
 }
 
-impl From<Outcome> for Ending {
+impl From<Outcome> for AttemptResult {
     fn from(outcome: Outcome) -> Self {
         let exit = outcome.status.and_then(|status| status.code());
-        let immortal = outcome.status.is_none().then_some(Trouble::Immortal);
+        let immortal = outcome.status.is_none().then_some(JobError::Unkillable);
         let (status, trouble) = match outcome.end {
             End::Itself if exit == Some(0) => (Status::Ok, immortal),
             End::Itself => (Status::Failed, immortal),
             End::TimedOut => (Status::Timeout, immortal),
             End::Cancelled => (Status::Cancelled, immortal),
-            End::Stopped => (Status::Failed, Some(Trouble::Terminal)),
+            End::Stopped => (Status::Failed, Some(JobError::Terminal)),
             End::Lost(error) => (Status::Failed, Some(error.into())),
         };
         let signal = outcome.status.and_then(|status| status.signal());
-        let printed = Some((outcome.stdout, outcome.stderr));
-        Self { status, exit, signal, printed, left_behind: outcome.left_behind, trouble }
+        let output = Some((outcome.stdout, outcome.stderr));
+        Self { status, exit, signal, output, left_behind: outcome.left_behind, error: trouble }
     }
 }

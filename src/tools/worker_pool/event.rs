@@ -62,13 +62,13 @@ pub(super) struct JobEvent {
 impl JobEvent {
     /// Creates the event for `job`. With `has_multiple_values`, the event also lists each value separately. For long output, the event
     /// names a temporary file, which the caller must keep.
-    pub(super) fn new(job: &Finished, printed: Option<&(Capture, Capture)>, several: bool) -> Self {
+    pub(super) fn new(job: &Finished, printed: Option<&(Capture, Capture)>, has_multiple_values: bool) -> Self {
         let (stdout, stderr) = printed.map_or((None, None), |(stdout, stderr)| (Some(stdout), Some(stderr)));
         let (stdout, stderr) = (Stream::new(stdout), Stream::new(stderr));
         let input = job.input();
         let (input, input_base64) = text_or_base64(&input, false);
         let input = input.map(Cow::into_owned);
-        let (inputs, inputs_base64) = if several { all_text_or_base64(&job.values) } else { (None, None) };
+        let (inputs, inputs_base64) = if has_multiple_values { all_text_or_base64(&job.values) } else { (None, None) };
         Self {
             event: "job",
             job: job.number,
@@ -94,7 +94,7 @@ impl JobEvent {
             stderr_bytes: stderr.bytes,
             stderr_file: stderr.file,
             left_behind: job.ending.left_behind,
-            error: job.ending.trouble.as_ref().map(ToString::to_string),
+            error: job.ending.error.as_ref().map(ToString::to_string),
         }
     }
 }
@@ -138,10 +138,10 @@ fn all_text_or_base64(values: &[Vec<u8>]) -> (Option<Vec<String>>, Option<Vec<St
 }
 
 /// Encodes `bytes` as text if they are UTF-8, otherwise as Base64. If `is_truncated`, an incomplete last character is dropped.
-fn text_or_base64(bytes: &[u8], cut: bool) -> (Option<Cow<'_, str>>, Option<String>) {
+fn text_or_base64(bytes: &[u8], is_truncated: bool) -> (Option<Cow<'_, str>>, Option<String>) {
     match std::str::from_utf8(bytes) {
         Ok(text) => (Some(text.into()), None),
-        Err(error) if cut && error.error_len().is_none() => {
+        Err(error) if is_truncated && error.error_len().is_none() => {
             (Some(String::from_utf8_lossy(&bytes[..error.valid_up_to()])), None)
         }
         Err(_) => (None, Some(BASE64.encode(bytes))),

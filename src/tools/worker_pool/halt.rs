@@ -52,7 +52,7 @@ impl Halt {
     }
 
     /// Returns true if the threshold is a percentage, which requires the total number of jobs.
-    pub(super) const fn is_share(self) -> bool {
+    pub(super) const fn is_percentage(self) -> bool {
         matches!(self, Self::After { failures: Failures::Percent(_), .. })
     }
 }

@@ -21,11 +21,11 @@ use crate::pool::inputs::Input;
 use crate::pool::process::{self, Cancel, Limits, Running, Streams};
 use crate::pool::template::Template;
 
-use super::ending::{Ending, Status, Trouble};
+use super::ending::{AttemptResult, JobError, Status};
 use super::halt::Halt;
 use super::remote::hosts::{Hosts, Slot};
 use super::remote::link::Link;
-use super::workers::{Followed, Pace};
+use super::workers::{Throttle, WorkersFile};
 
 #[derive(Debug)]
 pub(super) struct Job {
@@ -52,10 +52,10 @@ pub(super) struct Work {
     /// Total number of jobs, set as soon as it is known.
     pub(super) total: OnceLock<u64>,
     /// Enforces `--delay` between the starts of commands.
-    pub(super) pace: Option<Pace>,
+    pub(super) throttle: Option<Throttle>,
     /// The file that sets the number of workers, with `--workers FILE`.
-    pub(super) followed: Option<Followed>,
-    pub(super) printing: Printing,
+    pub(super) workers_file: Option<WorkersFile>,
+    pub(super) output_mode: OutputMode,
     /// True with `--first`: the first successful job cancels all others.
     pub(super) first: bool,
     /// Cancelled to prevent new jobs from starting.
@@ -66,24 +66,24 @@ pub(super) struct Work {
     pub(super) groups: Arc<Groups>,
     /// Random prefix of the marks that identify the processes of this pool's jobs.
     pub(super) mark: String,
-    pub(super) places: Places,
+    pub(super) spawn_state: SpawnState,
     /// True if only errors are printed to stderr.
     pub(super) quiet: bool,
     pub(super) halted: AtomicBool,
-    pub(super) won: AtomicBool,
+    pub(super) has_winner: AtomicBool,
     /// True if the run stopped because all hosts were down.
     pub(super) has_no_hosts: AtomicBool,
     /// True if Ctrl-C killed a job that uses the terminal. The pool's own SIGINT may be handled too late to stop the next job.
-    pub(super) typed: AtomicBool,
+    pub(super) is_interrupted: AtomicBool,
     /// True if the reader of stdout has closed the pipe.
-    pub(super) unread: AtomicBool,
+    pub(super) is_stdout_closed: AtomicBool,
     /// True while the progress bar is visible.
     pub(super) bar_shown: AtomicBool,
 }
 
 /// Destination of the jobs' output.
 #[derive(Debug)]
-pub(super) enum Printing {
+pub(super) enum OutputMode {
     /// Output is buffered until the job finishes.
     Collected,
     /// Output is sent to this channel line by line.
@@ -94,17 +94,17 @@ pub(super) enum Printing {
 
 /// State for spawning local commands, and for retrying when the system is out of processes or files.
 #[derive(Debug, Default)]
-pub(super) struct Places {
+pub(super) struct SpawnState {
     /// Number of spawn attempts so far. Makes the mark of each command unique.
     commands: AtomicU64,
     /// Cancelled as soon as the first command has started.
     pub(super) one_started: CancellationToken,
     /// Ensures that only one waiting job retries at a time.
-    turn: Mutex<()>,
+    retry_lock: Mutex<()>,
     /// Notified when a command exits and frees its resources.
-    left: Notify,
+    command_exited: Notify,
     /// True after the warning that jobs must wait for resources was printed.
-    said: AtomicBool,
+    has_warned: AtomicBool,
     /// Error message, set if the run stopped because no command could be spawned.
     pub(super) exhausted: OnceLock<String>,
 }
@@ -121,7 +121,7 @@ pub(super) struct Finished {
     pub(super) started: SystemTime,
     pub(super) took: Duration,
     /// The result of the last attempt.
-    pub(super) ending: Ending,
+    pub(super) ending: AttemptResult,
 }
 
 impl Finished {
@@ -156,25 +156,25 @@ impl Work {
             attempts: 0,
             started: now(),
             took: Duration::ZERO,
-            ending: Ending::new(Status::Failed, None),
+            ending: AttemptResult::new(Status::Failed, None),
         };
         match self.command(&mut finished, job) {
-            Ok(command) => begun = self.attempts(&command, &mut finished).await,
-            Err(trouble) => finished.ending.trouble = Some(trouble),
+            Ok(command) => begun = self.run_with_retries(&command, &mut finished).await,
+            Err(trouble) => finished.ending.error = Some(trouble),
         }
         finished.took = begun.elapsed();
         self.running.fetch_sub(1, Ordering::Relaxed);
-        if let Some(Err(wrong)) = self.followed.as_ref().map(Followed::look) {
-            self.say(&wrong);
+        if let Some(Err(wrong)) = self.workers_file.as_ref().map(WorkersFile::reload) {
+            self.print_notice(&wrong);
         }
-        if finished.attempts == 0 && finished.ending.trouble.is_none() {
+        if finished.attempts == 0 && finished.ending.error.is_none() {
             return None;
         }
-        self.draw_consequences(&mut finished.ending);
+        self.apply_stop_rules(&mut finished.ending);
         Some(finished)
     }
 
-    fn command(&self, finished: &mut Finished, job: Job) -> Result<Vec<OsString>, Trouble> {
+    fn command(&self, finished: &mut Finished, job: Job) -> Result<Vec<OsString>, JobError> {
         match job.input {
             Input::Values(values) => {
                 finished.values = values;
@@ -182,7 +182,7 @@ impl Work {
             }
             Input::TooLong(beginning) => {
                 finished.values = vec![beginning];
-                Err(Trouble::TooLong(finished.number))
+                Err(JobError::TooLong(finished.number))
             }
         }
     }
@@ -191,12 +191,12 @@ impl Work {
     ///
     /// A job keeps its worker during the backoff. If all jobs fail because a service is down, the pool therefore slows down and retries do
     /// not pile up.
-    async fn attempts(&self, command: &[OsString], finished: &mut Finished) -> Instant {
-        let (mut pause, mut begun) = (self.backoff, Instant::now());
-        let streams = match &self.printing {
-            Printing::Collected => Streams::Collected,
-            Printing::Live(to) => Streams::Live(Live { job: finished.input().into(), to: to.clone() }),
-            Printing::Terminal => Streams::Terminal,
+    async fn run_with_retries(&self, command: &[OsString], finished: &mut Finished) -> Instant {
+        let (mut backoff, mut begun) = (self.backoff, Instant::now());
+        let streams = match &self.output_mode {
+            OutputMode::Collected => Streams::Collected,
+            OutputMode::Live(to) => Streams::Live(Live { job: finished.input().into(), to: to.clone() }),
+            OutputMode::Terminal => Streams::Terminal,
         };
         loop {
             let Some((at, ending)) = self.attempt(command, &streams, finished).await else { return begun };
@@ -204,20 +204,20 @@ impl Work {
                 (finished.started, begun) = at;
             }
             if matches!(streams, Streams::Terminal) && (ending.signal == Some(2) || ending.exit == Some(130)) {
-                self.typed.store(true, Ordering::Relaxed);
+                self.is_interrupted.store(true, Ordering::Relaxed);
                 self.stop.cancel();
             }
             // If storing its output failed, a remote command may still be running, so it must not be retried.
-            let may_still_run = self.hosts.is_some() && matches!(ending.trouble, Some(Trouble::Output(_)));
+            let may_still_run = self.hosts.is_some() && matches!(ending.error, Some(JobError::Output(_)));
             let again = !may_still_run
                 && matches!(ending.status, Status::Failed | Status::Timeout | Status::Lost)
                 && finished.attempts < self.retries;
             (finished.attempts, finished.ending) = (finished.attempts.saturating_add(1), ending);
-            if !again || self.stop.run_until_cancelled(sleep(pause)).await.is_none() {
+            if !again || self.stop.run_until_cancelled(sleep(backoff)).await.is_none() {
                 return begun;
             }
             tracing::debug!("job {} failed, attempt {} follows", finished.number, finished.attempts + 1);
-            pause = pause.saturating_mul(2).min(MAX_BACKOFF.max(self.backoff));
+            backoff = backoff.saturating_mul(2).min(MAX_BACKOFF.max(self.backoff));
         }
     }
 
@@ -227,14 +227,14 @@ impl Work {
         command: &[OsString],
         streams: &Streams,
         finished: &mut Finished,
-    ) -> Option<(Start, Ending)> {
+    ) -> Option<(Start, AttemptResult)> {
         let slot = loop {
             let slot = match &self.hosts {
                 Some(hosts) => Some(self.slot(hosts, finished.host.as_deref()).await?),
                 None => None,
             };
-            if let Some(pace) = &self.pace {
-                self.stop.run_until_cancelled(pace.turn()).await?;
+            if let Some(pace) = &self.throttle {
+                self.stop.run_until_cancelled(pace.wait()).await?;
             }
             // The connection may have ended during the delay.
             if slot.as_ref().and_then(|slot| slot.link.as_ref()).is_none_or(Link::is_open) {
@@ -246,11 +246,11 @@ impl Work {
         let command = in_bash.as_deref().unwrap_or(command);
         let attempt = match link {
             Some(link) => {
-                self.places.one_started.cancel();
+                self.spawn_state.one_started.cancel();
                 let printed = (streams.capture(self.limits.spill, false), streams.capture(self.limits.spill, true));
                 ((now(), Instant::now()), link.run(finished.number, command, printed).await)
             }
-            None => self.attempt_here(command, streams).await?,
+            None => self.attempt_locally(command, streams).await?,
         };
         finished.host = slot.as_ref().map(|slot| Arc::clone(&slot.host));
         Some(attempt)
@@ -266,14 +266,14 @@ impl Work {
         slot
     }
 
-    async fn attempt_here(&self, command: &[OsString], streams: &Streams) -> Option<(Start, Ending)> {
+    async fn attempt_locally(&self, command: &[OsString], streams: &Streams) -> Option<(Start, AttemptResult)> {
         let (at, started) = self.start(command, streams).await?;
         let running = match started {
             Ok(running) => running,
             Err(error) => return Some((at, error.into())),
         };
         let outcome = running.until_over(&self.limits, &self.cancel).await;
-        self.places.left.notify_one();
+        self.spawn_state.command_exited.notify_one();
         Some((at, outcome.into()))
     }
 
@@ -285,7 +285,7 @@ impl Work {
         if !shortage(&tried) {
             return Some(tried);
         }
-        let _turn = self.stop.run_until_cancelled(self.places.turn.lock()).await?;
+        let _turn = self.stop.run_until_cancelled(self.spawn_state.retry_lock.lock()).await?;
         let (mut pause, mut alone_since) = (*START_PAUSE.start(), None);
         loop {
             let tried = self.try_start(command, streams);
@@ -295,8 +295,10 @@ impl Work {
             }
             if self.groups.count() > 0 {
                 alone_since = None;
-                if !self.places.said.swap(true, Ordering::Relaxed) {
-                    self.say(&format!("{error}; new jobs wait until others have ended (see ulimit -u and ulimit -n)"));
+                if !self.spawn_state.has_warned.swap(true, Ordering::Relaxed) {
+                    self.print_notice(&format!(
+                        "{error}; new jobs wait until others have ended (see ulimit -u and ulimit -n)"
+                    ));
                 }
             } else if alone_since.get_or_insert_with(Instant::now).elapsed() > START_PATIENCE {
                 let waited = humantime::format_duration(START_PATIENCE);
@@ -304,12 +306,12 @@ impl Work {
                     "{error}; this lasted {waited} although no other job was running (raise the limit with ulimit -u or \
                      ulimit -n)"
                 );
-                let _ = self.places.exhausted.set(why); // keep only the first error
+                let _ = self.spawn_state.exhausted.set(why); // keep only the first error
                 self.stop.cancel();
             }
             let again = async {
                 tokio::select! {
-                    () = self.places.left.notified() => {}
+                    () = self.spawn_state.command_exited.notified() => {}
                     () = sleep(pause) => {}
                 }
             };
@@ -320,37 +322,37 @@ impl Work {
 
     fn try_start(&self, command: &[OsString], streams: &Streams) -> Attempt {
         let at = (now(), Instant::now());
-        let mark = format!("{}-{}", self.mark, self.places.commands.fetch_add(1, Ordering::Relaxed));
+        let mark = format!("{}-{}", self.mark, self.spawn_state.commands.fetch_add(1, Ordering::Relaxed));
         let started = process::start(command, mark, streams, &self.limits, &self.groups);
         if started.is_ok() {
-            self.places.one_started.cancel();
+            self.spawn_state.one_started.cancel();
         }
         (at, started)
     }
 
-    fn draw_consequences(&self, ending: &mut Ending) {
+    fn apply_stop_rules(&self, ending: &mut AttemptResult) {
         match ending.status {
             Status::Ok if self.first => {
-                if self.won.swap(true, Ordering::Relaxed) {
+                if self.has_winner.swap(true, Ordering::Relaxed) {
                     ending.status = Status::Cancelled; // another job succeeded first
                 }
-                self.end();
+                self.cancel_all();
             }
-            Status::Failed | Status::Timeout if self.has_failed_enough() => {
+            Status::Failed | Status::Timeout if self.count_failure() => {
                 self.halted.store(true, Ordering::Relaxed);
                 self.stop.cancel();
                 if matches!(self.halt, Halt::After { now: true, .. }) {
-                    self.end();
+                    self.cancel_all();
                 }
             }
             // Stop the run, because later jobs could not store their output either.
-            _ if matches!(ending.trouble, Some(Trouble::Output(_))) => self.stop.cancel(),
+            _ if matches!(ending.error, Some(JobError::Output(_))) => self.stop.cancel(),
             Status::Ok | Status::Failed | Status::Timeout | Status::Cancelled | Status::Lost => {}
         }
     }
 
     /// Counts a failure. Returns true if the `--halt` threshold is reached.
-    fn has_failed_enough(&self) -> bool {
+    fn count_failure(&self) -> bool {
         let failed = self.failed.fetch_add(1, Ordering::Relaxed) + 1;
         match self.halt {
             Halt::Never => false,
@@ -361,7 +363,7 @@ impl Work {
     /// Prints a message to stderr, overwriting the line of the progress bar. The bar is redrawn below the message.
     ///
     /// Does not take the bar's lock, because the printer holds that lock while stdout is blocked.
-    pub(super) fn say(&self, what: &str) {
+    pub(super) fn print_notice(&self, what: &str) {
         if self.quiet {
             tracing::debug!("{what}");
         } else {
@@ -374,7 +376,7 @@ impl Work {
     }
 
     /// Stops starting jobs, and terminates the running jobs.
-    pub(super) fn end(&self) {
+    pub(super) fn cancel_all(&self) {
         self.stop.cancel();
         self.cancel.end.cancel();
     }

@@ -22,9 +22,9 @@ use crate::pool::process::Limits;
 use crate::pool::template::{Error, Places, Template, number_columns};
 
 use super::halt::Halt;
-use super::remote::hosts::Wishes;
+use super::remote::hosts::HostOptions;
 use super::remote::login::Login;
-use super::workers::{Relative, Workers};
+use super::workers::{Concurrency, Workers};
 
 /// What to run, and how.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
@@ -34,13 +34,13 @@ pub(super) struct Options {
     #[arg(long, short = 'j', visible_short_alias = 'P', value_name = "N|FILE", allow_negative_numbers = true, value_parser = Workers::parse)]
     pub(super) workers: Option<Workers>,
     /// Maximum number of jobs that are read in advance [default: two per worker]
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = places)]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_capacity)]
     pub(super) queue: Option<NonZeroUsize>,
     /// Print results in the order of the input
     #[arg(long, short = 'k')]
     pub(super) keep_order: bool,
     /// Maximum number of jobs that can start before an earlier one has been printed [default: 16 per worker]
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = places, requires = "keep_order")]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_capacity, requires = "keep_order")]
     pub(super) window: Option<NonZeroUsize>,
     /// Minimum time between the starts of two commands
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration_or_zero)]
@@ -135,7 +135,7 @@ pub(super) struct Options {
 }
 
 /// Parses the value of `--queue` or `--window`.
-fn places(text: &str) -> Result<NonZeroUsize, String> {
+fn parse_capacity(text: &str) -> Result<NonZeroUsize, String> {
     let number = text.parse().ok().filter(|number: &NonZeroUsize| number.get() <= MAX_QUEUE);
     number.ok_or_else(|| format!("it must be a number from 1 to {MAX_QUEUE}"))
 }
@@ -156,9 +156,9 @@ pub(super) struct Plan {
     pub(super) inputs: Inputs,
     pub(super) reads_stdin: bool,
     /// True if a job can have several values.
-    pub(super) several: bool,
+    pub(super) has_multiple_values: bool,
     /// Hint to print if there are no jobs.
-    pub(super) doubt: Option<String>,
+    pub(super) no_jobs_hint: Option<String>,
 }
 
 impl Options {
@@ -171,7 +171,7 @@ impl Options {
             Some(_) | None => self.command.len(),
         });
         let mut sources: Vec<_> = self.arg_file.iter().cloned().map(Source::File).collect();
-        sources.extend(sources_behind(behind)?);
+        sources.extend(parse_sources(behind)?);
         let lines = self.max_args.unwrap_or(1);
         let (columns, csv) = self.columns()?;
         let has_columns = columns.is_some() || csv.is_some();
@@ -192,9 +192,9 @@ impl Options {
             template = self.template(&self.with_columns(command, inputs.names())?, &places)?;
         }
         let reads_stdin = sources.is_empty() || sources.iter().any(Source::is_stdin);
-        let doubt = doubt(behind_dashes && separator.is_some(), &sources);
-        let several = sources.len() > 1 || lines != 1 || has_columns;
-        Ok(Plan { template, inputs, reads_stdin, several, doubt })
+        let hint = no_jobs_hint(behind_dashes && separator.is_some(), &sources);
+        let has_multiple_values = sources.len() > 1 || lines != 1 || has_columns;
+        Ok(Plan { template, inputs, reads_stdin, has_multiple_values, no_jobs_hint: hint })
     }
 
     /// Returns the pattern that separates columns or, with `--csv`, the field delimiter.
@@ -247,19 +247,19 @@ impl Options {
     }
 
     /// Returns the options for remote execution, or `None` without `-S`.
-    pub(super) fn wishes(&self) -> Result<Option<Wishes>, Failure> {
+    pub(super) fn host_options(&self) -> Result<Option<HostOptions>, Failure> {
         let jobs = match self.workers {
             _ if self.hosts.is_empty() => return Ok(None),
             Some(Workers::File(_)) => return Err(Failure::usage("-j FILE does not work with -S: use a number")),
             Some(Workers::Number(number)) => number,
-            None => Relative::DEFAULT,
+            None => Concurrency::DEFAULT,
         };
         let workdir = self
             .workdir
             .as_deref()
             .map(|dir| path::absolute(dir).map_err(|error| no_workdir(dir, &error)))
             .transpose()?;
-        Ok(Some(Wishes {
+        Ok(Some(HostOptions {
             logins: self.hosts.clone(),
             jobs,
             bring: self.bring,
@@ -313,7 +313,7 @@ fn no_workdir(dir: &Path, error: &io::Error) -> Failure {
 }
 
 /// Returns a hint if the command line has a mistake that probably results in no jobs.
-fn doubt(has_separator_in_command: bool, sources: &[Source]) -> Option<String> {
+fn no_jobs_hint(has_separator_in_command: bool, sources: &[Source]) -> Option<String> {
     if has_separator_in_command {
         return Some(
             "after --, the word ::: belongs to the command: to pass jobs, write worker-pool CMD ::: a b c".to_owned(),
@@ -329,7 +329,7 @@ fn is_separator(word: &OsStr) -> bool {
 }
 
 /// Parses the job sources that follow the command. `:::` introduces values, and `::::` introduces files.
-fn sources_behind(words: &[OsString]) -> Result<Vec<Source>, Failure> {
+fn parse_sources(words: &[OsString]) -> Result<Vec<Source>, Failure> {
     if words.last().is_some_and(|word| word == "::::") {
         return Err(Failure::usage(
             "no file follows ::::, which reads jobs from files (to pass jobs as words, use :::)",

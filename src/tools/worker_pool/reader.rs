@@ -36,7 +36,7 @@ impl Reader {
         for number in 1.. {
             match self.inputs.next() {
                 None => break,
-                Some(Ok(input)) if self.is_known(&input, number) => {
+                Some(Ok(input)) if self.should_skip(&input, number) => {
                     self.intake.skipped.fetch_add(1, Ordering::Relaxed);
                     self.bar.inc(1);
                 }
@@ -56,7 +56,7 @@ impl Reader {
         set_total(&self.bar, self.intake.read(), &self.intake, &self.work);
     }
 
-    fn is_known(&mut self, input: &Input, number: u64) -> bool {
+    fn should_skip(&mut self, input: &Input, number: u64) -> bool {
         let (Some(seen), Input::Values(values)) = (&mut self.seen, input) else { return false };
         let known = is_logged(seen, &self.work.template, values, number);
         self.intake.skipped_failed.store(seen.failed(), Ordering::Relaxed);
@@ -68,7 +68,7 @@ impl Reader {
             && matches!(input, Input::Values(values) if values.iter().any(|value| value.ends_with(b"\r")))
         {
             self.warns_of_returns = false;
-            self.work.say(&format!(
+            self.work.print_notice(&format!(
                 "job {number} ends with a carriage return, which the command gets, too (remove them with tr -d '\\r')"
             ));
         }
@@ -85,7 +85,7 @@ pub(super) fn is_logged(seen: &mut Seen, template: &Template, values: &[Vec<u8>]
 pub(super) fn count_ahead(count: Count, bar: &ProgressBar, intake: &Arc<Intake>, work: &Arc<Work>) {
     let (bar, intake, on_thread) = (bar.clone(), Arc::clone(intake), Arc::clone(work));
     let counting = move || count.jobs().into_iter().for_each(|jobs| set_total(&bar, jobs, &intake, &on_thread));
-    if work.halt.is_share() {
+    if work.halt.is_percentage() {
         return counting(); // count synchronously, because `--halt` needs the total before the first failure
     }
     if let Err(error) = threads::spawn("count", counting) {
@@ -94,7 +94,7 @@ pub(super) fn count_ahead(count: Count, bar: &ProgressBar, intake: &Arc<Intake>,
 }
 
 /// Returns true if stdin is `/dev/null` or was closed. The standard library replaces a closed stdin with `/dev/null`.
-pub(super) fn stdin_is_nothing() -> bool {
+pub(super) fn stdin_is_null() -> bool {
     let stdin = rustix::fs::fstat(io::stdin());
     stdin.is_ok_and(|stdin| fs::metadata("/dev/null").is_ok_and(|null| stdin.st_rdev == null.rdev()))
 }

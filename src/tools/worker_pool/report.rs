@@ -21,11 +21,11 @@ use crate::pool::joblog::{Entry, Joblog, LOCAL_HOST};
 use crate::pool::{Done, Results, quote};
 use crate::tools::counted;
 
-use super::ending::{Status, Trouble};
+use super::ending::{JobError, Status};
 use super::event::JobEvent;
 use super::intake::Intake;
 use super::job::{Finished, Work};
-use super::text::{Form, describe, shorten};
+use super::text::{TextFormat, describe, shorten};
 
 /// Delay before the progress bar appears, so that short runs show no bar.
 const BAR_AFTER: Duration = Duration::from_millis(500);
@@ -33,15 +33,15 @@ const BAR_AFTER: Duration = Duration::from_millis(500);
 const BAR_TICK: Duration = Duration::from_millis(100);
 
 /// Maximum number of lost jobs that the summary lists.
-const LOST_NAMED: usize = 1000;
+const MAX_LISTED_LOST: usize = 1000;
 
 /// Prints the results of jobs as they arrive.
 pub(super) struct Printer {
     pub(super) output: Output,
     pub(super) quiet: bool,
-    pub(super) form: Form,
+    pub(super) format: TextFormat,
     /// True if a job can have several values.
-    pub(super) several: bool,
+    pub(super) has_multiple_values: bool,
     /// Output lines of running jobs, with `--line-buffer`.
     pub(super) lines: mpsc::Receiver<Lines>,
     pub(super) work: Arc<Work>,
@@ -49,7 +49,7 @@ pub(super) struct Printer {
     pub(super) joblog: Option<Joblog>,
     pub(super) bar: ProgressBar,
     /// True if the progress bar is enabled.
-    pub(super) live: bool,
+    pub(super) shows_bar: bool,
     /// Notified when a signal requests a progress report.
     pub(super) interval: Arc<Notify>,
     pub(super) started: Instant,
@@ -81,17 +81,17 @@ impl Printer {
         loop {
             let printed = tokio::select! {
                 done = results.next() => match done {
-                    Some(Done { result: Some(job), .. }) if outcome.is_ok() && self.is_read() => {
-                        self.print_lines_before().and_then(|()| self.print(job))
+                    Some(Done { result: Some(job), .. }) if outcome.is_ok() && self.is_stdout_open() => {
+                        self.flush_lines().and_then(|()| self.print(job))
                     }
                     Some(_) => Ok(()),
                     None => break,
                 },
                 Some(lines) = self.lines.recv() => {
-                    if outcome.is_ok() && self.is_read() { self.print_lines(&lines) } else { Ok(()) }
+                    if outcome.is_ok() && self.is_stdout_open() { self.print_lines(&lines) } else { Ok(()) }
                 }
                 () = interval.notified() => self.print_interval(),
-                _ = tick.tick(), if self.live => {
+                _ = tick.tick(), if self.shows_bar => {
                     if !self.work.bar_shown.swap(true, Ordering::Relaxed) {
                         self.bar.set_draw_target(ProgressDrawTarget::stderr());
                     }
@@ -100,7 +100,7 @@ impl Printer {
                 }
             };
             if let (Err(failure), true) = (printed, outcome.is_ok()) {
-                self.work.end();
+                self.work.cancel_all();
                 outcome = Err(failure);
             }
         }
@@ -109,12 +109,12 @@ impl Printer {
         (self, outcome)
     }
 
-    fn is_read(&self) -> bool {
-        !self.work.unread.load(Ordering::Relaxed)
+    fn is_stdout_open(&self) -> bool {
+        !self.work.is_stdout_closed.load(Ordering::Relaxed)
     }
 
     /// Prints all queued output lines, so that a job's output appears before its result.
-    fn print_lines_before(&mut self) -> Result<(), Failure> {
+    fn flush_lines(&mut self) -> Result<(), Failure> {
         for _ in 0..self.lines.len() {
             if let Ok(lines) = self.lines.try_recv() {
                 self.print_lines(&lines)?;
@@ -126,23 +126,23 @@ impl Printer {
     fn print_lines(&self, Lines { job, is_stderr, text }: &Lines) -> Result<(), Failure> {
         self.bar.suspend(|| {
             if *is_stderr {
-                let _ = self.form.write(job, text, &mut stdio::stderr()); // a failure of stderr cannot be reported
+                let _ = self.format.write(job, text, &mut stdio::stderr()); // a failure of stderr cannot be reported
                 return Ok(());
             }
-            self.output.write_with(|to| self.form.write(job, text, to))
+            self.output.write_with(|to| self.format.write(job, text, to))
         })
     }
 
     /// Prints a job's result, then logs it. If the pool is killed in between, a resumed run repeats the job, so no output is lost.
     fn print(&mut self, mut job: Finished) -> Result<(), Failure> {
         self.tally.add(job.ending.status);
-        if job.ending.status == Status::Lost && self.lost.len() < LOST_NAMED {
+        if job.ending.status == Status::Lost && self.lost.len() < MAX_LISTED_LOST {
             self.lost.insert(job.number);
         }
-        let printed = job.ending.printed.take();
+        let printed = job.ending.output.take();
         let entry = self.joblog.is_some().then(|| self.entry(&job, printed.as_ref())).flatten();
         // Add missing newlines, because the bar would overwrite an incomplete line. `is_hidden` would deadlock inside `suspend`.
-        let finish_lines = self.form.finish_lines || !self.bar.is_hidden() && io::stdout().is_terminal();
+        let finish_lines = self.format.finish_lines || !self.bar.is_hidden() && io::stdout().is_terminal();
         let bar = self.bar.clone();
         bar.suspend(|| {
             if self.output.is_json() {
@@ -156,8 +156,8 @@ impl Printer {
             log.append_for(job.host.as_deref().unwrap_or(LOCAL_HOST), &entry)
                 .map_err(|error| Failure::local(error.to_string()))?;
         }
-        match job.ending.trouble {
-            Some(trouble @ Trouble::Output(_)) => Err(Failure::local(format!("job {}: {trouble}", job.number))),
+        match job.ending.error {
+            Some(trouble @ JobError::Output(_)) => Err(Failure::local(format!("job {}: {trouble}", job.number))),
             _ => Ok(()),
         }
     }
@@ -168,7 +168,7 @@ impl Printer {
         printed: Option<(Capture, Capture)>,
         finish_lines: bool,
     ) -> Result<(), Failure> {
-        let (form, input) = (Form { finish_lines, ..self.form }, job.input());
+        let (form, input) = (TextFormat { finish_lines, ..self.format }, job.input());
         if let Some((stdout, stderr)) = printed {
             // With `--first`, print only the stdout of the successful job.
             if stdout.bytes() > 0 && (!self.work.first || job.ending.status == Status::Ok) {
@@ -178,7 +178,7 @@ impl Printer {
         }
         if !self.quiet {
             let mut stderr = stdio::stderr();
-            let is_own_trouble = matches!(job.ending.trouble, Some(Trouble::Output(_)));
+            let is_own_trouble = matches!(job.ending.error, Some(JobError::Output(_)));
             let say = |what: String| {
                 let host = job
                     .host
@@ -188,7 +188,7 @@ impl Printer {
                 let (number, host, what) = (job.number, host.unwrap_or_default(), harmless(&what));
                 stderr.write_all(format!("worker-pool: job {number} ({}){host}: {what}\n", shorten(&input)).as_bytes())
             };
-            let _ = describe(job, self.work.limits.timeout, self.work.won.load(Ordering::Relaxed))
+            let _ = describe(job, self.work.limits.timeout, self.work.has_winner.load(Ordering::Relaxed))
                 .into_iter()
                 .try_for_each(say);
         }
@@ -196,7 +196,7 @@ impl Printer {
     }
 
     fn print_json(&self, job: &Finished, printed: Option<(Capture, Capture)>) -> Result<(), Failure> {
-        self.output.result(&JobEvent::new(job, printed.as_ref(), self.several), String::new)?;
+        self.output.result(&JobEvent::new(job, printed.as_ref(), self.has_multiple_values), String::new)?;
         // Keep the temporary files only after the JSON line with their names was printed.
         for capture in printed.into_iter().flat_map(|(stdout, stderr)| [stdout, stderr]) {
             if let Some(Spilled::Named(file)) = capture.into_file() {
@@ -215,7 +215,7 @@ impl Printer {
             Status::Lost => (255, 0),    // the exit code of ssh
             Status::Ok | Status::Failed => (job.ending.exit.unwrap_or(0), job.ending.signal.unwrap_or(0)),
         };
-        if matches!(job.ending.trouble, Some(Trouble::TooLong(_) | Trouble::Output(_))) {
+        if matches!(job.ending.error, Some(JobError::TooLong(_) | JobError::Output(_))) {
             return None;
         }
         Some(Entry {
@@ -266,7 +266,7 @@ impl Printer {
         let mut text = String::new();
         if !self.lost.is_empty() {
             let numbers: Vec<_> = self.lost.iter().map(u64::to_string).collect();
-            let more = if self.tally.lost > Some(LOST_NAMED as u64) { " and more" } else { "" };
+            let more = if self.tally.lost > Some(MAX_LISTED_LOST as u64) { " and more" } else { "" };
             text += &format!("; lost jobs: {}{more}", numbers.join(", "));
         }
         if let Some(hosts) = self.work.hosts.as_ref().map(|hosts| hosts.lost()).filter(|hosts| !hosts.is_empty()) {
@@ -300,7 +300,7 @@ impl Printer {
             #[serde(skip_serializing_if = "Option::is_none")]
             lost_hosts: Option<BTreeSet<String>>,
         }
-        let signal = signal.or_else(|| self.work.typed.load(Ordering::Relaxed).then_some(2));
+        let signal = signal.or_else(|| self.work.is_interrupted.load(Ordering::Relaxed).then_some(2));
         let skipped = self.intake.skipped.load(Ordering::Relaxed);
         let summary = Summary {
             event: "summary",
@@ -321,7 +321,7 @@ impl Printer {
         if let Some(failure) = self.intake.failure() {
             return Err(failure);
         }
-        if let Some(why) = self.work.places.exhausted.get() {
+        if let Some(why) = self.work.spawn_state.exhausted.get() {
             let left = summary.not_started;
             return Err(Failure::local(format!("{why}; {}, {left} not started", self.tally)));
         }
@@ -337,24 +337,24 @@ impl Printer {
             );
         }
         // With `--json`, omit the message, because the summary event has the same information.
-        let say =
+        let fail =
             |kind, text: String| Err(Failure::new(kind, if self.output.is_json() { String::new() } else { text }));
         let left = match summary.not_started {
             0 => String::new(),
             left => format!(", {left} not started"),
         } + &self.losses();
         if let Some(signal) = signal {
-            return say(Kind::Interrupted { signal }, format!("interrupted: {}{left}", self.tally));
+            return fail(Kind::Interrupted { signal }, format!("interrupted: {}{left}", self.tally));
         }
         if self.work.first {
-            return match self.work.won.load(Ordering::Relaxed) {
+            return match self.work.has_winner.load(Ordering::Relaxed) {
                 true => Ok(()),
-                false => say(Kind::No, format!("no job succeeded: {}{}", self.tally, self.losses())),
+                false => fail(Kind::No, format!("no job succeeded: {}{}", self.tally, self.losses())),
             };
         }
         match self.tally.ok == self.tally.jobs && !self.work.has_no_hosts.load(Ordering::Relaxed) {
             true => Ok(()),
-            false => say(Kind::No, format!("{}{left}", self.tally)),
+            false => fail(Kind::No, format!("{}{left}", self.tally)),
         }
     }
 }

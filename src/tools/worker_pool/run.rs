@@ -36,15 +36,15 @@ use crate::threads;
 use super::bar::hidden_bar;
 use super::control::Control;
 use super::intake::Intake;
-use super::job::{Places, Printing, Work};
+use super::job::{OutputMode, SpawnState, Work};
 use super::options::{Options, Plan};
-use super::reader::{Reader, count_ahead, is_logged, stdin_is_nothing};
+use super::reader::{Reader, count_ahead, is_logged, stdin_is_null};
 use super::remote::hosts::{self, Connections, Hosts};
 use super::report::{Printer, Tally};
-use super::signals::{Pause, Urgent};
+use super::signals::{PauseSignals, UrgentSignals};
 use super::sizing::pool_for;
-use super::text::Form;
-use super::workers::{Followed, Pace, Workers, processors};
+use super::text::TextFormat;
+use super::workers::{Throttle, Workers, WorkersFile, processors};
 
 pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> Result<(), Failure> {
     let mut plan = options.plan()?;
@@ -57,38 +57,39 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     }
     let stdin_is_terminal = plan.reads_stdin && io::stdin().is_terminal();
     if options.tty {
-        has_terminal(stdin_is_terminal)?;
+        check_terminal(stdin_is_terminal)?;
     }
-    let say = |what: &str| {
+    let print_notice = |what: &str| {
         if !common.quiet {
             let _ = writeln!(stdio::stderr(), "worker-pool: {what}");
         }
     };
     let workdir = options.open_workdir()?;
-    let (hosts, mut connections, signals) = connect(options, say).await?;
-    let (workers, followed) = workers(options, hosts.as_deref())?;
+    let (hosts, mut connections, signals) = connect(options, print_notice).await?;
+    let (workers, workers_file) = workers(options, hosts.as_deref())?;
     let (joblog, seen) = options.open_joblog()?;
     // Change the directory only after all files from the command line are open, because their paths can be relative.
     workdir.map(fchdir).transpose().map_err(|error| Failure::local(format!("--workdir: {error}")))?;
     // Install the signal handlers. Before this point, a signal terminates the process.
     let signals = signals.map_or_else(Signals::patient, Ok)?;
-    let urgent = Urgent::new()?;
-    let pause = Pause::new()?;
+    let urgent = UrgentSignals::new()?;
+    let pause = PauseSignals::new()?;
 
-    let (live, lines) = mpsc::channel(OUTPUT_QUEUE);
+    let (shows_bar, lines) = mpsc::channel(OUTPUT_QUEUE);
     let printing = match (options.tty, options.line_buffer) {
-        (true, _) => Printing::Terminal,
-        (false, true) => Printing::Live(live),
-        (false, false) => Printing::Collected,
+        (true, _) => OutputMode::Terminal,
+        (false, true) => OutputMode::Live(shows_bar),
+        (false, false) => OutputMode::Collected,
     };
     let count = plan.inputs.counter();
     let notices = hosts.is_some().then(|| Events::start_on(Stream::Stderr, CancellationToken::new())).transpose();
     let notices =
         notices.map_err(|error| Failure::local(format!("cannot start the thread that prints messages: {error}")))?;
-    let work = Arc::new(Work { hosts, notices, ..work(options, plan.template, followed, printing, common, output)? });
+    let work =
+        Arc::new(Work { hosts, notices, ..work(options, plan.template, workers_file, printing, common, output)? });
     if let Some(hosts) = &work.hosts {
         let on_host = Arc::clone(&work);
-        connections.serve(hosts, &work.cancel, &work.groups, &move |what: &str| on_host.say(what));
+        connections.serve(hosts, &work.cancel, &work.groups, &move |what: &str| on_host.print_notice(what));
     }
     let pool = pool_for(options, workers, &work)?;
     let on_worker = Arc::clone(&work);
@@ -99,15 +100,15 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         })
         .map_err(|error| Failure::local(format!("cannot start the workers: {error}")))?;
 
-    let live = io::stderr().is_terminal() && !output.is_json() && !common.quiet && !options.tty;
+    let shows_bar = io::stderr().is_terminal() && !output.is_json() && !common.quiet && !options.tty;
     let intake = Arc::new(Intake::default());
     let bar = hidden_bar(&intake);
-    if live || options.halt.is_share() {
+    if shows_bar || options.halt.is_percentage() {
         count_ahead(count, &bar, &intake, &work);
     }
     if stdin_is_terminal {
-        plan.doubt.take().into_iter().for_each(|doubt| say(&doubt));
-        say("reading jobs from the terminal, one per line; press Ctrl-D after the last one");
+        plan.no_jobs_hint.take().into_iter().for_each(|doubt| print_notice(&doubt));
+        print_notice("reading jobs from the terminal, one per line; press Ctrl-D after the last one");
     }
     let mut reader = Reader {
         jobs,
@@ -119,19 +120,19 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         runtime: Handle::current(),
         warns_of_returns: options.separator() == Separator::Newline,
     };
-    let (tell, finished) = oneshot::channel();
+    let (send_result, finished) = oneshot::channel();
     let interval = Arc::new(Notify::new());
     let printer = Printer {
         output: output.clone(),
         quiet: common.quiet,
-        form: Form { tag: options.tag, finish_lines: options.tag || options.line_buffer },
-        several: plan.several,
+        format: TextFormat { tag: options.tag, finish_lines: options.tag || options.line_buffer },
+        has_multiple_values: plan.has_multiple_values,
         lines,
         work: Arc::clone(&work),
         intake,
         joblog,
         bar,
-        live,
+        shows_bar,
         interval: Arc::clone(&interval),
         started: Instant::now(),
         tally: Tally::new(work.hosts.is_some()),
@@ -140,13 +141,13 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     let runtime = Handle::current();
     // These two threads are never joined, because they can block indefinitely on stdin or stdout.
     let no_thread = |what| move |error| Failure::local(format!("cannot start the thread that {what}: {error}"));
-    threads::spawn("printer", move || drop(tell.send(runtime.block_on(printer.run(results)))))
+    threads::spawn("printer", move || drop(send_result.send(runtime.block_on(printer.run(results)))))
         .map_err(no_thread("prints results"))?;
     // Start the reader last, because running jobs could use up the process limit and leave none for other threads.
     threads::spawn("reader", move || reader.run()).map_err(no_thread("reads jobs"))?;
 
     let mut control = Control { work, signals, urgent, pause, interval, json: output.is_json(), signal: None };
-    let printed = control.until(finished).await;
+    let printed = control.run_until(finished).await;
     connections.close().await;
     if let Some(notices) = &control.work.notices {
         notices.written_within(DRAIN).await;
@@ -159,9 +160,9 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         ));
     };
     if printer.saw_no_jobs() {
-        plan.doubt.into_iter().for_each(|doubt| say(&doubt));
-        if plan.reads_stdin && stdin_is_nothing() {
-            say("there are no jobs, because stdin is closed or /dev/null");
+        plan.no_jobs_hint.into_iter().for_each(|doubt| print_notice(&doubt));
+        if plan.reads_stdin && stdin_is_null() {
+            print_notice("there are no jobs, because stdin is closed or /dev/null");
         }
     }
     printer.conclude(outcome, control.signal)
@@ -170,20 +171,20 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
 /// Connects to the hosts of `-S`. Installs the signal handlers first, because the ssh processes ignore signals and must be killed.
 async fn connect(
     options: &Options,
-    say: impl Fn(&str),
+    print_notice: impl Fn(&str),
 ) -> Result<(Option<Arc<Hosts>>, Connections, Option<Signals>), Failure> {
-    let Some(wishes) = options.wishes()? else { return Ok((None, Connections::default(), None)) };
+    let Some(host_options) = options.host_options()? else { return Ok((None, Connections::default(), None)) };
     let mut signals = Signals::patient()?;
     let (hosts, connections) = tokio::select! {
-        connected = hosts::connect(&wishes, say) => connected?,
+        connected = hosts::connect(&host_options, print_notice) => connected?,
         signal = signals.stop() => return Err(Failure::new(Kind::Interrupted { signal }, "interrupted while connecting")),
     };
     Ok((Some(Arc::new(hosts)), connections, Some(signals)))
 }
 
 /// Checks that `--tty` is possible: a terminal must exist, and the jobs must not be read from it.
-fn has_terminal(jobs_come_from_it: bool) -> Result<(), Failure> {
-    if jobs_come_from_it {
+fn check_terminal(reads_jobs_from_terminal: bool) -> Result<(), Failure> {
+    if reads_jobs_from_terminal {
         return Err(Failure::usage(
             "--tty is not possible while jobs are read from the terminal: pass the jobs after :::, or in a file with -a",
         ));
@@ -192,7 +193,7 @@ fn has_terminal(jobs_come_from_it: bool) -> Result<(), Failure> {
 }
 
 /// Returns the initial number of workers, and the file that controls this number with `--workers FILE`.
-fn workers(options: &Options, hosts: Option<&Hosts>) -> Result<(NonZeroUsize, Option<Followed>), Failure> {
+fn workers(options: &Options, hosts: Option<&Hosts>) -> Result<(NonZeroUsize, Option<WorkersFile>), Failure> {
     if let Some(slots) = hosts.map(Hosts::slots) {
         let too_many = || {
             Failure::usage(format!(
@@ -202,11 +203,11 @@ fn workers(options: &Options, hosts: Option<&Hosts>) -> Result<(NonZeroUsize, Op
         return Ok((NonZeroUsize::new(slots).filter(|_| slots <= MAX_WORKERS).ok_or_else(too_many)?, None));
     }
     Ok(match &options.workers {
-        Some(Workers::Number(number)) => (number.on(processors()), None),
+        Some(Workers::Number(number)) => (number.resolve(processors()), None),
         Some(Workers::File(path)) => {
-            let (followed, number) =
-                Followed::new(path).map_err(|wrong| Failure::usage(format!("--workers: {wrong}")))?;
-            (number, Some(followed))
+            let (workers_file, number) =
+                WorkersFile::new(path).map_err(|wrong| Failure::usage(format!("--workers: {wrong}")))?;
+            (number, Some(workers_file))
         }
         None if options.tty => (NonZeroUsize::MIN, None),
         None => (processors(), None),
@@ -217,8 +218,8 @@ fn workers(options: &Options, hosts: Option<&Hosts>) -> Result<(NonZeroUsize, Op
 fn work(
     options: &Options,
     template: Template,
-    followed: Option<Followed>,
-    printing: Printing,
+    workers_file: Option<WorkersFile>,
+    output_mode: OutputMode,
     common: &Common,
     output: &Output,
 ) -> Result<Work, Failure> {
@@ -234,22 +235,22 @@ fn work(
         halt: options.halt,
         failed: AtomicU64::new(0),
         total: OnceLock::new(),
-        pace: (!options.delay.is_zero()).then(|| Pace::new(options.delay)),
-        followed,
-        printing,
+        throttle: (!options.delay.is_zero()).then(|| Throttle::new(options.delay)),
+        workers_file,
+        output_mode,
         first: options.first,
         stop: CancellationToken::new(),
         cancel: Cancel::default(),
         running: AtomicU64::new(0),
         groups: Arc::default(),
         mark: format!("{mark:016x}"),
-        places: Places::default(),
+        spawn_state: SpawnState::default(),
         quiet: common.quiet,
         halted: AtomicBool::new(false),
-        won: AtomicBool::new(false),
+        has_winner: AtomicBool::new(false),
         has_no_hosts: AtomicBool::new(false),
-        typed: AtomicBool::new(false),
-        unread: AtomicBool::new(false),
+        is_interrupted: AtomicBool::new(false),
+        is_stdout_closed: AtomicBool::new(false),
         bar_shown: AtomicBool::new(false),
     })
 }

@@ -13,16 +13,16 @@ use crate::pool::files;
 use crate::pool::groups::Groups;
 
 /// Listens for SIGHUP and SIGQUIT (`Ctrl-\`), which terminate all jobs immediately.
-pub(super) struct Urgent {
+pub(super) struct UrgentSignals {
     hangup: Option<tokio::signal::unix::Signal>,
     quit: tokio::signal::unix::Signal,
 }
 
-impl Urgent {
+impl UrgentSignals {
     /// Installs the handlers. SIGHUP stays ignored if it was ignored at start-up, as under `nohup`.
     pub(super) fn new() -> Result<Self, Failure> {
         let handler = |kind| signal(kind).map_err(|error| Failure::local(format!("cannot handle signals: {error}")));
-        let hangup = if ignores(Signal::HUP) { None } else { Some(handler(SignalKind::hangup())?) };
+        let hangup = if is_ignored(Signal::HUP) { None } else { Some(handler(SignalKind::hangup())?) };
         Ok(Self { hangup, quit: handler(SignalKind::quit())? })
     }
 
@@ -42,7 +42,7 @@ impl Urgent {
 }
 
 /// Returns true if this process ignores `signal`. Call this before installing a handler, to get the inherited setting.
-fn ignores(signal: Signal) -> bool {
+fn is_ignored(signal: Signal) -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let mask = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
@@ -50,23 +50,23 @@ fn ignores(signal: Signal) -> bool {
 }
 
 /// Handles Ctrl-Z, `fg` and `bg`, so that the jobs pause and resume together with the pool.
-pub(super) struct Pause {
+pub(super) struct PauseSignals {
     /// Listeners for SIGTSTP and SIGCONT. `None` if SIGTSTP was ignored at start-up.
     signals: Option<(tokio::signal::unix::Signal, tokio::signal::unix::Signal)>,
 }
 
-impl Pause {
+impl PauseSignals {
     /// Installs the handlers, unless SIGTSTP is ignored.
     pub(super) fn new() -> Result<Self, Failure> {
         let handler = |kind: Signal| {
             let handled = signal(SignalKind::from_raw(kind.as_raw()));
             handled.map_err(|error| Failure::local(format!("cannot handle signals: {error}")))
         };
-        let heard = !ignores(Signal::TSTP);
-        Ok(Self { signals: if heard { Some((handler(Signal::TSTP)?, handler(Signal::CONT)?)) } else { None } })
+        let is_enabled = !is_ignored(Signal::TSTP);
+        Ok(Self { signals: if is_enabled { Some((handler(Signal::TSTP)?, handler(Signal::CONT)?)) } else { None } })
     }
 
-    pub(super) async fn asked(&mut self) {
+    pub(super) async fn wait_for_request(&mut self) {
         match &mut self.signals {
             Some((stop, _)) => drop(stop.recv().await),
             None => future::pending().await,
@@ -74,8 +74,8 @@ impl Pause {
     }
 
     /// Pauses the jobs and suspends this process. Resumes the jobs after SIGCONT.
-    pub(super) async fn take(&mut self, jobs: &Groups) {
-        let Some((stop, go_on)) = &mut self.signals else { return };
+    pub(super) async fn suspend(&mut self, jobs: &Groups) {
+        let Some((stop, resume)) = &mut self.signals else { return };
         // Use /proc, because the system calls return ID 0 for a group or session outside the container, which rustix cannot handle.
         if files::opening(|| Process::read(getpid())).is_none_or(|us| us.is_orphaned()) {
             return; // no shell could resume an orphaned group, so the kernel would also ignore Ctrl-Z
@@ -86,17 +86,17 @@ impl Pause {
             sleep(Duration::from_millis(2)).await;
         }
         tokio::task::yield_now().await; // let the connections forward the pause to the hosts
-        forget(go_on).await;
+        discard_pending(resume).await;
         if kill_process(getpid(), Signal::STOP).is_ok() {
-            go_on.recv().await;
+            resume.recv().await;
         }
-        forget(stop).await; // in case Ctrl-Z was pressed twice
+        discard_pending(stop).await; // in case Ctrl-Z was pressed twice
         jobs.go_on(since.elapsed());
     }
 }
 
 /// Discards a pending signal, if there is one.
-async fn forget(signal: &mut tokio::signal::unix::Signal) {
+async fn discard_pending(signal: &mut tokio::signal::unix::Signal) {
     tokio::select! {
         biased;
         _ = signal.recv() => {}

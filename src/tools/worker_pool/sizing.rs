@@ -15,7 +15,7 @@ const HELPERS: usize = 2;
 
 /// Configures a pool that runs `workers` jobs at a time, or fewer if the system's limits require it.
 pub(super) fn pool_for(options: &Options, workers: NonZeroUsize, work: &Work) -> Result<Pool, Failure> {
-    let (pool, threads) = within_files(pool(options, workers, work), workers, options, work)?;
+    let (pool, threads) = fit_to_file_limit(pool(options, workers, work), workers, options, work)?;
     // Remote jobs need no local processes.
     let Some(share) = work.hosts.is_none().then(|| Share::of(workers, HELPERS)).flatten() else {
         return Ok(pool.threads(threads));
@@ -24,7 +24,7 @@ pub(super) fn pool_for(options: &Options, workers: NonZeroUsize, work: &Work) ->
     if jobs == workers {
         return Ok(pool);
     }
-    work.say(&format!(
+    work.print_notice(&format!(
         "at most {jobs} of {workers} jobs run at the same time, because of the limit of processes (see ulimit -u)"
     ));
     Ok(pool.open_at_most(jobs))
@@ -32,18 +32,20 @@ pub(super) fn pool_for(options: &Options, workers: NonZeroUsize, work: &Work) ->
 
 /// Configures the pool from the options. With `--workers FILE`, adds idle workers in case the number in the file increases.
 fn pool(options: &Options, workers: NonZeroUsize, work: &Work) -> Pool {
-    let mut pool = match &work.followed {
-        Some(followed) => Pool::new(workers.max(MOST)).size(followed.size.clone()).queue(workers.saturating_mul(TWO)),
+    let mut pool = match &work.workers_file {
+        Some(followed) => {
+            Pool::new(workers.max(RESIZABLE_WORKERS)).size(followed.size.clone()).queue(workers.saturating_mul(TWO))
+        }
         None => Pool::new(workers),
     };
-    pool = pool.stop_with(work.stop.clone()).alone_until(work.places.one_started.clone());
+    pool = pool.stop_with(work.stop.clone()).alone_until(work.spawn_state.one_started.clone());
     if let Some(queue) = options.queue {
         pool = pool.queue(queue);
     }
-    match (options.window, &work.followed) {
+    match (options.window, &work.workers_file) {
         _ if !options.keep_order => pool,
         (Some(window), _) => pool.keep_order_within(window),
-        (None, Some(_)) => pool.keep_order_within(workers.max(MANY).saturating_mul(WINDOW)),
+        (None, Some(_)) => pool.keep_order_within(workers.max(MIN_WINDOW_WORKERS).saturating_mul(WINDOW)),
         (None, None) => pool.keep_order(),
     }
 }
@@ -55,19 +57,19 @@ const OTHER_FILES: u64 = 4;
 
 /// Fits the pool to the limit of open files, and also returns the number of threads that fit. A finished job still counts, because long
 /// output stays in temporary files until it is printed.
-fn within_files(
+fn fit_to_file_limit(
     pool: Pool,
     workers: NonZeroUsize,
     options: &Options,
     work: &Work,
 ) -> Result<(Pool, NonZeroUsize), Failure> {
-    let ever = if work.followed.is_some() { workers.max(MOST) } else { workers };
+    let max_workers = if work.workers_file.is_some() { workers.max(RESIZABLE_WORKERS) } else { workers };
     // The threads may use at most a quarter of the available file descriptors.
     let most = usize::try_from(files::left() / (4 * FILES_PER_THREAD)).unwrap_or(usize::MAX);
-    let threads = Pool::threads_for(ever).min(NonZeroUsize::new(most).unwrap_or(NonZeroUsize::MIN));
+    let threads = Pool::threads_for(max_workers).min(NonZeroUsize::new(most).unwrap_or(NonZeroUsize::MIN));
     // Without `--keep-order`, allow three jobs per worker: one running job and two results that wait to be printed.
-    let window = if options.keep_order { options.window } else { Some(ever.saturating_mul(THREE)) };
-    let open = window.unwrap_or(ever.saturating_mul(WINDOW)).get() as u64;
+    let window = if options.keep_order { options.window } else { Some(max_workers.saturating_mul(THREE)) };
+    let open = window.unwrap_or(max_workers.saturating_mul(WINDOW)).get() as u64;
     let files = |jobs: u64, threads: NonZeroUsize| {
         OTHER_FILES + threads.get() as u64 * FILES_PER_THREAD + jobs.saturating_mul(process::FILES)
     };
@@ -84,7 +86,7 @@ fn within_files(
         )));
     };
     if jobs < workers {
-        work.say(&format!(
+        work.print_notice(&format!(
             "at most {jobs} of {workers} jobs run at the same time, because of the limit of open files (see ulimit -n)"
         ));
     }
@@ -94,6 +96,6 @@ fn within_files(
 const TWO: NonZeroUsize = NonZeroUsize::new(2).unwrap();
 const THREE: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 /// With `--workers FILE`, the window is sized for at least this many workers, because the number can increase later.
-const MANY: NonZeroUsize = NonZeroUsize::new(64).unwrap();
-const MOST: NonZeroUsize = NonZeroUsize::new(FOLLOWED_WORKERS).unwrap();
+const MIN_WINDOW_WORKERS: NonZeroUsize = NonZeroUsize::new(64).unwrap();
+const RESIZABLE_WORKERS: NonZeroUsize = NonZeroUsize::new(FOLLOWED_WORKERS).unwrap();
 const WINDOW: NonZeroUsize = NonZeroUsize::new(WINDOW_PER_WORKER).unwrap();

@@ -11,22 +11,22 @@ use super::job::Finished;
 
 /// Options for printing the output of jobs.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Form {
+pub(super) struct TextFormat {
     /// Prefixes each line with the job's input and a tab.
     pub(super) tag: bool,
     /// Adds a newline to an unterminated last line.
     pub(super) finish_lines: bool,
 }
 
-impl Form {
+impl TextFormat {
     /// Writes a chunk of a job's output.
     pub(super) fn write(self, job: &[u8], text: &[u8], to: &mut impl Write) -> io::Result<()> {
-        Lines { form: self, job, at_start: true, to }.write(text)
+        LineWriter { form: self, job, at_start: true, to }.write(text)
     }
 
     /// Writes the whole captured stream.
     pub(super) fn copy(self, job: &[u8], capture: &Capture, to: &mut impl Write) -> io::Result<()> {
-        let mut lines = Lines { form: self, job, at_start: true, to };
+        let mut lines = LineWriter { form: self, job, at_start: true, to };
         match capture.file().map(Spilled::as_file) {
             None => lines.write(capture.head())?,
             Some(mut file) => {
@@ -42,14 +42,14 @@ impl Form {
 }
 
 /// Writes one output stream of a job, and adds tags and a final newline if enabled.
-struct Lines<'a, W> {
-    form: Form,
+struct LineWriter<'a, W> {
+    form: TextFormat,
     job: &'a [u8],
     at_start: bool,
     to: &'a mut W,
 }
 
-impl<W: Write> Lines<'_, W> {
+impl<W: Write> LineWriter<'_, W> {
     fn write(&mut self, text: &[u8]) -> io::Result<()> {
         if text.is_empty() {
             return Ok(());
@@ -82,7 +82,7 @@ pub(super) fn describe(job: &Finished, timeout: Option<Duration>, won: bool) -> 
         0 | 1 => String::new(),
         many => format!(" ({many} attempts)"),
     };
-    let what = match (job.ending.status, &job.ending.trouble, job.ending.signal) {
+    let what = match (job.ending.status, &job.ending.error, job.ending.signal) {
         (Status::Ok, ..) => None,
         (Status::Cancelled, None, _) if won => None, // expected with `--first`
         (_, Some(trouble), _) => Some(trouble.to_string()),

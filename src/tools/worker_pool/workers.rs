@@ -17,7 +17,7 @@ use crate::pool::size::Size;
 /// The value of `--workers`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Workers {
-    Number(Relative),
+    Number(Concurrency),
     /// A file that contains the number. The file is read again after each job.
     File(PathBuf),
 }
@@ -25,7 +25,7 @@ pub(super) enum Workers {
 impl Workers {
     /// Parses `8`, `200%`, `+1`, `-1`, or the name of a file that contains such a value.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
-        match Relative::parse(text) {
+        match Concurrency::parse(text) {
             Err(_) if PathBuf::from(text).is_file() => Ok(Self::File(text.into())),
             Err(wrong) => Err(format!("{wrong}, or a file that contains such a value")),
             Ok(number) => Ok(Self::Number(number)),
@@ -35,14 +35,14 @@ impl Workers {
 
 /// A number of concurrent jobs, either absolute or relative to the number of processors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Relative {
+pub(crate) enum Concurrency {
     Exactly(usize),
     Percent(usize),
     More(usize),
     Less(usize),
 }
 
-impl Relative {
+impl Concurrency {
     /// One job for each processor.
     pub(super) const DEFAULT: Self = Self::Percent(100);
 
@@ -61,7 +61,7 @@ impl Relative {
     }
 
     /// Returns the number of jobs for a machine with `processors` processors.
-    pub(super) fn on(self, processors: NonZeroUsize) -> NonZeroUsize {
+    pub(super) fn resolve(self, processors: NonZeroUsize) -> NonZeroUsize {
         NonZeroUsize::new(self.unlimited(processors).min(MAX_WORKERS)).unwrap_or(NonZeroUsize::MIN)
     }
 
@@ -81,41 +81,47 @@ pub(super) fn processors() -> NonZeroUsize {
 
 /// Parses a number of jobs, and resolves it for this machine's processors.
 pub(super) fn number(text: &str) -> Result<NonZeroUsize, String> {
-    Relative::parse(text).map(|number| number.on(processors()))
+    Concurrency::parse(text).map(|number| number.resolve(processors()))
 }
 
 /// The file of `--workers FILE`, and the pool size that it controls.
 #[derive(Debug)]
-pub(super) struct Followed {
+pub(super) struct WorkersFile {
     /// The path as the user wrote it.
     name: PathBuf,
     path: PathBuf,
     /// Contents of the file at the last read.
-    said: Mutex<String>,
+    contents: Mutex<String>,
     pub(super) size: Size,
 }
 
-impl Followed {
+impl WorkersFile {
     /// Reads the file, and also returns the initial number of workers.
     pub(super) fn new(path: &Path) -> Result<(Self, NonZeroUsize), String> {
         let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned()); // --workdir changes the directory
-        let said = read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        let workers = number(&said).map_err(|wrong| format!("the value in {} is invalid: {wrong}", path.display()))?;
+        let contents = read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+        let workers =
+            number(&contents).map_err(|wrong| format!("the value in {} is invalid: {wrong}", path.display()))?;
         Ok((
-            Self { name: path.to_owned(), path: absolute, said: Mutex::new(said), size: Size::new(workers.get()) },
+            Self {
+                name: path.to_owned(),
+                path: absolute,
+                contents: Mutex::new(contents),
+                size: Size::new(workers.get()),
+            },
             workers,
         ))
     }
 
     /// Reads the file again and resizes the pool. A missing or empty file is ignored. An invalid value is reported only once.
-    pub(super) fn look(&self) -> Result<(), String> {
+    pub(super) fn reload(&self) -> Result<(), String> {
         let Ok(now) = read(&self.path) else { return Ok(()) };
-        let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
-        if now.is_empty() || *said == now {
+        let mut previous = self.contents.lock().unwrap_or_else(PoisonError::into_inner);
+        if now.is_empty() || *previous == now {
             return Ok(());
         }
         let workers = number(&now);
-        *said = now;
+        *previous = now;
         self.size
             .set(workers.map_err(|wrong| format!("ignored the new value in {}: {wrong}", self.name.display()))?.get());
         Ok(())
@@ -131,18 +137,18 @@ fn read(path: &Path) -> std::io::Result<String> {
 
 /// Enforces a minimum delay between the starts of commands.
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(super) struct Throttle {
     delay: Duration,
     last: tokio::sync::Mutex<Option<Instant>>,
 }
 
-impl Pace {
+impl Throttle {
     pub(super) fn new(delay: Duration) -> Self {
         Self { delay, last: tokio::sync::Mutex::default() }
     }
 
     /// Waits until the next command may start.
-    pub(super) async fn turn(&self) {
+    pub(super) async fn wait(&self) {
         let mut last = self.last.lock().await;
         if let Some(last) = *last {
             sleep(self.delay.saturating_sub(last.elapsed())).await;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{alone, ask, post};
+use super::{alone, post, send_request};
 use crate::common::http::encoded;
 
 #[test]
@@ -15,8 +15,8 @@ fn key_can_be_written_read_and_deleted() {
     for path in ["/kv/a", "/kv/a?consistency=linearizable", "/kv/a?consistency=stale", "/kv/%61", "/kv/a?timeout=1s"] {
         assert_eq!(node.get(path).expect(200).json(), json!({ "key": "a", "value": "1", "version": 1 }), "{path}");
     }
-    assert_eq!(node.ask("DELETE", "/kv/a", "").expect(200).json(), json!({ "key": "a", "deleted": true }));
-    assert_eq!(node.ask("DELETE", "/kv/a", "").expect(200).json(), json!({ "key": "a", "deleted": false }));
+    assert_eq!(node.request("DELETE", "/kv/a", "").expect(200).json(), json!({ "key": "a", "deleted": true }));
+    assert_eq!(node.request("DELETE", "/kv/a", "").expect(200).json(), json!({ "key": "a", "deleted": false }));
     assert_eq!(node.get("/kv/a").expect(404).json(), json!({ "error": "key not found", "key": "a" }));
 }
 
@@ -59,19 +59,21 @@ fn write_with_if_value_requires_matching_value() {
 fn if_match_and_if_none_match_apply_to_writes_and_deletes() {
     let (node, _dir) = alone();
     let body = json!({ "key": "a", "value": "v" });
-    ask(&node, "POST", "/kv", &["if-none-match: *"], &body).expect(200);
-    ask(&node, "POST", "/kv", &["if-none-match: *"], &body).expect(412);
-    let second = ask(&node, "POST", "/kv", &["if-match: \"1\""], &body).expect(200);
+    send_request(&node, "POST", "/kv", &["if-none-match: *"], &body).expect(200);
+    send_request(&node, "POST", "/kv", &["if-none-match: *"], &body).expect(412);
+    let second = send_request(&node, "POST", "/kv", &["if-match: \"1\""], &body).expect(200);
     assert_eq!(second.json()["version"], 2);
-    let stale = ask(&node, "POST", "/kv", &["if-match: \"1\""], &body).expect(412);
+    let stale = send_request(&node, "POST", "/kv", &["if-match: \"1\""], &body).expect(412);
     assert_eq!((&stale.json()["value"], &stale.json()["version"]), (&json!("v"), &json!(2)));
-    ask(&node, "DELETE", "/kv/a", &["if-match: \"1\""], &Value::Null).expect(412);
-    ask(&node, "DELETE", "/kv/a", &["if-match: \"2\""], &Value::Null).expect(200);
+    send_request(&node, "DELETE", "/kv/a", &["if-match: \"1\""], &Value::Null).expect(412);
+    send_request(&node, "DELETE", "/kv/a", &["if-match: \"2\""], &Value::Null).expect(200);
     for headers in [&["if-match: one"][..], &["if-none-match: \"1\""], &["if-match: \"1\"", "if-none-match: *"]] {
-        ask(&node, "POST", "/kv", headers, &body).expect(400);
+        send_request(&node, "POST", "/kv", headers, &body).expect(400);
     }
     let twice = json!({ "key": "a", "value": "v", "if_value": "v" });
-    assert!(ask(&node, "POST", "/kv", &["if-match: \"1\""], &twice).expect(400).error().contains("one condition"));
+    assert!(
+        send_request(&node, "POST", "/kv", &["if-match: \"1\""], &twice).expect(400).error().contains("one condition")
+    );
     assert_eq!(node.value("a"), None);
 }
 
@@ -80,9 +82,10 @@ fn request_with_idempotency_key_is_applied_once() {
     let (node, _dir) = alone();
     let set = |name: &str, value: &str| {
         let name = format!("Idempotency-Key: {name}");
-        ask(&node, "POST", "/kv", &[&name], &json!({ "key": "a", "value": value }))
+        send_request(&node, "POST", "/kv", &[&name], &json!({ "key": "a", "value": value }))
     };
-    let delete = |name: &str| ask(&node, "DELETE", "/kv/a", &[&format!("idempotency-key: {name}")], &Value::Null);
+    let delete =
+        |name: &str| send_request(&node, "DELETE", "/kv/a", &[&format!("idempotency-key: {name}")], &Value::Null);
     let first = set("shop:17:1", "1").expect(200).json();
     post(&node, &json!({ "key": "a", "value": "2" })).expect(200);
     assert_eq!(set("shop:17:1", "1").expect(200).json(), first, "the same answer");
@@ -106,7 +109,7 @@ fn failed_condition_fails_again_with_same_idempotency_key() {
     let (node, _dir) = alone();
     let only_if_red = || {
         let body = json!({ "key": "a", "value": "blue", "if_value": "red" });
-        ask(&node, "POST", "/kv", &["idempotency-key: c:1"], &body).expect(412).json()
+        send_request(&node, "POST", "/kv", &["idempotency-key: c:1"], &body).expect(412).json()
     };
     node.set("a", "green");
     assert_eq!(only_if_red()["value"], "green");
@@ -121,12 +124,17 @@ fn malformed_idempotency_key_gets_400_with_expected_format() {
     let (node, _dir) = alone();
     let long = format!("{}:1", "c".repeat(129));
     for name in ["", "c", "c:", ":1", "c:one", "c:-1", "c:18446744073709551616", "\u{e4}:1", &long] {
-        let answer =
-            ask(&node, "POST", "/kv", &[&format!("idempotency-key: {name}")], &json!({ "key": "a", "value": "1" }));
+        let answer = send_request(
+            &node,
+            "POST",
+            "/kv",
+            &[&format!("idempotency-key: {name}")],
+            &json!({ "key": "a", "value": "1" }),
+        );
         assert!(answer.expect(400).error().contains("CLIENT:SEQ"), "{name}");
     }
     let longest = format!("idempotency-key: {}:{}", "c".repeat(128), u64::MAX);
-    ask(&node, "POST", "/kv", &[&longest], &json!({ "key": "a", "value": "1" })).expect(200);
+    send_request(&node, "POST", "/kv", &[&longest], &json!({ "key": "a", "value": "1" })).expect(200);
 }
 
 #[test]
@@ -137,7 +145,7 @@ fn keys_with_special_characters_work_in_urls() {
         assert_eq!(node.get(&format!("/kv/{}", encoded(key))).expect(200).json()["key"], key);
         let listed = node.get(&format!("/kv?prefix={}&limit=1", encoded(key))).expect(200).json();
         assert_eq!(listed["items"][0]["key"], key);
-        node.ask("DELETE", &format!("/kv/{}", encoded(key)), "").expect(200);
+        node.request("DELETE", &format!("/kv/{}", encoded(key)), "").expect(200);
     }
     node.set("a/b/c", "v");
     node.get("/kv/a/b/c").expect(200);

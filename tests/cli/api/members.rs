@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{alone, without_leader};
-use crate::common::{Node, node_in};
+use crate::common::{TestNode, node_in};
 
 #[test]
 fn only_member_is_listed_and_cannot_be_removed() {
@@ -13,12 +13,12 @@ fn only_member_is_listed_and_cannot_be_removed() {
     assert_eq!(members["members"].as_array().map(Vec::len), Some(1));
     assert_eq!((&member["id"], &member["addr"]), (&json!("n1"), &json!(node.addr.to_string())));
     assert_eq!((&member["voter"], &member["netbelt"]), (&json!(true), &json!(env!("CARGO_PKG_VERSION"))));
-    let refused = node.ask("DELETE", "/members/n1", "").expect(409);
+    let refused = node.request("DELETE", "/members/n1", "").expect(409);
     assert_eq!(refused.error(), "it is the only voter");
-    assert_eq!(node.ask("DELETE", "/members/n2", "").expect(404).error(), "it is not a member");
-    assert!(node.ask("POST", "/leader", "").expect(409).error().contains("not a voter"));
+    assert_eq!(node.request("DELETE", "/members/n2", "").expect(404).error(), "it is not a member");
+    assert!(node.request("POST", "/leader", "").expect(409).error().contains("not a voter"));
     let again = json!({ "id": "n1", "addr": node.addr.to_string() }).to_string();
-    let again = node.ask("POST", "/members", &again).expect(200).json();
+    let again = node.request("POST", "/members", &again).expect(200).json();
     assert_eq!((&again["voter"], again["cluster"].as_str().map(str::len)), (&json!(true), Some(16)), "{again}");
 }
 
@@ -37,7 +37,7 @@ fn node_outside_cluster_rejects_member_requests_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n4");
     command.args(["--join", "127.0.0.1:1"]);
-    let node = Node::start(command);
+    let node = TestNode::start(command);
     let member = json!({ "id": "n5", "addr": "127.0.0.1:2" }).to_string();
     for (method, path, body) in [
         ("GET", "/members?timeout=60s", ""),
@@ -45,7 +45,7 @@ fn node_outside_cluster_rejects_member_requests_at_once() {
         ("DELETE", "/members/n1?timeout=60s", ""),
         ("POST", "/leader?timeout=60s", ""),
     ] {
-        let answer = node.ask(method, path, body).expect(503);
+        let answer = node.request(method, path, body).expect(503);
         assert!(answer.error().contains("n4 is not in a cluster"), "{method} {path}: {answer:?}");
         assert!(answer.header("retry-after").is_some(), "{method} {path}");
     }
@@ -56,7 +56,7 @@ fn node_outside_cluster_rejects_member_requests_at_once() {
 fn add_member_rejects_used_address_and_moving_live_member() {
     let (node, _dir) = alone();
     let own = node.addr.to_string();
-    let add = |id: &str, addr: &str| node.ask("POST", "/members", &json!({ "id": id, "addr": addr }).to_string());
+    let add = |id: &str, addr: &str| node.request("POST", "/members", &json!({ "id": id, "addr": addr }).to_string());
     let refused = |id: &str, addr: &str, texts: [&str; 2]| {
         let answer = add(id, addr).expect(409);
         assert!(texts.iter().all(|text| answer.error().contains(text)), "{id} at {addr}: {answer:?}");
@@ -87,15 +87,15 @@ fn invalid_member_request_is_rejected_and_changes_nothing() {
         (r#"{"id":"n2","addr":"a#b:1"}"#, "HOST:PORT"),
         (r#"{"id":"n2","addr":"127.0.0.1:1","incarnation":"7"}"#, "16 hexadecimal digits"),
     ] {
-        let answer = node.ask("POST", "/members", body).expect(400);
+        let answer = node.request("POST", "/members", body).expect(400);
         assert!(answer.error().contains(why), "{body}: {answer:?}");
     }
-    assert!(node.ask("POST", "/leader", r#"{"to":7}"#).expect(400).error().contains("bad JSON"));
-    node.ask("DELETE", "/members/%ff", "").expect(400);
+    assert!(node.request("POST", "/leader", r#"{"to":7}"#).expect(400).error().contains("bad JSON"));
+    node.request("DELETE", "/members/%ff", "").expect(400);
     for (method, path, allowed) in
         [("PUT", "/members", "GET, HEAD, POST"), ("GET", "/leader", "POST"), ("GET", "/members/n1", "DELETE")]
     {
-        assert_eq!(node.ask(method, path, "").expect(405).header("allow"), Some(allowed), "{method} {path}");
+        assert_eq!(node.request(method, path, "").expect(405).header("allow"), Some(allowed), "{method} {path}");
     }
     assert_eq!(node.get("/members").json()["members"].as_array().map(Vec::len), Some(1));
 }

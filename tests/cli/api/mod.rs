@@ -2,37 +2,37 @@
 
 mod keys;
 mod members;
-mod refusals;
+mod rejections;
 mod reports;
 mod requests;
 
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::http::{Answer, Http};
-use crate::common::{Node, node_in};
+use crate::common::http::{Http, Response};
+use crate::common::{TestNode, node_in};
 
 const MIB: usize = 1 << 20;
 
-fn alone() -> (Node, TempDir) {
+fn alone() -> (TestNode, TempDir) {
     let dir = tempfile::tempdir().unwrap();
-    (Node::alone(dir.path()), dir)
+    (TestNode::alone(dir.path()), dir)
 }
 
 /// Starts one node of a two-node cluster. The other node never runs, so no leader is elected.
-fn without_leader() -> (Node, TempDir) {
+fn without_leader() -> (TestNode, TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);
-    (Node::start(command), dir)
+    (TestNode::start(command), dir)
 }
 
 /// Sends a request with `headers` on a new connection.
-fn ask(node: &Node, method: &str, path: &str, headers: &[&str], body: &Value) -> Answer {
+fn send_request(node: &TestNode, method: &str, path: &str, headers: &[&str], body: &Value) -> Response {
     let body = if body.is_null() { String::new() } else { body.to_string() };
-    Http::connect(node.addr).unwrap().ask(method, path, headers, body.as_bytes()).unwrap()
+    Http::connect(node.addr).unwrap().request(method, path, headers, body.as_bytes()).unwrap()
 }
 
-fn post(node: &Node, body: &Value) -> Answer {
-    ask(node, "POST", "/kv", &[], body)
+fn post(node: &TestNode, body: &Value) -> Response {
+    send_request(node, "POST", "/kv", &[], body)
 }

@@ -134,8 +134,8 @@ fn leaderless_node_returns_503_but_still_serves_status() {
     for answer in [
         node.get("/kv/a?timeout=300ms"),
         node.get("/kv?timeout=300ms"),
-        node.ask("POST", "/kv?timeout=300ms", &body),
-        node.ask("DELETE", "/kv/a?timeout=300ms", ""),
+        node.request("POST", "/kv?timeout=300ms", &body),
+        node.request("DELETE", "/kv/a?timeout=300ms", ""),
     ] {
         assert_eq!(answer.clone().expect(503).json(), json!({ "error": "no leader" }));
         assert!(answer.header("retry-after").is_some_and(|after| after.parse::<u32>().is_ok()), "{answer:?}");

@@ -11,8 +11,8 @@ fn head_response_matches_get_without_body() {
     for (path, status) in
         [("/kv/a", 200), ("/kv/b", 404), ("/kv", 200), ("/status", 200), ("/health", 200), ("/x", 404)]
     {
-        let get = connection.ask("GET", path, &[], b"").unwrap().expect(status);
-        let head = connection.ask("HEAD", path, &[], b"").unwrap().expect(status);
+        let get = connection.request("GET", path, &[], b"").unwrap().expect(status);
+        let head = connection.request("HEAD", path, &[], b"").unwrap().expect(status);
         assert_eq!(head.header("content-length"), get.header("content-length"), "{path}");
     }
 }
@@ -31,7 +31,7 @@ fn pipelined_requests_are_answered_in_order() {
     ];
     connection.send(requests.concat()).unwrap();
     for status in [200, 200, 400, 405, 200, 404] {
-        connection.answer(false).unwrap().expect(status);
+        connection.read_response(false).unwrap().expect(status);
     }
 }
 
@@ -44,8 +44,8 @@ fn chunked_request_body_is_accepted() {
         connection.send(format!("{:x}\r\n{part}\r\n", part.len())).unwrap();
     }
     connection.send("0\r\n\r\n").unwrap();
-    connection.answer(false).unwrap().expect(200);
-    assert_eq!(connection.ask("GET", "/kv/chunked", &[], b"").unwrap().expect(200).json()["value"], "1");
+    connection.read_response(false).unwrap().expect(200);
+    assert_eq!(connection.request("GET", "/kv/chunked", &[], b"").unwrap().expect(200).json()["value"], "1");
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn request_with_expect_100_continue_succeeds() {
     );
     connection.send(head).unwrap();
     connection.send(body).unwrap();
-    connection.answer(false).unwrap().expect(200);
+    connection.read_response(false).unwrap().expect(200);
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn http_1_0_connection_is_closed_after_response() {
     let (node, _dir) = alone();
     let mut connection = Http::connect(node.addr).unwrap();
     connection.send("GET /health HTTP/1.0\r\n\r\n").unwrap();
-    connection.answer(false).unwrap().expect(200);
+    connection.read_response(false).unwrap().expect(200);
     assert_eq!(connection.until_closed().unwrap(), b"");
 }
 
@@ -77,5 +77,5 @@ fn half_closed_connection_still_gets_response() {
     let mut connection = Http::connect(node.addr).unwrap();
     connection.send(request("POST", "/kv", &[], set_body("a", "1").as_bytes())).unwrap();
     connection.finish_sending().unwrap();
-    connection.answer(false).expect("`nc -N` shuts down its side after the request").expect(200);
+    connection.read_response(false).expect("`nc -N` shuts down its side after the request").expect(200);
 }

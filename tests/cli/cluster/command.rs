@@ -13,7 +13,7 @@ use crate::common::{Process, Server, bully_elect, eventually, run, signal, withi
 /// Timing options with enough slack for a busy machine.
 const TIMES: [&str; 6] = ["--heartbeat", "150ms", "--timeout", "3s", "--grace", "600ms"];
 /// Short timing options, for tests that wait for timeouts to expire.
-const QUICK: [&str; 6] = ["--heartbeat", "50ms", "--timeout", "1s", "--grace", "200ms"];
+const SHORT_TIMES: [&str; 6] = ["--heartbeat", "50ms", "--timeout", "1s", "--grace", "200ms"];
 /// The `--timeout` value in [`TIMES`].
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 ///
 /// Each instance logs `begin` with its node and term. It also logs `clash` if another instance, or a child of one, still holds the lock
 /// file. In even terms, the instance starts a child that leaves the process group and ignores SIGTERM.
-fn command_in(dir: &Path) -> PathBuf {
+fn write_command(dir: &Path) -> PathBuf {
     let path = dir.join("command.sh");
     let text = format!(
         r#"#!/bin/bash
@@ -40,7 +40,7 @@ while :; do sleep 0.1; done
 }
 
 /// Returns the node id and term of each instance of the command that has started.
-fn begun(dir: &Path) -> Vec<(u64, u64)> {
+fn started_instances(dir: &Path) -> Vec<(u64, u64)> {
     let log = fs::read_to_string(dir.join("log")).unwrap_or_default();
     let number = |word: Option<&str>| word.and_then(|word| word.parse().ok()).unwrap_or_else(|| panic!("{log}"));
     let line = |line: &str| {
@@ -59,13 +59,13 @@ fn clashes(dir: &Path) -> usize {
 }
 
 /// Measures the longest time for which the operating system did not run this process.
-struct Clock {
+struct StallMeter {
     longest: Arc<Mutex<Duration>>,
     /// Dropping this sender stops the measuring thread.
-    _runs: mpsc::Sender<()>,
+    _keep_alive: mpsc::Sender<()>,
 }
 
-impl Clock {
+impl StallMeter {
     fn start() -> Self {
         let (runs, ends) = mpsc::channel::<()>();
         let longest = Arc::new(Mutex::new(Duration::ZERO));
@@ -80,11 +80,11 @@ impl Clock {
                 before = now;
             }
         });
-        Self { longest, _runs: runs }
+        Self { longest, _keep_alive: runs }
     }
 
     /// Returns the longest stall since the previous call.
-    fn stood_still(&self) -> Duration {
+    fn take_longest_stall(&self) -> Duration {
         std::mem::take(&mut *self.longest.lock().unwrap())
     }
 }
@@ -119,7 +119,7 @@ impl Dice {
     }
 
     /// Returns `count` items by concatenating shuffles of `of`, so that all items occur about equally often.
-    fn bags<T: Copy>(&mut self, of: &[T], count: usize) -> Vec<T> {
+    fn shuffled_cycles<T: Copy>(&mut self, of: &[T], count: usize) -> Vec<T> {
         let mut all = Vec::new();
         while all.len() < count {
             let mut bag = of.to_vec();
@@ -135,9 +135,9 @@ impl Dice {
 
 /// Waits until the command has started more than `before` times and its latest instance runs on the leader.
 #[track_caller]
-fn next_command(electors: &Electors, before: usize, what: &str) {
+fn wait_for_next_command(electors: &Electors, before: usize, what: &str) {
     within(Duration::from_secs(60), &format!("a command after: {what}"), || {
-        let begun = begun(electors.dir());
+        let begun = started_instances(electors.dir());
         let Some((id, term)) = begun.get(before..).and_then(<[_]>::last).copied() else {
             return Err(format!("{begun:?}"));
         };
@@ -152,7 +152,7 @@ fn next_command(electors: &Electors, before: usize, what: &str) {
 
 /// A fault to inject at the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trouble {
+enum Fault {
     Kill,
     Stop,
     KillGuard,
@@ -166,7 +166,7 @@ enum Trouble {
 ///
 /// `NETBELT_ROUNDS` sets the number of rounds; the default is one round per fault. With leases (`--quorum`), every round counts. Without
 /// leases, an overlap is tolerated in a round in which the machine stalled.
-fn never_two_at_once(flags: &[&str], troubles: &[Trouble], check: fn(&[(u64, u64)])) {
+fn never_two_at_once(flags: &[&str], troubles: &[Fault], check: fn(&[(u64, u64)])) {
     if !std::process::Command::new("flock").arg("--version").output().is_ok_and(|output| output.status.success()) {
         assert!(std::env::var_os("NETBELT_CI").is_none(), "CI has flock");
         return eprintln!("SKIPPED: this test wants flock of util-linux");
@@ -176,52 +176,52 @@ fn never_two_at_once(flags: &[&str], troubles: &[Trouble], check: fn(&[(u64, u64
         std::env::var("NETBELT_ROUNDS").ok().map_or(troubles.len(), |rounds| rounds.parse().expect("a number"));
     let has_leases = flags.contains(&"--quorum");
     let electors = Electors::of(3, &[&TIMES[..], flags].concat());
-    let command = command_in(electors.dir());
+    let command = write_command(electors.dir());
     let mut electors = electors.with_command(&[command.to_str().unwrap()]).started();
-    let clock = Clock::start();
+    let clock = StallMeter::start();
     let (mut clashed, mut skipped) = (0, 0);
     let best = electors.ids().into_iter().max().unwrap();
     let mut dice = Dice(seed);
-    next_command(&electors, 0, "the start");
-    let drawn = dice.bags(troubles, rounds);
+    wait_for_next_command(&electors, 0, "the start");
+    let drawn = dice.shuffled_cycles(troubles, rounds);
     let is_there = |trouble| drawn.contains(trouble);
     assert!(rounds < troubles.len() || troubles.iter().all(is_there), "each has its round: {drawn:?}");
     for (round, trouble) in drawn.into_iter().enumerate() {
         // The node with the highest id takes over after every fault.
         let pid = eventually(&format!("{best} to take over, round {round}"), || {
-            let begun = begun(electors.dir());
+            let begun = started_instances(electors.dir());
             let status = electors.status(best).map_err(|error| error.to_string())?;
             let pid = status["command"]["pid"].as_u64().ok_or_else(|| status.to_string())?;
             let last = begun.last().copied().unwrap_or_default();
             if last.0 == best && status["command"]["term"] == last.1 { Ok(pid) } else { Err(format!("{begun:?}")) }
         });
-        let before = begun(electors.dir()).len();
+        let before = started_instances(electors.dir()).len();
         let others: Vec<_> = electors.ids().into_iter().filter(|id| *id != best).collect();
         let guard = parent_of(pid).expect("the guard is its parent");
         let name = format!("round {round}, {trouble:?}");
         match trouble {
-            Trouble::Kill => electors.kill(best),
-            Trouble::Stop => electors.node(best).process.signal("STOP"),
-            Trouble::KillGuard => signal(guard, "KILL"),
-            Trouble::StopGuard => signal(guard, "STOP"),
-            Trouble::Cut => electors.cut(best, &others),
-            Trouble::End => assert_eq!(electors.stop(best), Some(0), "{name}"),
-            Trouble::KillCommand => {
+            Fault::Kill => electors.kill(best),
+            Fault::Stop => electors.node(best).process.signal("STOP"),
+            Fault::KillGuard => signal(guard, "KILL"),
+            Fault::StopGuard => signal(guard, "STOP"),
+            Fault::Cut => electors.cut(best, &others),
+            Fault::End => assert_eq!(electors.stop(best), Some(0), "{name}"),
+            Fault::KillCommand => {
                 // The elector exits with the exit status of its command.
                 signal(u32::try_from(pid).unwrap(), "KILL");
-                assert_eq!(electors.node_mut(best).process.ended().code(), Some(128 + 9), "{name}");
+                assert_eq!(electors.node_mut(best).process.wait_for_exit().code(), Some(128 + 9), "{name}");
                 electors.kill(best);
             }
         }
-        next_command(&electors, before, &name);
-        check(&begun(electors.dir()));
+        wait_for_next_command(&electors, before, &name);
+        check(&started_instances(electors.dir()));
         match trouble {
-            Trouble::Stop => electors.node(best).process.signal("CONT"),
-            Trouble::Cut => electors.cut(best, &[]),
-            Trouble::Kill | Trouble::End | Trouble::KillCommand => electors.start(best),
-            Trouble::KillGuard | Trouble::StopGuard => {}
+            Fault::Stop => electors.node(best).process.signal("CONT"),
+            Fault::Cut => electors.cut(best, &[]),
+            Fault::Kill | Fault::End | Fault::KillCommand => electors.start(best),
+            Fault::KillGuard | Fault::StopGuard => {}
         }
-        let stood_still = clock.stood_still();
+        let stood_still = clock.take_longest_stall();
         let is_slow = !has_leases && stood_still > TIMEOUT / 2;
         skipped += usize::from(is_slow);
         let all = clashes(electors.dir());
@@ -234,37 +234,37 @@ fn never_two_at_once(flags: &[&str], troubles: &[Trouble], check: fn(&[(u64, u64
     }
     let left = processes_of(electors.dir());
     assert!(left.is_empty(), "{left:#?}");
-    let begun = begun(electors.dir());
+    let begun = started_instances(electors.dir());
     assert!(begun.len() > rounds, "{begun:?}");
     check(&begun);
 }
 
-fn tokens_grow(begun: &[(u64, u64)]) {
+fn assert_tokens_grow(begun: &[(u64, u64)]) {
     assert!(begun.windows(2).all(|pair| pair[0].1 < pair[1].1), "tokens grow: {begun:?}");
 }
 
 #[test]
 fn commands_never_overlap_in_quorum_mode() {
-    use Trouble::{Cut, End, Kill, KillCommand, KillGuard, Stop, StopGuard};
+    use Fault::{Cut, End, Kill, KillCommand, KillGuard, Stop, StopGuard};
     let troubles = [Kill, Stop, KillGuard, StopGuard, Cut, End, KillCommand];
-    never_two_at_once(&["--quorum"], &troubles, tokens_grow);
+    never_two_at_once(&["--quorum"], &troubles, assert_tokens_grow);
 }
 
 /// Tokens are not checked, because in classic mode they may repeat after a node is killed.
 #[test]
 fn commands_never_overlap_in_classic_mode_without_partition() {
-    use Trouble::{End, Kill, KillCommand, KillGuard, Stop, StopGuard};
+    use Fault::{End, Kill, KillCommand, KillGuard, Stop, StopGuard};
     let troubles = [Kill, Stop, KillGuard, StopGuard, End, KillCommand];
     never_two_at_once(&[], &troubles, |_| {});
 }
 
 #[test]
 fn killed_elector_leaves_no_command_processes() {
-    let electors = Electors::of(1, &[&QUICK[..], &["--quorum"]].concat());
-    let command = command_in(electors.dir());
+    let electors = Electors::of(1, &[&SHORT_TIMES[..], &["--quorum"]].concat());
+    let command = write_command(electors.dir());
     let mut electors = electors.with_command(&[command.to_str().unwrap()]).started();
     for round in 0..4 {
-        next_command(&electors, round, "a start");
+        wait_for_next_command(&electors, round, "a start");
         electors.kill(1);
         assert_eq!(clashes(electors.dir()), 0);
         eventually("the end of all", || {
@@ -275,31 +275,33 @@ fn killed_elector_leaves_no_command_processes() {
     }
 }
 
-fn alone(command: &[&str]) -> std::process::Command {
+fn single_elector(command: &[&str]) -> std::process::Command {
     let mut elect = bully_elect();
-    elect.args(["--id", "7", "--listen", "127.0.0.1:0"]).args(QUICK).arg("--").args(command);
+    elect.args(["--id", "7", "--listen", "127.0.0.1:0"]).args(SHORT_TIMES).arg("--").args(command);
     elect
 }
 
 #[test]
 fn elector_passes_on_exit_code_and_output_of_command() {
     let script = "echo \"$NETBELT_ID $NETBELT_LEADER $NETBELT_TERM\"; exit 42";
-    let ended = run(alone(&["sh", "-c", script])).expect(42);
+    let ended = run(single_elector(&["sh", "-c", script])).expect(42);
     assert_eq!(ended.stdout, "7 7 1\n");
-    ended.says(&[
+    ended.expect_stderr(&[
         "bully-elect 7 ready on 127.0.0.1:",
         "7 leads, term 1",
         "command started",
         "ended by itself, term 1: exit code 42",
     ]);
-    assert_eq!(run(alone(&["true"])).expect(0).stdout, "");
+    assert_eq!(run(single_elector(&["true"])).expect(0).stdout, "");
     let mut quiet = bully_elect();
     quiet.args(["--id", "7", "--listen", "127.0.0.1:0", "--quiet", "--", "sh", "-c", "echo out; echo err >&2"]);
     let quiet = run(quiet).expect(0);
     assert_eq!((quiet.stdout.as_str(), quiet.stderr.as_str()), ("out\n", "err\n"));
-    run(alone(&["sh", "-c", "kill -9 $$"])).expect(128 + 9).says(&["signal 9"]);
-    run(alone(&["no-such-command-here"])).expect(127).says(&["cannot run no-such-command-here: command not found"]);
-    run(alone(&["/etc/passwd"])).expect(126).says(&["cannot run /etc/passwd: it is not executable"]);
+    run(single_elector(&["sh", "-c", "kill -9 $$"])).expect(128 + 9).expect_stderr(&["signal 9"]);
+    run(single_elector(&["no-such-command-here"]))
+        .expect(127)
+        .expect_stderr(&["cannot run no-such-command-here: command not found"]);
+    run(single_elector(&["/etc/passwd"])).expect(126).expect_stderr(&["cannot run /etc/passwd: it is not executable"]);
 }
 
 #[test]
@@ -307,7 +309,7 @@ fn orphans_of_command_are_killed_before_elector_exits() {
     let dir = tempfile::tempdir().unwrap();
     let marker = dir.path().join("marker");
     let script = format!("(setsid sh -c 'trap \"\" TERM; sleep 1000 # {}' &) ; exit 3", marker.display());
-    run(alone(&["bash", "-c", &script])).expect(3);
+    run(single_elector(&["bash", "-c", &script])).expect(3);
     assert_eq!(processes_of(dir.path()), Vec::<String>::new());
 }
 
@@ -315,7 +317,7 @@ fn orphans_of_command_are_killed_before_elector_exits() {
 fn restart_option_reruns_command_until_sigterm() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = bully_elect();
-    command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json", "--restart"]).args(QUICK);
+    command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json", "--restart"]).args(SHORT_TIMES);
     let script = format!("echo x >>{0}/log; [ $(wc -l <{0}/log) -lt 3 ] || exec sleep 1000", dir.path().display());
     command.args(["--", "sh", "-c", &script]);
     let mut process = Process::start(command);
@@ -326,7 +328,7 @@ fn restart_option_reruns_command_until_sigterm() {
         if starts == 3 && lines == 6 { Ok(()) } else { Err(process.out.text()) }
     });
     process.signal("TERM");
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
     let events = process.out.events();
     let ends: Vec<_> = events.iter().filter(|event| is(event, "command_ended")).collect();
     let by: Vec<_> = ends.iter().map(|end| end["by"].as_str().unwrap()).collect();
@@ -340,14 +342,15 @@ fn missing_script_interpreter_is_reported_as_start_failure() {
     let script = dir.path().join("service");
     write_script(&script, "#!/no/such/interpreter\n");
     let script = script.to_str().unwrap();
-    let ended = run(alone(&[script])).expect(126);
-    let ended = ended.says(&["cannot run", script, "the file exists, but the interpreter in its #! line does not"]);
+    let ended = run(single_elector(&[script])).expect(126);
+    let ended =
+        ended.expect_stderr(&["cannot run", script, "the file exists, but the interpreter in its #! line does not"]);
     assert!(!ended.stderr.contains("command started"), "{}", ended.stderr);
 }
 
 #[test]
 fn leader_steps_down_if_its_command_cannot_start() {
-    let electors = Electors::of(2, &[&QUICK[..], &["--restart"]].concat());
+    let electors = Electors::of(2, &[&SHORT_TIMES[..], &["--restart"]].concat());
     let service = electors.dir().join("service");
     let mut electors = electors.with_command(&[service.to_str().unwrap()]);
     let write = |interpreter: &str| write_script(&service, &format!("#!{interpreter}\nexec sleep 1000\n"));
@@ -380,19 +383,19 @@ fn json_option_redirects_command_output_to_stderr() {
         ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("{line}"))).collect();
     assert!(events.iter().all(|event| event["event"].is_string()), "{events:?}");
     assert_eq!(events.last().unwrap()["event"], "step_down");
-    ended.says(&["out", "err"]);
+    ended.expect_stderr(&["out", "err"]);
 }
 
 #[test]
 fn leader_steps_down_if_its_guard_is_killed() {
     let mut command = bully_elect();
-    command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json"]).args(QUICK).args(["--", "sleep", "1000"]);
+    command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json"]).args(SHORT_TIMES).args(["--", "sleep", "1000"]);
     let mut process = Process::start(command);
     let started = process.out.event("command_started");
     signal(parent_of(started["pid"].as_u64().unwrap()).expect("the guard"), "KILL");
     assert_eq!(process.out.event("step_down")["reason"], "command-lost");
     process.signal("TERM");
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
 }
 
 /// A firewall can allow connections from a node but block connections to it. If the leader yielded to such a node, the command would start

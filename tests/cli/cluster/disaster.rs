@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 
 use crate::common::cluster::{Cluster, Writers, assert_holds, status};
 use crate::common::http::{self, set_body};
-use crate::common::{Ended, Node, eventually, raft_ctl, raft_node, run};
+use crate::common::{ProcessResult, TestNode, eventually, raft_ctl, raft_node, run};
 
 /// Returns the contents of all files under `dir`, by relative path.
-fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+fn read_files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     let mut left = vec![dir.to_owned()];
     while let Some(at) = left.pop() {
@@ -29,19 +29,19 @@ fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     found
 }
 
-fn ctl(node: &Node, arguments: &[&str]) -> Ended {
+fn ctl(node: &TestNode, arguments: &[&str]) -> ProcessResult {
     let mut command = raft_ctl();
     command.args(["--nodes", &node.addr.to_string()]).args(arguments);
     run(command)
 }
 
-fn dump(dir: &Path, out: &Path, more: &[&str]) -> Ended {
+fn dump(dir: &Path, out: &Path, more: &[&str]) -> ProcessResult {
     let mut command = raft_node();
     command.args(["dump", "--json", "--data-dir"]).arg(dir).arg("--out").arg(out).args(more);
     run(command)
 }
 
-fn forced(mut command: Command) -> Ended {
+fn force_new_cluster(mut command: Command) -> ProcessResult {
     command.arg("--force-new-cluster");
     run(command)
 }
@@ -62,7 +62,7 @@ fn forced_new_cluster_keeps_all_acknowledged_keys() {
         fs::remove_dir_all(cluster.dir().join(Cluster::id(other))).unwrap();
     }
     let node = cluster.node(survivor);
-    let answer = node.ask("POST", "/kv?timeout=500ms", &set_body("doubtful", "nobody was told"));
+    let answer = node.request("POST", "/kv?timeout=500ms", &set_body("doubtful", "nobody was told"));
     assert!(matches!(answer.status, 503 | 504), "{answer:?}");
     eventually("no leader", || match node.get("/health") {
         health if health.status == 503 => Ok(()),
@@ -72,32 +72,34 @@ fn forced_new_cluster_keeps_all_acknowledged_keys() {
     // Backups work without a leader, both from the running node and from its data directory.
     let file = cluster.dir().join("backup");
     let name = file.to_str().unwrap();
-    ctl(node, &["snapshot", "--out", name, "--timeout", "500ms"]).expect(3).says(&["no leader"]);
+    ctl(node, &["snapshot", "--out", name, "--timeout", "500ms"]).expect(3).expect_stderr(&["no leader"]);
     let stale = ctl(node, &["snapshot", "--stale", "--json", "--out", name]).expect(0).json();
     assert_eq!(
         (&stale["keys"], &stale["stale"], &stale["cluster"]),
         (&json!(before.len()), &json!(true), &old_cluster)
     );
     assert!(stale["through"].as_u64() < stale["last"].as_u64(), "{stale}");
-    dump(&dir, &file, &[]).expect(6).says(&["a node uses", "snapshot --out", "--stale"]);
-    forced(cluster.command(survivor)).expect(6).says(&["another process uses"]);
+    dump(&dir, &file, &[]).expect(6).expect_stderr(&["a node uses", "snapshot --out", "--stale"]);
+    force_new_cluster(cluster.command(survivor)).expect(6).expect_stderr(&["another process uses"]);
     cluster.kill(survivor);
-    let untouched = content(&dir);
-    let all = dump(&dir, &file, &[]).expect(0).says(&["not known to be committed, but in the backup: entr"]).json();
+    let untouched = read_files(&dir);
+    let all =
+        dump(&dir, &file, &[]).expect(0).expect_stderr(&["not known to be committed, but in the backup: entr"]).json();
     assert_eq!((&all["id"], &all["keys"]), (&json!(id), &json!(before.len() + 1)), "the doubtful one is in it");
     assert_eq!(all["through"], all["last"]);
-    let committed = dump(&dir, &file, &["--committed-only"]).expect(0).says(&["left out of the backup"]).json();
+    let committed =
+        dump(&dir, &file, &["--committed-only"]).expect(0).expect_stderr(&["left out of the backup"]).json();
     assert_eq!(committed["through"], committed["committed"]);
     assert!(committed["keys"].as_u64() <= Some(before.len() as u64), "{committed}");
-    assert_eq!(content(&dir), untouched, "a dump only reads");
+    assert_eq!(read_files(&dir), untouched, "a dump only reads");
 
     // The survivor becomes a new cluster of one node.
-    let told = forced(cluster.command(survivor)).expect(0).json();
+    let told = force_new_cluster(cluster.command(survivor)).expect(0).json();
     assert_eq!((&told["oldCluster"], &told["through"]), (&old_cluster, &all["last"]));
     assert_eq!(told["lostMembers"].as_array().map(Vec::len), Some(2));
     let kept = PathBuf::from(told["kept"].as_str().unwrap());
     assert_eq!(kept.parent(), Some(dir.as_path()));
-    let kept = content(&kept);
+    let kept = read_files(&kept);
     assert!(untouched.iter().all(|(path, bytes)| path.ends_with("LOCK") || kept.get(path) == Some(bytes)));
     cluster.restart(survivor);
     let node = cluster.node(survivor);
@@ -115,14 +117,14 @@ fn forced_new_cluster_keeps_all_acknowledged_keys() {
     node.set("after", "the disaster");
     let listed = http::listing(node.addr, "").unwrap();
     assert!(listed["after"].1 > newest + 900_000_000, "{newest}, then {}", listed["after"].1);
-    ctl(node, &["watch", "--after", &newest.to_string()]).expect(1).says(&["are not stored"]);
+    ctl(node, &["watch", "--after", &newest.to_string()]).expect(1).expect_stderr(&["are not stored"]);
 
     // The wiped nodes join the new cluster.
     let mut joined = Vec::new();
     for other in others {
         let mut command = cluster.joining(other);
         command.args(["--join", &node.addr.to_string()]);
-        joined.push(Node::start(command));
+        joined.push(TestNode::start(command));
     }
     eventually("three voters that have everything", || {
         let members = status(node.addr)?["members"].clone();
@@ -141,7 +143,11 @@ fn forced_new_cluster_keeps_all_acknowledged_keys() {
         status if status["leaderId"].is_string() && status["leaderId"] != json!(id) => Ok(()),
         status => Err(Error::other(status.to_string())),
     });
-    forced(cluster.command(survivor)).expect(1).says(&["has a leader", "nothing is lost", "members remove"]);
+    force_new_cluster(cluster.command(survivor)).expect(1).expect_stderr(&[
+        "has a leader",
+        "nothing is lost",
+        "members remove",
+    ]);
     cluster.restart(survivor);
     cluster.node(survivor).wait_healthy();
     assert_holds(&http::listing(cluster.addr(survivor), "").unwrap(), &acknowledged);
@@ -162,8 +168,10 @@ fn force_new_cluster_fails_if_peer_has_newer_data() {
         status => Err(Error::other(status.to_string())),
     });
     let better = Cluster::id(leader);
-    forced(cluster.command(behind)).expect(1).says(&["has newer data", &format!("directory of {better}")]);
+    force_new_cluster(cluster.command(behind))
+        .expect(1)
+        .expect_stderr(&["has newer data", &format!("directory of {better}")]);
     cluster.kill(leader);
-    let told: Value = forced(cluster.command(leader)).expect(0).json();
+    let told: Value = force_new_cluster(cluster.command(leader)).expect(0).json();
     assert_eq!(told["id"], json!(better));
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::common::electors::{Electors, TIMES};
 use crate::common::http::{self, Http, request};
-use crate::common::{Process, bully_elect, eventually, run, until_something_is_printed};
+use crate::common::{Process, bully_elect, eventually, run, wait_for_output};
 
 fn flags(more: &[&'static str]) -> Vec<&'static str> {
     TIMES.iter().chain(more).copied().collect()
@@ -14,7 +14,7 @@ fn flags(more: &[&'static str]) -> Vec<&'static str> {
 
 /// Waits until the latest `leader` event of node `id` names `leader`, and returns that event.
 #[track_caller]
-fn last_told(electors: &Electors, id: u64, leader: u64) -> Value {
+fn wait_for_leader_event(electors: &Electors, id: u64, leader: u64) -> Value {
     eventually(&format!("{id} to tell that {leader} leads"), || {
         let events = electors.node(id).process.out.events();
         let last = events.iter().rfind(|event| event["event"] == "leader").cloned();
@@ -32,7 +32,7 @@ fn highest_live_id_is_leader_and_takes_over_after_restart() {
     electors.start(3);
     let third = electors.wait_for(3);
     assert!(third > second, "{second} {third}");
-    let back = last_told(&electors, 2, 3);
+    let back = wait_for_leader_event(&electors, 2, 3);
     assert_eq!(back["term"], third);
     let events = electors.node(2).process.out.events();
     let led = |event: &&Value| event["event"] == "leader" && event["leader"] == 2;
@@ -51,7 +51,7 @@ fn rule_lowest_elects_lowest_live_id() {
     electors.wait_for(2);
     electors.start(1);
     electors.wait_for(1);
-    last_told(&electors, 3, 1);
+    wait_for_leader_event(&electors, 3, 1);
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn paused_leader_does_not_claim_leadership_after_resuming() {
         let term = electors.wait_for(3);
         let mut connections: Vec<_> = (0..4).map(|_| Http::connect(electors.addr(3)).unwrap()).collect();
         for connection in &mut connections {
-            connection.ask("GET", "/leader", &[], b"").unwrap().expect(200);
+            connection.request("GET", "/leader", &[], b"").unwrap().expect(200);
         }
         electors.node(3).process.signal("STOP");
         electors.leader_among(&[1, 2]);
@@ -107,7 +107,8 @@ fn paused_leader_does_not_claim_leadership_after_resuming() {
         }
         electors.node(3).process.signal("CONT");
         // Node 3 may be re-elected in a later term before it has answered all four requests. That takes two rounds of messages.
-        let answers: Vec<_> = connections.iter_mut().map(|connection| connection.answer(false).unwrap()).collect();
+        let answers: Vec<_> =
+            connections.iter_mut().map(|connection| connection.read_response(false).unwrap()).collect();
         assert_eq!(answers[0].status, 503, "{answers:?}");
         for answer in &answers {
             assert!(answer.status == 503 || answer.json()["term"].as_u64() > Some(term), "{answers:?}, {term}");
@@ -165,7 +166,7 @@ fn hands_over_before_time_out() -> bool {
         if follows(1) && follows(2) {
             return true;
         }
-        until_something_is_printed(Duration::from_millis(10));
+        wait_for_output(Duration::from_millis(10));
     }
     false
 }
@@ -197,12 +198,12 @@ fn wiped_node_does_not_vote_and_reports_reason() {
 #[test]
 fn node_with_wrong_settings_or_id_is_rejected_with_reason() {
     for more in [&[][..], &["--quorum"]] {
-        refuses_newcomers(&flags(more));
+        assert_rejects_newcomers(&flags(more));
     }
 }
 
 /// Checks that a cluster started with `flags` rejects misconfigured new nodes, which have not voted yet.
-fn refuses_newcomers(flags: &[&str]) {
+fn assert_rejects_newcomers(flags: &[&str]) {
     let electors = Electors::of(3, flags).started();
     electors.wait_for(3);
     let dir = tempfile::tempdir().unwrap();
@@ -223,19 +224,25 @@ fn refuses_newcomers(flags: &[&str]) {
         refused
     };
     let twice = newcomer(&[&["--id", "3"][..], &TIMES].concat());
-    twice.says(&["refuses this node", "there are two nodes 3", &electors.addr(3).to_string(), "an id of its own"]);
+    twice.expect_stderr(&[
+        "refuses this node",
+        "there are two nodes 3",
+        &electors.addr(3).to_string(),
+        "an id of its own",
+    ]);
     let slower = ["--id", "3", "--heartbeat", "100ms", "--timeout", "2s", "--grace", "300ms"];
-    newcomer(&slower).says(&["the settings of 3 are not those of", "timeout is 2s there and 1s here"]);
+    newcomer(&slower).expect_stderr(&["the settings of 3 are not those of", "timeout is 2s there and 1s here"]);
     newcomer(&[&["--id", "3", "--rule", "lowest"][..], &TIMES].concat())
-        .says(&["rule is lowest there and highest here"]);
-    newcomer(&[&["--id", "4"][..], &TIMES].concat()).says(&["4 is none of the peers of", "check --peer of both"]);
+        .expect_stderr(&["rule is lowest there and highest here"]);
+    newcomer(&[&["--id", "4"][..], &TIMES].concat())
+        .expect_stderr(&["4 is none of the peers of", "check --peer of both"]);
     if flags.contains(&"--quorum") {
         return;
     }
     let mut swapped = bully_elect();
     let wrong = [format!("1={}", electors.addr(2)), format!("2={}", electors.addr(1))];
     swapped.args(["--id", "3", "--listen", "127.0.0.1:0", "--peer", &wrong[0], "--peer", &wrong[1]]).args(TIMES);
-    run(swapped).expect(5).says(&["refuses this node: this is", "check --peer of 3"]);
+    run(swapped).expect(5).expect_stderr(&["refuses this node: this is", "check --peer of 3"]);
     electors.wait_for(3);
 }
 
@@ -249,7 +256,7 @@ fn node_with_duplicate_id_at_wrong_address_exits() {
     twin.args(["--", "sleep", "1000"]);
     let mut twin = Process::start(twin);
     electors.start(2);
-    assert_eq!(twin.ended().code(), Some(5));
+    assert_eq!(twin.wait_for_exit().code(), Some(5));
     let said = twin.err.text();
     assert!(said.contains("there are two nodes 2") && said.contains(&electors.addr(1).to_string()), "{said}");
     let events = twin.out.events();
@@ -264,7 +271,8 @@ fn node_with_duplicate_id_at_wrong_address_exits() {
 fn wiped_node_is_replaced_without_downtime() {
     let mut electors = Electors::of(3, &flags(&["--quorum"])).started();
     let term = electors.wait_for(3);
-    let ask = |electors: &Electors, id| http::ask(electors.addr(id), "POST", "/replace", "{\"id\":1}").unwrap();
+    let ask =
+        |electors: &Electors, id| http::send_request(electors.addr(id), "POST", "/replace", "{\"id\":1}").unwrap();
     assert_eq!(ask(&electors, 2).status, 409, "it is running");
     electors.kill(1);
     std::fs::remove_dir_all(electors.dir().join("1.bully")).unwrap();

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use serde_json::{Value, json};
 
 use crate::common::cluster::{Client, Cluster, Writers, assert_holds, status};
+use crate::common::fault_injector::FaultInjector;
 use crate::common::http::{Http, encoded, request, set_body, value_in};
-use crate::common::saboteur::Saboteur;
 use crate::common::{Process, eventually, raft_ctl};
 
 fn others(number: usize) -> [usize; 2] {
@@ -44,7 +44,7 @@ fn retried_command_is_applied_once() {
         // A busy node may report an unknown outcome. The client then retries with the same idempotency key.
         eventually("an answer to the write", || {
             let mut connection = Http::connect(addr).map_err(|error| error.to_string())?;
-            let answer = connection.ask("POST", "/kv", &[&name], set_body("key", value).as_bytes());
+            let answer = connection.request("POST", "/kv", &[&name], set_body("key", value).as_bytes());
             let answer = answer.map_err(|error| error.to_string())?;
             if answer.status == 200 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
         })
@@ -53,7 +53,7 @@ fn retried_command_is_applied_once() {
     let between = append(cluster.addr(leader), 2, "second");
     for number in 0..3 {
         // A follower may not have applied the second write yet. Only the first write must be compacted out of every log.
-        let taken = cluster.node(number).ask("POST", "/snapshot", "").expect(200).json();
+        let taken = cluster.node(number).request("POST", "/snapshot", "").expect(200).json();
         assert!(taken["snapshotIndex"].as_u64() > Some(2), "{taken}");
     }
     assert_eq!(cluster.stop(second).code(), Some(0));
@@ -93,7 +93,7 @@ fn watch_resumes_on_next_node_without_gaps_or_duplicates() {
     for number in 40..60 {
         cluster.node(2).set("key", &number.to_string());
     }
-    assert_eq!(watch.ended().code(), Some(0));
+    assert_eq!(watch.wait_for_exit().code(), Some(0));
     let changes = watch.out.events().into_iter().filter(|event| event["event"] == "set");
     let seen: Vec<_> = changes.map(|change| (change["value"].clone(), change["version"].clone())).collect();
     let expected: Vec<_> = (0..60).map(|n| (Value::from(n.to_string()), Value::from(n + 1))).collect();
@@ -125,7 +125,7 @@ fn writes_fail_without_majority_and_resume_when_it_returns() {
     // Until the leader steps down, it may append writes that it cannot replicate.
     for number in 0..5 {
         let body = set_body("alone", &number.to_string());
-        let answer = cluster.node(leader).ask("POST", "/kv?timeout=300ms", &body);
+        let answer = cluster.node(leader).request("POST", "/kv?timeout=300ms", &body);
         assert!(matches!(answer.status, 503 | 504), "{answer:?}");
         let expected = if answer.status == 503 { "no leader" } else { "outcome unknown" };
         assert_eq!(answer.error(), expected);
@@ -143,7 +143,7 @@ fn writes_fail_without_majority_and_resume_when_it_returns() {
     let mut waiting = Http::connect(cluster.addr(leader)).unwrap();
     waiting.send(request("POST", "/kv?timeout=20s", &[], set_body("after", "2").as_bytes())).unwrap();
     cluster.restart(first);
-    waiting.answer(false).unwrap().expect(200);
+    waiting.read_response(false).unwrap().expect(200);
     assert_eq!(cluster.node(first).value("after").as_deref(), Some("2"));
     cluster.restart(second);
     let held = cluster.converged();
@@ -162,7 +162,7 @@ fn paused_leader_never_serves_stale_read() {
         // Open the connections before the pause. Their later reads are sent during and after the pause, once the new value is acknowledged.
         let mut connections: Vec<_> = (0..12).map(|_| Http::connect(cluster.addr(leader)).unwrap()).collect();
         for connection in &mut connections {
-            assert_eq!(value_in(&connection.ask("GET", "/kv/k", &[], b"").unwrap()).as_deref(), Some(old.as_str()));
+            assert_eq!(value_in(&connection.request("GET", "/kv/k", &[], b"").unwrap()).as_deref(), Some(old.as_str()));
         }
         writers.wait_for_more(20);
         cluster.node(leader).process.signal("STOP");
@@ -178,13 +178,13 @@ fn paused_leader_never_serves_stale_read() {
             connection.send(&read).unwrap();
         }
         for connection in &mut connections {
-            let answer = connection.answer(false).unwrap();
+            let answer = connection.read_response(false).unwrap();
             if answer.status != 503 {
                 assert_eq!(value_in(&answer).as_deref(), Some(new.as_str()), "round {round}");
             }
         }
         // If the old leader acknowledges a write after resuming, that write must not be lost.
-        let answer = cluster.node(leader).ask("POST", "/kv?timeout=2s", &set_body("w", &new));
+        let answer = cluster.node(leader).request("POST", "/kv?timeout=2s", &set_body("w", &new));
         if answer.status == 200 {
             assert_eq!(cluster.node(next).value("w").as_deref(), Some(new.as_str()));
         }
@@ -199,7 +199,7 @@ fn paused_leader_never_serves_stale_read() {
 fn increment(client: &mut Client, thread: usize, mine: u64) {
     let path = format!("/kv/{}?timeout=2s", encoded("counter"));
     loop {
-        let Ok(read) = client.ask("GET", &path, &[], "") else { continue };
+        let Ok(read) = client.request("GET", &path, &[], "") else { continue };
         if read.status != 200 {
             assert_eq!(read.status, 503, "{read:?}");
             continue;
@@ -212,7 +212,7 @@ fn increment(client: &mut Client, thread: usize, mine: u64) {
         assert_eq!(counts[thread] + 1, mine, "an increment of this thread was lost or done twice: {counts:?}");
         counts[thread] = mine;
         let body = set_body("counter", &json!(counts).to_string());
-        match client.ask("POST", "/kv?timeout=2s", &[&format!("if-match: \"{version}\"")], &body) {
+        match client.request("POST", "/kv?timeout=2s", &[&format!("if-match: \"{version}\"")], &body) {
             Ok(answer) if answer.status == 200 => return,
             Ok(answer) => assert!(matches!(answer.status, 412 | 503 | 504), "{answer:?}"),
             Err(_) => {} // the next read shows whether the write was applied
@@ -294,10 +294,10 @@ fn leader_with_stalled_disk_hands_over() {
     let cluster = Cluster::of_three();
     let old = cluster.leader();
     cluster.node(old).set("before", "1");
-    let Some(_saboteur) = Saboteur::attach(cluster.node(old), "fdatasync:delay_enter=600000000") else { return };
+    let Some(_saboteur) = FaultInjector::attach(cluster.node(old), "fdatasync:delay_enter=600000000") else { return };
     // The disk stalls only when a write needs a sync.
     let stuck = set_body("stuck", "2");
-    let answer = cluster.node(old).ask("POST", "/kv?timeout=10s", &stuck);
+    let answer = cluster.node(old).request("POST", "/kv?timeout=10s", &stuck);
     assert!([200, 504].contains(&answer.status), "{answer:?}");
     let others = others(old);
     let new = cluster.leader_among(&others);
@@ -313,7 +313,9 @@ fn cluster_keeps_leader_when_each_sync_takes_250_ms() {
     cluster.leader();
     let mut saboteurs = Vec::new();
     for number in 0..3 {
-        let Some(saboteur) = Saboteur::attach(cluster.node(number), "fdatasync:delay_enter=250000") else { return };
+        let Some(saboteur) = FaultInjector::attach(cluster.node(number), "fdatasync:delay_enter=250000") else {
+            return;
+        };
         saboteurs.push(saboteur);
     }
     // These two slow writes give any leader change time to finish before the terms are recorded.

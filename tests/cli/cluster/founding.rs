@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::common::cluster::{Cluster, assert_no_leader, status, wait_for_health};
 use crate::common::http::set_body;
-use crate::common::{Node, eventually, raft_ctl, run};
+use crate::common::{TestNode, eventually, raft_ctl, run};
 
 /// If the two wiped nodes created a new cluster, the acknowledged writes on the third node would be lost.
 #[test]
@@ -48,7 +48,7 @@ fn wiped_majority_creates_no_cluster_if_a_member_has_data() {
             cluster.node(number).process.err.line_with(&has_data);
             let health = cluster.node(number).get("/health").expect(503).json();
             assert!(health["status"].as_str().is_some_and(|status| status.contains(&has_data)), "{health}");
-            cluster.node(number).ask("POST", "/kv?timeout=200ms", &set_body("x", "y")).expect(503);
+            cluster.node(number).request("POST", "/kv?timeout=200ms", &set_body("x", "y")).expect(503);
         }
         wait_for_health(&cluster, survivor, &[&has_data, &keep, "docs/nodes.md"]);
         cluster.node(survivor).process.err.line_with(&has_data);
@@ -129,7 +129,7 @@ fn node_blocked_at_first_start_can_restart_with_join() {
     run(remove).expect(0);
     let mut command = cluster.joining(victim);
     command.arg("--join").arg(cluster.addr(leader).to_string());
-    let again = Node::start(command);
+    let again = TestNode::start(command);
     again.wait_healthy();
     assert_eq!(again.value("kept").as_deref(), Some("by two"));
 }

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::common::cluster::{Client, Cluster};
 use crate::common::eventually;
-use crate::common::http::{Answer, value_in};
+use crate::common::http::{Response, value_in};
 
 const KEYS: usize = 4;
 const THREADS: usize = 4;
@@ -55,23 +55,29 @@ impl Operation<Register> for Op {
 }
 
 /// Runs a random operation. Returns the operation and whether its outcome is known, or `None` if it certainly had no effect.
-fn act(client: &mut Client, rng: &mut ChaCha8Rng, key: usize, fresh: &str, last: &mut Register) -> Option<(Op, bool)> {
+fn run_random_operation(
+    client: &mut Client,
+    rng: &mut ChaCha8Rng,
+    key: usize,
+    fresh: &str,
+    last: &mut Register,
+) -> Option<(Op, bool)> {
     let path = format!("/kv/register-{key}?timeout=1s");
     let draw = rng.next_u32() % 10;
     let (op, answer) = match (draw, &*last) {
-        (0..4, _) => (Op::Read(None), client.ask("GET", &path, &[], "")),
-        (4, _) => (Op::Delete { existed: None }, client.ask("DELETE", &path, &[], "")),
+        (0..4, _) => (Op::Read(None), client.request("GET", &path, &[], "")),
+        (4, _) => (Op::Delete { existed: None }, client.request("DELETE", &path, &[], "")),
         (5..7, Some(old)) => {
             let body = json!({ "key": format!("register-{key}"), "value": fresh, "if_value": old });
             let op = Op::Cas { old: old.clone(), new: fresh.to_owned(), outcome: None };
-            (op, client.ask("POST", "/kv?timeout=1s", &[], &body.to_string()))
+            (op, client.request("POST", "/kv?timeout=1s", &[], &body.to_string()))
         }
         _ => {
             let body = json!({ "key": format!("register-{key}"), "value": fresh });
-            (Op::Set(fresh.to_owned()), client.ask("POST", "/kv?timeout=1s", &[], &body.to_string()))
+            (Op::Set(fresh.to_owned()), client.request("POST", "/kv?timeout=1s", &[], &body.to_string()))
         }
     };
-    let Ok(Answer { status, .. }) = &answer else {
+    let Ok(Response { status, .. }) = &answer else {
         return (!matches!(op, Op::Read(_))).then_some((op, false));
     };
     let (status, answer) = (*status, answer.as_ref().expect("it is one"));
@@ -117,7 +123,13 @@ fn history_is_linearizable_under_leader_kills_and_pauses() {
                         }
                         let key = rng.next_u32() as usize % KEYS;
                         let called = epoch.elapsed().as_nanos() as u64;
-                        let acted = act(&mut client, &mut rng, key, &format!("{thread}.{number}"), &mut last[key]);
+                        let acted = run_random_operation(
+                            &mut client,
+                            &mut rng,
+                            key,
+                            &format!("{thread}.{number}"),
+                            &mut last[key],
+                        );
                         let returned = epoch.elapsed().as_nanos() as u64;
                         if let Some((operation, is_known)) = acted {
                             spans.push((key, Span { called, returned: is_known.then_some(returned), operation }));

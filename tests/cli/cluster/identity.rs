@@ -7,7 +7,7 @@ use std::process::Command;
 
 use crate::common::cluster::{Cluster, assert_no_leader, status, wait_for_health};
 use crate::common::http::{Http, request};
-use crate::common::{Node, eventually, raft_ctl, run};
+use crate::common::{TestNode, eventually, raft_ctl, run};
 
 /// Copies a directory. Retries if `cp` fails, because a running node may remove a temporary file during the copy.
 fn copy(from: &Path, to: &Path) {
@@ -57,14 +57,14 @@ fn wiped_data_directory_is_rejected_until_node_is_re_added() {
         command.arg("--join").arg(cluster.addr(other).to_string());
         command
     };
-    let refused = Node::start(join(&cluster));
+    let refused = TestNode::start(join(&cluster));
     refused.process.err.line_with("docs/nodes.md");
     drop(refused);
     let mut remove = raft_ctl();
     remove.args(["members", "remove", &name, "--nodes", &cluster.addr(other).to_string()]);
     run(remove).expect(0);
     fs::remove_dir_all(&dir).unwrap();
-    let mut again = Node::start(join(&cluster));
+    let mut again = TestNode::start(join(&cluster));
     again.wait_healthy();
     wait_for_voter(&cluster, other, &name);
     assert_eq!(again.value("kept").as_deref(), Some("by two"));
@@ -92,7 +92,7 @@ fn node_that_joined_later_also_rejects_wiped_member() {
     run(remove).expect(0);
     let mut joining = cluster.joining(newcomer);
     joining.arg("--join").arg(cluster.addr(leader).to_string());
-    let mut joined = Node::start(joining);
+    let mut joined = TestNode::start(joining);
     joined.wait_healthy();
     wait_for_voter(&cluster, leader, &name);
     joined.stop();
@@ -127,7 +127,7 @@ fn cloned_data_directory_is_rejected_without_moved_flag() {
     let (original, clone) = (cluster.dir().join(Cluster::id(victim)), cluster.dir().join("clone"));
     copy(&original, &clone);
     let command = cluster.command_with(victim, "127.0.0.1:0", &clone);
-    run(command).expect(6).says(&[
+    run(command).expect(6).expect_stderr(&[
         clone.to_str().unwrap(),
         "copy of the data directory of",
         "--moved",
@@ -142,10 +142,10 @@ fn cloned_data_directory_is_rejected_without_moved_flag() {
     copy(&original, &clone);
     fs::remove_dir_all(&original).unwrap();
     copy(&clone, &original);
-    run(cluster.command(victim)).expect(6).says(&["--moved"]);
+    run(cluster.command(victim)).expect(6).expect_stderr(&["--moved"]);
     let mut command = cluster.command(victim);
     command.arg("--moved");
-    let mut moved = Node::start(command);
+    let mut moved = TestNode::start(command);
     moved.wait_healthy();
     assert_eq!(moved.value("kept").as_deref(), Some("by all"));
     moved.stop();
@@ -179,21 +179,21 @@ fn disk_clone_is_always_rejected_after_original_has_restarted() {
 
     // Start the clone while the original is running.
     let refusal = ["refused by", "another copy", "Stop this copy", "docs/nodes.md"];
-    let health = |node: &Node| {
+    let health = |node: &TestNode| {
         eventually("a health that says why", || {
             let health = status(node.addr)?["health"].as_str().unwrap_or_default().to_owned();
             if refusal.iter().all(|text| health.contains(text)) { Ok(()) } else { Err(std::io::Error::other(health)) }
         });
     };
     for _ in 0..2 {
-        let beside = Node::start(cluster.command_with(victim, "127.0.0.1:0", &clone));
+        let beside = TestNode::start(cluster.command_with(victim, "127.0.0.1:0", &clone));
         health(&beside);
         cluster.node(leader).process.err.line_with(&format!("refused {name}: "));
     }
 
     // Start the clone in place of the original. It must not vote, even if a majority needs its vote.
     cluster.kill(victim);
-    let mut instead = Node::start(cluster.command_with(victim, &cluster.addr(victim).to_string(), &clone));
+    let mut instead = TestNode::start(cluster.command_with(victim, &cluster.addr(victim).to_string(), &clone));
     health(&instead);
     cluster.kill(leader);
     eventually("a member that seeks election", || match status(cluster.addr(other))? {
@@ -228,11 +228,11 @@ fn cluster_elects_leader_after_storm_of_restarts() {
             scope.spawn(move || {
                 for _ in 0..STARTS {
                     let dir = cluster.dir().join(Cluster::id(number));
-                    let mut command = cluster.lonely(number, "127.0.0.1:0", &dir);
+                    let mut command = cluster.command_without_peers(number, "127.0.0.1:0", &dir);
                     for other in (0..3).filter(|other| *other != number) {
                         command.args(["--peer", &format!("{}=127.0.0.1:1", Cluster::id(other))]);
                     }
-                    drop(Node::start(command)); // killed as soon as it is ready
+                    drop(TestNode::start(command)); // killed as soon as it is ready
                 }
             });
         }
@@ -279,10 +279,10 @@ fn vouch_command_admits_rejected_copy_without_leader() {
         run(command)
     };
     let addr = cluster.addr(leader).to_string();
-    vouch(addr.clone(), "n9").expect(1).says(&["n9"]);
+    vouch(addr.clone(), "n9").expect(1).expect_stderr(&["n9"]);
     let vouched = vouch(addr, &name).expect(0);
     assert!(vouched.stdout.contains(&format!("accepts the next start of {name}")), "{}", vouched.stdout);
-    vouched.says(&["never start another copy"]);
+    vouched.expect_stderr(&["never start another copy"]);
     cluster.leader_among(&[leader, victim]);
     assert_eq!(cluster.node(victim).value("kept").as_deref(), Some("by all"));
 }

@@ -6,12 +6,12 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::common::cluster::{Cluster, Writers, assert_holds, status};
-use crate::common::http::{self, Answer};
-use crate::common::{Node, eventually, node_in, raft_ctl, raft_node, run};
+use crate::common::http::{self, Response};
+use crate::common::{TestNode, eventually, node_in, raft_ctl, raft_node, run};
 
-fn ask(addr: SocketAddr, method: &str, path: &str, body: &Value) -> Answer {
+fn ask(addr: SocketAddr, method: &str, path: &str, body: &Value) -> Response {
     let body = if body.is_null() { String::new() } else { body.to_string() };
-    http::ask(addr, method, path, &body).expect("an answer")
+    http::send_request(addr, method, path, &body).expect("an answer")
 }
 
 /// Returns the command for node `id`, which joins the cluster through the node at `at`.
@@ -45,7 +45,7 @@ fn node_joins_under_load_and_stays_member_after_restart() {
     let follower = (cluster.leader() + 1) % 3;
     let writers = Writers::start(&cluster.addrs(), "load", 2);
     writers.wait_for_more(50);
-    let mut fourth = Node::start(joining(&cluster, "n4", cluster.addr(follower)));
+    let mut fourth = TestNode::start(joining(&cluster, "n4", cluster.addr(follower)));
     for number in 0..3 {
         wait_for_voters(cluster.addr(number), &["n1", "n2", "n3", "n4"]);
     }
@@ -53,7 +53,7 @@ fn node_joins_under_load_and_stays_member_after_restart() {
     assert_eq!(fourth.stop().code(), Some(0));
     let acknowledged = writers.stop();
     // n4 restarts on a new port and announces it to its peers. `members add` stores the new address, so that it survives their restarts.
-    let fourth = Node::start(node_in(cluster.dir(), "n4"));
+    let fourth = TestNode::start(node_in(cluster.dir(), "n4"));
     fourth.wait_healthy();
     let moved = format!("n4={}", fourth.addr);
     let said = run(ctl(cluster.addr(follower), &["members", "add", &moved])).expect(0).stdout;
@@ -68,7 +68,7 @@ fn node_joins_under_load_and_stays_member_after_restart() {
         }
     });
     assert_holds(&http::listing(fourth.addr, "").unwrap(), &acknowledged);
-    drop(Node::start({
+    drop(TestNode::start({
         let mut again = joining(&cluster, "n5", cluster.addr(0));
         again.args(["--snapshot-every", "1MiB"]);
         again
@@ -80,7 +80,7 @@ fn new_node_receives_snapshot_after_log_compaction() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--snapshot-every", "64KiB"]);
-    let mut first = Node::start(command);
+    let mut first = TestNode::start(command);
     first.wait_healthy();
     let value = "v".repeat(50_000); // 500 of these values exceed one 16 MiB log segment
     for number in 0..500 {
@@ -100,13 +100,13 @@ fn new_node_receives_snapshot_after_log_compaction() {
 
     // Restart n1, so that it has only the entries that remain on disk.
     assert_eq!(first.stop().code(), Some(0));
-    let mut first = Node::start(node_in(dir.path(), "n1"));
+    let mut first = TestNode::start(node_in(dir.path(), "n1"));
     first.wait_healthy();
     let status = first.get("/status").json();
     assert!(status["firstIndex"].as_u64() > Some(1) && status["snapshotIndex"].as_u64() > Some(0), "{status}");
     let mut joining = node_in(dir.path(), "n2");
     joining.args(["--join", &first.addr.to_string()]);
-    let second = Node::start(joining);
+    let second = TestNode::start(joining);
     wait_for_voters(first.addr, &["n1", "n2"]);
     let expected = http::listing(first.addr, "").unwrap();
     assert_eq!(expected.len(), 40);
@@ -116,7 +116,7 @@ fn new_node_receives_snapshot_after_log_compaction() {
     // Both logs start with a snapshot. Both nodes must still have all keys after a restart.
     drop(second);
     assert_eq!(first.stop().code(), Some(0));
-    let mut both: Vec<_> = ["n1", "n2"].map(|id| Node::start(node_in(dir.path(), id))).into();
+    let mut both: Vec<_> = ["n1", "n2"].map(|id| TestNode::start(node_in(dir.path(), id))).into();
     for (number, other) in [(0, 1), (1, 0)] {
         // The nodes have new ports after the restart.
         let peer = format!("{}={}", both[other].id, both[other].addr);
@@ -124,9 +124,9 @@ fn new_node_receives_snapshot_after_log_compaction() {
         let mut command = raft_node();
         command.args(["--id", &both[number].id, "--listen", &both[number].addr.to_string(), "--json", "--peer", &peer]);
         command.args(["--election-timeout", "300ms..600ms", "--data-dir"]).arg(dir.path().join(&both[number].id));
-        both[number] = Node::start(command);
+        both[number] = TestNode::start(command);
     }
-    both.iter().for_each(Node::wait_healthy);
+    both.iter().for_each(TestNode::wait_healthy);
     for node in &both {
         assert_eq!(http::listing(node.addr, "").unwrap(), expected);
     }
@@ -183,7 +183,7 @@ fn leader_hands_over_on_transfer_shutdown_and_removal() {
     // The removed node has no member list, so raft-ctl needs another address in `--nodes`.
     let out = cluster.addr(successor);
     let ended = run(ctl(out, &["members", "--timeout", "1s"])).expect(3);
-    ended.says(&[&format!("{removed} was removed from the cluster"), "--nodes"]);
+    ended.expect_stderr(&[&format!("{removed} was removed from the cluster"), "--nodes"]);
     let mut either = raft_ctl();
     either.args(["members", "--nodes", &format!("{out},{left}")]);
     let table = run(either).expect(0).stdout;
@@ -192,7 +192,7 @@ fn leader_hands_over_on_transfer_shutdown_and_removal() {
     assert_eq!(cluster.stop(successor).code(), Some(0));
     let mut command = cluster.joining(successor);
     command.args(["--join", &left.to_string()]);
-    let again = Node::start(command);
+    let again = TestNode::start(command);
     again.process.err.line_with(&format!("waits for the leader of its cluster: refused by {}", names[0]));
     assert!(!again.process.out.text().contains("joined"), "{}", again.process.out.text());
 }
@@ -211,7 +211,7 @@ fn member_removal_is_rejected_only_if_majority_would_be_lost() {
     let refused = ask(one, "DELETE", &format!("/members/{other}"), &Value::Null).expect(409);
     let why = refused.error();
     assert!(why.contains(&format!("because {} of the other", Cluster::id(away))), "{why}");
-    run(ctl(one, &["members", "remove", &other])).expect(5).says(&["would lose its majority"]);
+    run(ctl(one, &["members", "remove", &other])).expect(5).expect_stderr(&["would lose its majority"]);
     ask(one, "DELETE", &format!("/members/{}", Cluster::id(away)), &Value::Null).expect(200);
     wait_for_voters(one, &[&Cluster::id(here[0]), &other]);
     cluster.node(here[0]).set("goes", "on");
@@ -231,7 +231,7 @@ fn new_address_of_rejoined_member_overrides_peer_option() {
     let new = tempfile::tempdir().unwrap();
     let mut command = node_in(new.path(), &name);
     command.args(["--join", &here[0].to_string()]);
-    let again = Node::start(command);
+    let again = TestNode::start(command);
     let at = again.addr.to_string();
     assert_ne!(at, before);
     for addr in here {

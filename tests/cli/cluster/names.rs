@@ -20,7 +20,7 @@ fn container(dir: &Path, name: &str, variables: &[(&str, &str)]) -> Command {
 
 /// Runs `raft-ctl` on host `from` until it succeeds and `wanted` accepts its output. Returns that output.
 #[track_caller]
-fn ask(net: &Net, from: u8, nodes: &str, question: &[&str], wanted: impl Fn(&str) -> bool) -> String {
+fn retry_ctl(net: &Net, from: u8, nodes: &str, question: &[&str], wanted: impl Fn(&str) -> bool) -> String {
     eventually(&format!("{question:?}"), || {
         let mut command = raft_ctl();
         command.args(["--nodes", nodes]).args(question);
@@ -50,18 +50,18 @@ fn cluster_forms_and_grows_from_environment_variables() {
         start(2, ("PEER_IDS", "node1:3000, node3:3000,")), // spaces and a trailing comma are allowed
         start(3, ("PEER_IDS", "http://node1:3000,http://node2:3000,node3:3000")),
     ];
-    ask(&net, 1, "http://node1:3000", &["set", "colour", "green"], |_| true);
+    retry_ctl(&net, 1, "http://node1:3000", &["set", "colour", "green"], |_| true);
     for from in 1..=3 {
-        ask(&net, from, "node1:3000, node2:3000", &["get", "colour"], |value| value == "green\n");
+        retry_ctl(&net, from, "node1:3000, node2:3000", &["get", "colour"], |value| value == "green\n");
     }
     nodes.push(start(4, ("JOIN", "http://node1:3000/")));
     nodes[3].process.out.event("joined");
-    ask(&net, 2, "node4:3000", &["get", "colour"], |value| value == "green\n");
+    retry_ctl(&net, 2, "node4:3000", &["get", "colour"], |value| value == "green\n");
     // All nodes report the same addresses, and every member has an address.
     let told = ["node1:3000", "node2:3000", "node3:3000"].map(|node| {
         let all_there =
             |members: &str| addresses(members).len() == 4 && members.matches(r#""voter":true"#).count() == 4;
-        addresses(&ask(&net, 4, node, &["members", "--json"], all_there))
+        addresses(&retry_ctl(&net, 4, node, &["members", "--json"], all_there))
     });
     let expected: Vec<_> = ["node1:3000", "node2:3000", "node3:3000", "10.99.0.4:3000"].map(str::to_owned).to_vec();
     for told in told {
@@ -73,8 +73,8 @@ fn cluster_forms_and_grows_from_environment_variables() {
         node.process.kill();
     }
     nodes[1] = start(2, ("PEER_IDS", "node1:3000,node3:3000"));
-    ask(&net, 4, "node4:3000", &["set", "colour", "blue"], |_| true);
-    ask(&net, 3, "node2:3000", &["get", "colour"], |value| value == "blue\n");
+    retry_ctl(&net, 4, "node4:3000", &["set", "colour", "blue"], |_| true);
+    retry_ctl(&net, 3, "node2:3000", &["get", "colour"], |value| value == "blue\n");
 }
 
 #[test]
@@ -89,17 +89,17 @@ fn nodes_on_wildcard_address_advertise_reachable_address() {
     };
     let _first = start(1, &["--listen", "0.0.0.0:7001"]);
     // A client on another host gets a usable leader address, although the leader has had no contact with a peer yet.
-    ask(&net, 2, "10.99.0.1:7001", &["leader", "--json"], |leader| leader.contains(r#""addr":"10.99.0.1:7001""#));
+    retry_ctl(&net, 2, "10.99.0.1:7001", &["leader", "--json"], |leader| leader.contains(r#""addr":"10.99.0.1:7001""#));
     let second = start(2, &["--listen", "[::]:7001", "--join", "10.99.0.1:7001"]);
     second.process.out.event("joined");
     let third = start(3, &["--listen", "0.0.0.0:7001", "--join", "10.99.0.2:7001"]);
     third.process.out.event("joined");
-    ask(&net, 3, "10.99.0.3:7001", &["set", "k", "v"], |_| true);
+    retry_ctl(&net, 3, "10.99.0.3:7001", &["set", "k", "v"], |_| true);
     let expected = ["10.99.0.1:7001", "10.99.0.2:7001", "10.99.0.3:7001"];
     for node in expected {
         let all_there =
             |members: &str| addresses(members).into_iter().map(|(_, addr)| addr).collect::<Vec<_>>() == expected;
-        ask(&net, 1, node, &["members", "--json"], all_there);
+        retry_ctl(&net, 1, node, &["members", "--json"], all_there);
     }
 }
 
@@ -114,7 +114,11 @@ fn node_on_loopback_reports_that_remote_peers_cannot_reach_it() {
     // A node that listens on loopback tries to join a node on another host.
     let mut second = container(dir.path(), "n2", &[]);
     second.args(["--listen", "127.0.0.1:7001", "--join", "n1:7001"]);
-    run(net.on(2, &second)).expect(2).says(&["--join n1:7001", "10.99.0.1:7001 is on another machine", "--listen"]);
+    run(net.on(2, &second)).expect(2).expect_stderr(&[
+        "--join n1:7001",
+        "10.99.0.1:7001 is on another machine",
+        "--listen",
+    ]);
     assert!(!dir.path().join("n2").exists(), "nothing was begun");
 
     // A container without INSECURE listens on loopback, but has a peer on another host.

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use crate::common::cluster::{reserve_port, status};
 use crate::common::http::{self, set_body, value_in};
-use crate::common::{Node, eventually, raft_node};
+use crate::common::{TestNode, eventually, raft_node};
 
 /// A TCP proxy that simulates a network cable. While the cable is cut, it forwards no data but keeps its connections open.
 #[derive(Clone, Debug, Default)]
@@ -21,7 +21,7 @@ impl Cable {
     }
 
     /// Returns a new address that forwards connections to `to` through this cable.
-    fn to(&self, to: SocketAddr) -> SocketAddr {
+    fn proxy_to(&self, to: SocketAddr) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = listener.local_addr().unwrap();
         let cable = self.clone();
@@ -52,7 +52,7 @@ impl Cable {
 }
 
 /// Three nodes. All traffic between n1 and the other two passes through one `Cable`.
-struct Scene {
+struct CabledCluster {
     addrs: [SocketAddr; 3],
     cable: Cable,
     /// `routes[from][to]` is the address at which node `from` reaches node `to`.
@@ -60,16 +60,16 @@ struct Scene {
     dir: TempDir,
 }
 
-impl Scene {
+impl CabledCluster {
     fn new() -> Self {
         let addrs = [(); 3].map(|()| SocketAddr::from(([127, 0, 0, 1], reserve_port())));
         let cable = Cable::default();
-        let route = |from: usize, to: usize| if from == 0 || to == 0 { cable.to(addrs[to]) } else { addrs[to] };
+        let route = |from: usize, to: usize| if from == 0 || to == 0 { cable.proxy_to(addrs[to]) } else { addrs[to] };
         let routes = [0, 1, 2].map(|from| [0, 1, 2].map(|to| route(from, to)));
         Self { addrs, cable, routes, dir: tempfile::tempdir().unwrap() }
     }
 
-    fn start(&self, number: usize, election_timeout: &str) -> Node {
+    fn start(&self, number: usize, election_timeout: &str) -> TestNode {
         let name = |number: usize| format!("n{}", number + 1);
         let mut command = raft_node();
         command.args(["--json", "--id", &name(number), "--listen", &self.addrs[number].to_string()]);
@@ -80,7 +80,7 @@ impl Scene {
         for other in (0..3).filter(|other| *other != number) {
             command.args(["--peer", &format!("{}={}", name(other), self.routes[number][other])]);
         }
-        Node::start(command)
+        TestNode::start(command)
     }
 
     /// Waits until all `nodes` follow the same leader from `candidates`, and returns the index of that leader.
@@ -99,7 +99,7 @@ impl Scene {
 
 #[test]
 fn partitioned_leader_never_returns_stale_value() {
-    let scene = Scene::new();
+    let scene = CabledCluster::new();
     // n1 has the shortest election timeout, so it wins. It remains leader for 3 s without contact with the others.
     let n1 = scene.start(0, "3s..3100ms");
     let slow = [1, 2].map(|number| scene.start(number, "10s..11s"));
@@ -127,7 +127,7 @@ fn partitioned_leader_never_returns_stale_value() {
     for _ in 0..3 {
         assert_eq!(n1.get("/kv/k?timeout=100ms").expect(503).error(), "no majority answered in time");
         assert_eq!(n1.get("/kv?timeout=100ms").expect(503).error(), "no majority answered in time");
-        let answer = n1.ask("POST", "/kv?timeout=100ms", &set_body("k", "lost"));
+        let answer = n1.request("POST", "/kv?timeout=100ms", &set_body("k", "lost"));
         assert!(matches!(answer.status, 503 | 504), "{answer:?}");
     }
     assert_eq!(value_in(&n1.get("/kv/k?consistency=stale")).as_deref(), Some("old"), "stale is what it says");

@@ -27,15 +27,15 @@ fn only_leader_accepts_writes_and_all_nodes_serve_reads() {
     }
     for (method, path) in [("PUT", "/key/b"), ("DELETE", "/key/user/1"), ("POST", "/step-down"), ("POST", "/verify")] {
         let body = if method == "PUT" { "1" } else { "" };
-        let refused = replicas.ask(2, method, path, body).expect(503).json();
+        let refused = replicas.request(2, method, path, body).expect(503).json();
         assert_eq!(refused["error"], "Not the leader", "{method} {path}");
         assert_eq!((&refused["currentRole"], &refused["leaderId"]), (&json!("follower"), &json!("node-1")));
         assert_eq!(refused["leaderAddr"], json!(replicas.addr(0).to_string()));
     }
-    let deleted = replicas.ask(0, "DELETE", "/key/user/1", "").expect(200).json();
+    let deleted = replicas.request(0, "DELETE", "/key/user/1", "").expect(200).json();
     assert_eq!((&deleted["success"], &deleted["term"]), (&json!(true), &json!(term)));
     replicas.wait_for(2, "user/1", None);
-    let again = replicas.ask(0, "DELETE", "/key/user/1", "").expect(404).json();
+    let again = replicas.request(0, "DELETE", "/key/user/1", "").expect(404).json();
     assert_eq!(again, json!({ "error": "Key not found", "key": "user/1" }));
     assert_eq!(replicas.status(1)["totalKeys"], 0);
     replicas.wait_same();
@@ -47,14 +47,14 @@ fn read_waits_for_requested_offset_or_times_out() {
     let offset = replicas.put(0, "a", "1")["offset"].as_u64().unwrap();
     replicas.get(1, &format!("/key/a?after={offset}&timeout=30s")).expect(200);
     // Node 1 cannot receive the next write until the partition heals, so a read of that offset must wait.
-    replicas.cut(&[&[1], &[0], &[]]);
+    replicas.partition(&[&[1], &[0], &[]]);
     let offset = replicas.put(0, "a", "2")["offset"].as_u64().unwrap();
     let early = replicas.get(1, &format!("/key/a?after={offset}&timeout=10ms"));
     assert_eq!(early.expect(504).json()["offset"], offset - 1);
     let mut waiting = Http::connect(replicas.addr(1)).unwrap();
     waiting.send(http::request("GET", &format!("/key/a?after={offset}&timeout=30s"), &[], b"")).unwrap();
-    replicas.cut(&[&[], &[], &[]]);
-    assert_eq!(waiting.answer(false).unwrap().expect(200).json()["value"], 2);
+    replicas.partition(&[&[], &[], &[]]);
+    assert_eq!(waiting.read_response(false).unwrap().expect(200).json()["value"], 2);
     let late = replicas.get(1, &format!("/key/a?after={}&timeout=100ms", offset + 100)).expect(504).json();
     assert!(late["error"].as_str().unwrap().contains("did not arrive in time") && late["offset"].is_u64(), "{late}");
 }
@@ -74,7 +74,7 @@ fn failover_with_vote_rule_and_semi_sync_loses_no_write() {
         replicas.wait_for(second, &format!("k{number}"), Some(&number.to_string()));
     }
     replicas.put(second, "after", "true");
-    let old = replicas.ask(second, "PUT", &format!("/key/late?term={term}"), "1").expect(409).json();
+    let old = replicas.request(second, "PUT", &format!("/key/late?term={term}"), "1").expect(409).json();
     assert!(old["term"].as_u64() > Some(term), "{old}");
     replicas.start(first);
     replicas.wait_for(first, "after", Some("true"));
@@ -83,7 +83,7 @@ fn failover_with_vote_rule_and_semi_sync_loses_no_write() {
     let others: Vec<_> = (0..3).filter(|number| *number != second).collect();
     others.iter().for_each(|number| replicas.kill(*number));
     eventually("that it leads no longer", || {
-        let answer = replicas.ask(second, "PUT", "/key/alone?timeout=200ms", "1");
+        let answer = replicas.request(second, "PUT", "/key/alone?timeout=200ms", "1");
         if answer.status == 503 { Ok(()) } else { Err(format!("{answer:?}")) }
     });
     replicas.get(second, "/leader").expect(503);
@@ -110,12 +110,12 @@ fn paused_leader_accepts_no_write_after_resuming() {
     }
     replicas.node(first).process.signal("CONT");
     for mut connection in connections {
-        let answer = connection.answer(false).unwrap();
+        let answer = connection.read_response(false).unwrap();
         // Old messages from peers may still make the old leader assume that it has followers. The write then times out unreplicated.
         assert!(matches!(answer.status, 409 | 503 | 504), "{answer:?}");
     }
     let fenced = eventually("that it follows", || {
-        let answer = replicas.ask(first, "PUT", &format!("/key/a?term={term}"), "5");
+        let answer = replicas.request(first, "PUT", &format!("/key/a?term={term}"), "5");
         if answer.status == 409 { Ok(answer) } else { Err(format!("{answer:?}")) }
     });
     assert!(fenced.error().contains("is over"), "{fenced:?}");
@@ -141,7 +141,7 @@ fn paused_async_leader_loses_no_acknowledged_write_silently() {
     };
     let mut writes: Vec<_> = (0..4).map(|number| asked("PUT", &format!("/key/late{number}"), b"3")).collect();
     replicas.node(first).process.signal("CONT");
-    let statuses: Vec<_> = writes.iter_mut().map(|write| write.answer(false).unwrap().status).collect();
+    let statuses: Vec<_> = writes.iter_mut().map(|write| write.read_response(false).unwrap().status).collect();
     let fenced = replicas.get(first, "/leader");
     let told = fenced.json()["leaderId"].clone();
     replicas.wait_for(first, "a", Some("2"));
@@ -166,9 +166,9 @@ fn paused_async_leader_loses_no_acknowledged_write_silently() {
 fn step_down_and_promote_requests_change_leader() {
     let replicas = Replicas::of_three(&[]);
     replicas.put(0, "a", "1");
-    let unknown = replicas.ask(0, "POST", "/step-down", r#"{"to":"node-9"}"#).expect(404);
+    let unknown = replicas.request(0, "POST", "/step-down", r#"{"to":"node-9"}"#).expect(404);
     assert!(unknown.error().contains("node-9"), "{unknown:?}");
-    let done = replicas.ask(0, "POST", "/step-down?timeout=10s", r#"{"to":"node-3"}"#).expect(200).json();
+    let done = replicas.request(0, "POST", "/step-down?timeout=10s", r#"{"to":"node-3"}"#).expect(200).json();
     assert_eq!(done, json!({ "success": true, "leaderId": "node-3" }));
     assert_eq!(replicas.leader(), 2);
     replicas.get(2, "/leader").expect(200);
@@ -179,7 +179,7 @@ fn step_down_and_promote_requests_change_leader() {
         if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
     });
     // Leadership is sticky: node-1 has the lowest id, but takes over only on request.
-    let promoted = replicas.ask(0, "POST", "/promote?timeout=10s", "").expect(200).json();
+    let promoted = replicas.request(0, "POST", "/promote?timeout=10s", "").expect(200).json();
     assert_eq!((&promoted["success"], &promoted["mayLose"]), (&json!(true), &json!(0)), "{promoted}");
     assert_eq!(replicas.leader(), 0);
     assert!(replicas.put(0, "b", "2")["term"].as_u64() > promoted["term"].as_u64().map(|term| term - 1));
@@ -191,13 +191,13 @@ fn promoting_lagging_node_needs_force_and_reports_risk() {
     // Partition node-1 from node-3. Both stay connected to node-2.
     replicas.put(0, "a", "0");
     replicas.wait_for(2, "a", Some("0"));
-    replicas.cut(&[&[2], &[], &[0]]);
+    replicas.partition(&[&[2], &[], &[0]]);
     for number in 1..=5 {
         replicas.put(0, "a", &number.to_string());
     }
     replicas.wait_for(1, "a", Some("5"));
     let behind = eventually("that it knows who is ahead", || {
-        let answer = replicas.ask(2, "POST", "/promote?timeout=300ms", "");
+        let answer = replicas.request(2, "POST", "/promote?timeout=300ms", "");
         let says = answer.status == 409 && answer.json()["entries"].is_u64();
         if says { Ok(answer) } else { Err(format!("{answer:?}")) }
     });
@@ -208,7 +208,7 @@ fn promoting_lagging_node_needs_force_and_reports_risk() {
         let is_gone = |peer: &Value| peer["id"] == "node-1" && peer["alive"] == false;
         if peers.as_array().unwrap().iter().any(is_gone) { Ok(()) } else { Err(peers.to_string()) }
     });
-    let forced = replicas.ask(2, "POST", "/promote?timeout=5s", r#"{"force":true}"#).expect(200).json();
+    let forced = replicas.request(2, "POST", "/promote?timeout=5s", r#"{"force":true}"#).expect(200).json();
     // The possible loss is unknown, because node-1 is unreachable and may have more entries than node-2 reported.
     assert_eq!((&forced["mayLose"], &forced["unheard"]), (&Value::Null, &json!(["node-1"])), "{forced}");
 }
@@ -308,7 +308,7 @@ fn event_stream_is_live_and_resumes_after_last_event_id() {
     let mut stream = Http::connect(replicas.addr(1)).unwrap();
     stream.send(http::request("GET", "/events", &[], b"")).unwrap();
     while !stream.line().unwrap().is_empty() {} // skip the response headers
-    replicas.ask(0, "POST", "/step-down?timeout=10s", r#"{"to":"node-2"}"#).expect(200);
+    replicas.request(0, "POST", "/step-down?timeout=10s", r#"{"to":"node-2"}"#).expect(200);
     let (mut id, mut data) = (None, None);
     while data.is_none() {
         let line = stream.line().unwrap();
@@ -341,12 +341,12 @@ fn wiped_voter_is_replaced_without_downtime() {
     let (lost, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let id = Replicas::id(lost);
     let body = format!("{{\"id\":\"{id}\"}}");
-    assert_eq!(replicas.ask(leader, "POST", "/replace", &body).status, 409, "it is running");
+    assert_eq!(replicas.request(leader, "POST", "/replace", &body).status, 409, "it is running");
     replicas.kill(lost);
     std::fs::remove_dir_all(replicas.data_dir(lost)).unwrap();
     for number in [leader, other] {
         eventually("that the node counts as down", || {
-            let answer = replicas.ask(number, "POST", "/replace", &body);
+            let answer = replicas.request(number, "POST", "/replace", &body);
             if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
         });
     }

@@ -25,7 +25,7 @@ fn acknowledged_writes_are_kept_or_saved_to_rejected_file() {
         write(0, format!("before{n}"), &mut acknowledged);
     }
     replicas.wait_for(1, "before9", Some("{\"x\":1.0}"));
-    replicas.cut(&[&[1, 2], &[0], &[0]]);
+    replicas.partition(&[&[1, 2], &[0], &[0]]);
     for n in 0..10 {
         write(0, format!("lost{n}"), &mut acknowledged);
     }
@@ -34,7 +34,7 @@ fn acknowledged_writes_are_kept_or_saved_to_rejected_file() {
         write(0, format!("late{n}"), &mut acknowledged);
         write(second, format!("kept{n}"), &mut acknowledged);
     }
-    replicas.cut(&[&[], &[], &[]]);
+    replicas.partition(&[&[], &[], &[]]);
     assert_eq!(replicas.leader(), second);
     replicas.wait_same();
     replicas.wait_for(0, "lost0", None);
@@ -82,14 +82,14 @@ fn rollback_waits_until_rejected_writes_are_saved() {
     let mut replicas = Replicas::of_three(&["--cut"]);
     replicas.put(0, "a", "1");
     replicas.wait_for(1, "a", Some("1"));
-    replicas.cut(&[&[1, 2], &[0], &[0]]);
+    replicas.partition(&[&[1, 2], &[0], &[0]]);
     replicas.put(0, "lost", "2");
     let second = replicas.leader_among(&[1, 2]);
     replicas.put(second, "kept", "3"); // without a write of its own, the new leader would yield to node 0
     // A file in place of the `rejected` directory makes saving fail, as a full disk would.
     let rejected = replicas.data_dir(0).join("rejected");
     fs::write(&rejected, "in the way").unwrap();
-    replicas.cut(&[&[], &[], &[]]);
+    replicas.partition(&[&[], &[], &[]]);
     let health = eventually("a health that says why", || {
         let answer = replicas.get(0, "/health");
         let says = answer.text().contains("cannot save the writes");
@@ -132,12 +132,12 @@ fn last_acknowledged_while_cut_off() -> Duration {
     let mut cut = [&of_first[..]; 3];
     cut[first] = &others;
     // Measure from the start of the partition, because the leader may have had contact with a follower just before it.
-    replicas.cut(&cut);
+    replicas.partition(&cut);
     let begun = Instant::now();
     let (mut acknowledged, mut last) = (BTreeSet::new(), Duration::ZERO);
     let refused = eventually("a refusal", || {
         let (key, sent) = (format!("late{}", acknowledged.len()), begun.elapsed());
-        let answer = replicas.ask(first, "PUT", &format!("/key/{key}"), "1");
+        let answer = replicas.request(first, "PUT", &format!("/key/{key}"), "1");
         if answer.status == 200 {
             acknowledged.insert(key);
             last = sent;
@@ -146,10 +146,10 @@ fn last_acknowledged_while_cut_off() -> Duration {
     });
     assert!(refused.json()["needed"] == 1 || refused.error() == "Not the leader", "{refused:?}");
     for _ in 0..3 {
-        replicas.ask(first, "PUT", "/key/later", "1").expect(503);
+        replicas.request(first, "PUT", "/key/later", "1").expect(503);
     }
     replicas.leader_among(&others);
-    replicas.cut(&[&[], &[], &[]]);
+    replicas.partition(&[&[], &[], &[]]);
     replicas.leader();
     replicas.wait_same();
     let rejected = replicas.get(first, "/rejected?limit=1000").expect(200).json();
@@ -208,13 +208,13 @@ fn restart_with_a_wiped_leader(while_down: impl FnOnce(&Replicas)) {
 fn under_replicated_write_returns_504_and_is_not_yet_visible() {
     let replicas = Replicas::of_three(&["--replication", "semi-sync", "--min-replicas", "2", "--cut"]);
     replicas.put(0, "a", "1");
-    replicas.cut(&[&[2], &[], &[0]]);
-    let late = replicas.ask(0, "PUT", "/key/a?timeout=300ms", "2").expect(504).json();
+    replicas.partition(&[&[2], &[], &[0]]);
+    let late = replicas.request(0, "PUT", "/key/a?timeout=300ms", "2").expect(504).json();
     assert_eq!((&late["acks"], &late["needed"]), (&2.into(), &3.into()), "{late}");
     assert!(late["offset"].is_u64() && late["term"].is_u64());
     assert_eq!(replicas.get(0, "/key/a").expect(200).json()["value"], 1);
     replicas.wait_for(1, "a", Some("1"));
-    replicas.cut(&[&[], &[], &[]]);
+    replicas.partition(&[&[], &[], &[]]);
     replicas.wait_for(0, "a", Some("2"));
     replicas.wait_for(2, "a", Some("2"));
     assert!(replicas.status(0)["warnings"].to_string().contains("can lose acknowledged writes without --rule vote"));

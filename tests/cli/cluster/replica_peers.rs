@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::common::cluster::reserve_port;
 use crate::common::replicas::{Replicas, TIMES, status};
-use crate::common::{Ended, Server, eventually, node_in, replica_node, run};
+use crate::common::{ProcessResult, Server, eventually, node_in, replica_node, run};
 
 #[test]
 fn peer_names_are_learned_from_urls_and_own_url_is_skipped() {
@@ -62,7 +62,7 @@ fn vote_rule_elects_no_leader_until_all_peer_names_are_known() {
         if health.contains(&third) { Ok(health) } else { Err(health) }
     });
     assert!(health.contains("has not reported its name"), "{health}");
-    let refused = replicas.ask(0, "PUT", "/key/a", "1").expect(503);
+    let refused = replicas.request(0, "PUT", "/key/a", "1").expect(503);
     assert_eq!(refused.error(), "Not the leader");
     let mut stopped = Replicas::not_started(2, &["--rule", "vote"], true);
     stopped.start(0);
@@ -104,14 +104,14 @@ fn wiped_node_is_rejected_and_documented_recovery_works() {
         if lag.is_some_and(|lag| lag["entries"] == 0) { Ok(()) } else { Err(status["lag"].to_string()) }
     });
     (0..3).for_each(|number| replicas.kill(number));
-    replicas.reflag(&["--rule", "lowest", "--replication", "semi-sync"]);
+    replicas.set_flags(&["--rule", "lowest", "--replication", "semi-sync"]);
     with_data.iter().for_each(|number| replicas.start(*number));
     replicas.leader();
     with_data.iter().for_each(|number| assert_eq!(replicas.status(*number)["rejectedWrites"], 0));
     replicas.start(wiped);
     replicas.wait_same();
     (0..3).for_each(|number| replicas.kill(number));
-    replicas.reflag(&vote);
+    replicas.set_flags(&vote);
     (0..3).for_each(|number| replicas.start(number));
     let leader = replicas.leader();
     replicas.wait_same();
@@ -134,10 +134,10 @@ fn vote_rule_rejects_changed_node_list() {
     replicas.kill(0);
     let mut command = replicas.command(0);
     command.args(["--peer", "node-4=127.0.0.1:9"]);
-    run(command).expect(6).says(&["belongs to the nodes node-1, node-2, node-3", "stay the same"]);
+    run(command).expect(6).expect_stderr(&["belongs to the nodes node-1, node-2, node-3", "stay the same"]);
 }
 
-fn refused_by_a_running_node(command: Command) -> Ended {
+fn refused_by_a_running_node(command: Command) -> ProcessResult {
     let ended = run(command);
     assert!(ended.stdout.contains(r#""kind":"peer""#), "{}", ended.stdout);
     ended.expect(5)
@@ -157,7 +157,7 @@ fn settings_mismatch_error_names_setting_and_node() {
     ] {
         let mut command = replicas.command(2);
         command.args(flags);
-        let ended = refused_by_a_running_node(command).says(&["refuses this node", "the settings of node-3"]);
+        let ended = refused_by_a_running_node(command).expect_stderr(&["refuses this node", "the settings of node-3"]);
         // The node that accepts the connection writes the message, so "here" and "there" are swapped.
         let (theirs, ours) = said.split_once(" there and ").unwrap();
         let (name, theirs) = theirs.split_once(" is ").unwrap();
@@ -169,7 +169,7 @@ fn settings_mismatch_error_names_setting_and_node() {
 #[test]
 fn settings_can_be_changed_by_rolling_restart() {
     let mut replicas = Replicas::of_three(&[]);
-    replicas.reflag(&["--replication", "semi-sync", "--hash-every", "7", "--change-settings"]);
+    replicas.set_flags(&["--replication", "semi-sync", "--hash-every", "7", "--change-settings"]);
     for number in 0..3 {
         replicas.stop(number);
         replicas.start(number);
@@ -194,7 +194,7 @@ fn duplicate_node_name_is_rejected() {
     for number in [1, 2] {
         twin.args(["--peer", &format!("{}={}", Replicas::id(number), replicas.addr(number))]);
     }
-    refused_by_a_running_node(twin).says(&["there are two nodes node-1"]);
+    refused_by_a_running_node(twin).expect_stderr(&["there are two nodes node-1"]);
     // With URLs as peers, the duplicate connects directly to the real node-1.
     let mut twin = replica_node();
     twin.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json"]).args(TIMES).arg("--data-dir").arg(dir.path());
@@ -202,7 +202,7 @@ fn duplicate_node_name_is_rejected() {
         twin.args(["--peer", &format!("http://{}", replicas.addr(number))]);
     }
     let said = format!("one answers at {}", replicas.addr(0));
-    refused_by_a_running_node(twin).says(&["there are two nodes node-1", &said]);
+    refused_by_a_running_node(twin).expect_stderr(&["there are two nodes node-1", &said]);
     assert_eq!(replicas.leader(), 0);
 }
 
@@ -211,7 +211,7 @@ fn duplicate_node_name_is_rejected() {
 fn nodes_of_different_clusters_do_not_merge_data() {
     let mut replicas = Replicas::not_started(3, &[], false);
     let only = |replicas: &Replicas, number: usize| {
-        eventually("a write alone", || match replicas.ask(number, "PUT", &format!("/key/of{number}"), "1") {
+        eventually("a write alone", || match replicas.request(number, "PUT", &format!("/key/of{number}"), "1") {
             answer if answer.status == 200 => Ok(()),
             answer => Err(format!("{answer:?}")),
         });
@@ -229,12 +229,13 @@ fn nodes_of_different_clusters_do_not_merge_data() {
     only(&replicas, 0);
     let dir = replicas.data_dir(0);
     let says = ["node-2 has data of cluster", "node-1 has data of cluster", dir.to_str().unwrap()];
-    refused_by_a_running_node(replicas.command(1)).says(&says);
+    refused_by_a_running_node(replicas.command(1)).expect_stderr(&says);
     // An empty node joins the first cluster that it contacts, and then rejects nodes of other clusters.
     replicas.start(2);
     replicas.wait_for(2, "of0", Some("1"));
     replicas.kill(0);
-    refused_by_a_running_node(replicas.command(1)).says(&["node-2 has data of cluster", "node-3 has data of cluster"]);
+    refused_by_a_running_node(replicas.command(1))
+        .expect_stderr(&["node-2 has data of cluster", "node-3 has data of cluster"]);
     replicas.kill(2);
     replicas.start(1);
     only(&replicas, 1);
@@ -249,7 +250,7 @@ fn raft_node_is_rejected_as_peer() {
         let mut command = replica_node();
         command.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json", "--peer", &peer]).args(TIMES);
         command.arg("--data-dir").arg(dir.path().join("node-1"));
-        refused_by_a_running_node(command).says(&["speaks netbelt-raft", "netbelt-replica"]);
+        refused_by_a_running_node(command).expect_stderr(&["speaks netbelt-raft", "netbelt-replica"]);
     }
 }
 
@@ -267,9 +268,9 @@ fn data_directory_of_other_program_is_rejected() {
             .args(["--id", "node-1", "--listen", &format!("127.0.0.1:{}", reserve_port())])
             .arg("--data-dir")
             .arg(&path);
-        run(command).expect(6).says(&[says, path.to_str().unwrap()]);
+        run(command).expect(6).expect_stderr(&[says, path.to_str().unwrap()]);
     }
     let mut rejected = replica_node();
     rejected.arg("rejected").arg(dir.path().join("n1"));
-    run(rejected).expect(6).says(&["belongs to raft-node n1"]);
+    run(rejected).expect(6).expect_stderr(&["belongs to raft-node n1"]);
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::common::cluster::{Cluster, reserve_port, status};
 use crate::common::http::{self, set_body};
-use crate::common::{Node, node_in, raft_ctl, run};
+use crate::common::{TestNode, node_in, raft_ctl, run};
 
 #[test]
 fn write_through_any_node_is_immediately_visible_on_all() {
@@ -13,7 +13,7 @@ fn write_through_any_node_is_immediately_visible_on_all() {
     for round in 0..20 {
         for writer in 0..3 {
             let (key, value) = (format!("key/{writer}"), format!("value {round}"));
-            let written = cluster.node(writer).ask("POST", "/kv", &set_body(&key, &value)).expect(200).json();
+            let written = cluster.node(writer).request("POST", "/kv", &set_body(&key, &value)).expect(200).json();
             let path = format!("/kv/{}", http::encoded(&key));
             for reader in 0..3 {
                 let read = cluster.node(reader).get(&path).expect(200).json();
@@ -30,7 +30,7 @@ fn write_through_any_node_is_immediately_visible_on_all() {
     }
     for deleter in 0..3 {
         let path = format!("/kv/key%2F{deleter}");
-        assert_eq!(cluster.node(deleter).ask("DELETE", &path, "").expect(200).json()["deleted"], true);
+        assert_eq!(cluster.node(deleter).request("DELETE", &path, "").expect(200).json()["deleted"], true);
         for reader in 0..3 {
             cluster.node(reader).get(&path).expect(404);
         }
@@ -44,7 +44,7 @@ fn conditional_writes_work_through_every_node() {
     let cluster = Cluster::of_three();
     let client = |number: usize, headers: &[&str], body: &Value| {
         let mut connection = http::Http::connect(cluster.addr(number)).unwrap();
-        connection.ask("POST", "/kv", headers, body.to_string().as_bytes()).unwrap()
+        connection.request("POST", "/kv", headers, body.to_string().as_bytes()).unwrap()
     };
     for number in 0..3 {
         let key = format!("key/{number}");
@@ -113,7 +113,7 @@ fn node_with_wrong_member_list_is_rejected_and_logs_reason() {
     let stranger = |id: &str, peer: &str, addr: String| {
         let mut command = node_in(dir.path(), id);
         command.args(["--peer", &format!("{peer}={addr}")]);
-        Node::start(command)
+        TestNode::start(command)
     };
     let before = status(cluster.addr(0)).unwrap();
     // A node that is not a member.

@@ -14,7 +14,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::http::{self, Http};
-use super::{Node, eventually, raft_node, until_something_is_printed};
+use super::{TestNode, eventually, raft_node, wait_for_output};
 
 /// Returns a free port on 127.0.0.1. Each call returns a different port. The port is outside the ephemeral range, so that no outgoing
 /// connection takes it while a node restarts.
@@ -47,7 +47,7 @@ pub(crate) struct Cluster {
 #[derive(Debug)]
 struct Member {
     addr: SocketAddr,
-    node: Option<Node>,
+    node: Option<TestNode>,
 }
 
 impl Cluster {
@@ -88,7 +88,7 @@ impl Cluster {
     fn try_start_with(&mut self, number: usize, flags: &[&str]) -> Result<(), String> {
         let mut command = self.command(number);
         command.args(flags);
-        match Node::try_start(command) {
+        match TestNode::try_start(command) {
             Ok(node) => self.members[number].node = Some(node),
             Err(stderr) if stderr.contains("cannot listen") => return Err(stderr),
             Err(stderr) => panic!("node {number} did not start:\n{stderr}"),
@@ -103,7 +103,7 @@ impl Cluster {
 
     /// Returns the command that starts node `number` with a custom listen address and data directory.
     pub(crate) fn command_with(&self, number: usize, listen: &str, data_dir: &Path) -> Command {
-        let mut command = self.lonely(number, listen, data_dir);
+        let mut command = self.command_without_peers(number, listen, data_dir);
         for other in (0..self.members.len()).filter(|other| *other != number) {
             command.args(["--peer", &format!("{}={}", Self::id(other), self.addr(other))]);
         }
@@ -112,11 +112,11 @@ impl Cluster {
 
     /// Returns the command that starts node `number` without any `--peer` options.
     pub(crate) fn joining(&self, number: usize) -> Command {
-        self.lonely(number, &self.addr(number).to_string(), &self.dir.path().join(Self::id(number)))
+        self.command_without_peers(number, &self.addr(number).to_string(), &self.dir.path().join(Self::id(number)))
     }
 
     /// Returns the command that starts node `number` without peers, with a custom listen address and data directory.
-    pub(crate) fn lonely(&self, number: usize, listen: &str, data_dir: &Path) -> Command {
+    pub(crate) fn command_without_peers(&self, number: usize, listen: &str, data_dir: &Path) -> Command {
         let mut command = raft_node();
         command.args(["--id", &Self::id(number), "--listen", listen, "--json"]);
         command.args(["--heartbeat", "50ms", "--election-timeout", self.election_timeout]);
@@ -143,7 +143,7 @@ impl Cluster {
 
     /// Returns node `number`. Panics if the node is not running.
     #[track_caller]
-    pub(crate) fn node(&self, number: usize) -> &Node {
+    pub(crate) fn node(&self, number: usize) -> &TestNode {
         self.members[number].node.as_ref().unwrap_or_else(|| panic!("node {number} is down"))
     }
 
@@ -215,7 +215,7 @@ impl Cluster {
 /// Returns the JSON body of `GET /status`.
 pub(crate) fn status(addr: SocketAddr) -> io::Result<Value> {
     let mut connection = Http::connect_with(addr, Duration::from_secs(2))?;
-    let answer = connection.ask("GET", "/status", &["connection: close"], b"")?;
+    let answer = connection.request("GET", "/status", &["connection: close"], b"")?;
     if answer.status == 200 { Ok(answer.json()) } else { Err(io::Error::other(format!("{answer:?}"))) }
 }
 
@@ -236,7 +236,7 @@ pub(crate) fn assert_no_leader(cluster: &Cluster, numbers: &[usize]) {
             let status = status(cluster.addr(*number)).expect("it runs");
             assert!(status["leaderId"].is_null(), "{status}");
         }
-        until_something_is_printed(Duration::from_millis(50));
+        wait_for_output(Duration::from_millis(50));
     }
 }
 
@@ -256,7 +256,13 @@ impl Client {
 
     /// Sends a request to the current node, or to the next node that accepts a connection. After an error, the request may or may not have
     /// been applied.
-    pub(crate) fn ask(&mut self, method: &str, path: &str, headers: &[&str], body: &str) -> io::Result<http::Answer> {
+    pub(crate) fn request(
+        &mut self,
+        method: &str,
+        path: &str,
+        headers: &[&str],
+        body: &str,
+    ) -> io::Result<http::Response> {
         let connection = loop {
             match &mut self.connection {
                 Some(connection) => break connection,
@@ -265,14 +271,14 @@ impl Client {
                     Err(error) => {
                         self.at += 1;
                         if self.at.is_multiple_of(self.addrs.len()) {
-                            until_something_is_printed(Duration::from_millis(10)); // all nodes are down
+                            wait_for_output(Duration::from_millis(10)); // all nodes are down
                             return Err(error);
                         }
                     }
                 },
             }
         };
-        let answer = connection.ask(method, path, headers, body.as_bytes());
+        let answer = connection.request(method, path, headers, body.as_bytes());
         if !matches!(&answer, Ok(answer) if answer.status < 500) {
             self.connection = None;
             self.at += 1;
@@ -304,7 +310,7 @@ impl Writers {
                         break;
                     }
                     let (key, value) = (format!("{prefix}/{number}"), format!("value {number} of {prefix}"));
-                    match client.ask("POST", "/kv?timeout=1s", &[], &http::set_body(&key, &value)) {
+                    match client.request("POST", "/kv?timeout=1s", &[], &http::set_body(&key, &value)) {
                         Ok(answer) if answer.status == 200 => {
                             acknowledged.fetch_add(1, Ordering::Relaxed);
                             done.push((key, value));

@@ -124,7 +124,7 @@ impl Electors {
     pub(crate) fn cut(&self, id: u64, peers: &[u64]) {
         let peers: Vec<_> = peers.iter().map(u64::to_string).collect();
         let body = serde_json::json!({ "peers": peers }).to_string();
-        let answer = http::ask(self.addr(id), "POST", "/cut", &body).expect("it answers");
+        let answer = http::send_request(self.addr(id), "POST", "/cut", &body).expect("it answers");
         assert_eq!(answer.status, 200, "{answer:?}");
     }
 
@@ -132,9 +132,9 @@ impl Electors {
     #[track_caller]
     pub(crate) fn leader_among(&self, ids: &[u64]) -> (u64, u64) {
         eventually("a leader", || {
-            let told: Vec<_> = ids.iter().map(|id| self.status(*id)).collect();
-            let say = |why: &str| format!("{why}: {told:?}");
-            let mut leaders = told.iter().map(|status| {
+            let statuses: Vec<_> = ids.iter().map(|id| self.status(*id)).collect();
+            let say = |why: &str| format!("{why}: {statuses:?}");
+            let mut leaders = statuses.iter().map(|status| {
                 let status = status.as_ref().ok()?;
                 Some((status["leaderId"].as_u64()?, status["term"].as_u64()?))
             });
@@ -142,7 +142,7 @@ impl Electors {
             let leads = |status: &io::Result<Value>| {
                 status.as_ref().is_ok_and(|status| status["nodeId"] == first.0 && status["role"] == "leader")
             };
-            if leaders.all(|other| other == Some(first)) && told.iter().any(leads) {
+            if leaders.all(|other| other == Some(first)) && statuses.iter().any(leads) {
                 Ok(first)
             } else {
                 Err(say("not the same"))
@@ -155,12 +155,12 @@ impl Electors {
     pub(crate) fn wait_for(&self, leader: u64) -> u64 {
         eventually(&format!("{leader} to lead"), || {
             let ids: Vec<_> = self.running.keys().copied().collect();
-            let told: Vec<_> = ids.iter().map(|id| self.status(*id)).collect();
+            let statuses: Vec<_> = ids.iter().map(|id| self.status(*id)).collect();
             let follows = |status: &io::Result<Value>| status.as_ref().is_ok_and(|status| status["leaderId"] == leader);
-            let term = told.first().and_then(|status| status.as_ref().ok()?["term"].as_u64());
+            let term = statuses.first().and_then(|status| status.as_ref().ok()?["term"].as_u64());
             match term {
-                Some(term) if told.iter().all(follows) => Ok(term),
-                Some(_) | None => Err(format!("{told:?}")),
+                Some(term) if statuses.iter().all(follows) => Ok(term),
+                Some(_) | None => Err(format!("{statuses:?}")),
             }
         })
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
-use super::PATIENCE;
+use super::WAIT_TIMEOUT;
 
 /// An HTTP client connection.
 #[derive(Debug)]
@@ -18,19 +18,19 @@ pub(crate) struct Http {
 
 /// A complete HTTP response.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
     pub(crate) status: u16,
     headers: Vec<(String, String)>,
     pub(crate) body: Vec<u8>,
 }
 
-impl std::fmt::Debug for Answer {
+impl std::fmt::Debug for Response {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} {:?}", self.status, self.text().chars().take(300).collect::<String>())
     }
 }
 
-impl Answer {
+impl Response {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(header, _)| header.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
@@ -60,14 +60,14 @@ impl Answer {
 
 impl Http {
     pub(crate) fn connect(addr: SocketAddr) -> io::Result<Self> {
-        Self::connect_with(addr, PATIENCE)
+        Self::connect_with(addr, WAIT_TIMEOUT)
     }
 
     /// Connects to `addr`. `timeout` applies to connecting and to each read and write.
-    pub(crate) fn connect_with(addr: SocketAddr, patience: Duration) -> io::Result<Self> {
-        let stream = TcpStream::connect_timeout(&addr, patience)?;
-        stream.set_read_timeout(Some(patience))?;
-        stream.set_write_timeout(Some(patience))?;
+    pub(crate) fn connect_with(addr: SocketAddr, timeout: Duration) -> io::Result<Self> {
+        let stream = TcpStream::connect_timeout(&addr, timeout)?;
+        stream.set_read_timeout(Some(timeout))?;
+        stream.set_write_timeout(Some(timeout))?;
         stream.set_nodelay(true)?;
         Ok(Self { stream: BufReader::new(stream) })
     }
@@ -78,7 +78,7 @@ impl Http {
     }
 
     /// Shrinks the socket's receive buffer, so that the kernel buffers little unread data.
-    pub(crate) fn keep_little(&self) {
+    pub(crate) fn shrink_receive_buffer(&self) {
         socket2::SockRef::from(self.socket()).set_recv_buffer_size(4 << 10).expect("a socket has a buffer");
     }
 
@@ -92,13 +92,13 @@ impl Http {
     }
 
     /// Sends a request and reads the response.
-    pub(crate) fn ask(&mut self, method: &str, path: &str, headers: &[&str], body: &[u8]) -> io::Result<Answer> {
+    pub(crate) fn request(&mut self, method: &str, path: &str, headers: &[&str], body: &[u8]) -> io::Result<Response> {
         self.send(request(method, path, headers, body))?;
-        self.answer(method == "HEAD")
+        self.read_response(method == "HEAD")
     }
 
     /// Reads the next response. Set `is_head` if the request was HEAD, because that response has no body.
-    pub(crate) fn answer(&mut self, of_head: bool) -> io::Result<Answer> {
+    pub(crate) fn read_response(&mut self, is_head: bool) -> io::Result<Response> {
         let bad = |what: &str| io::Error::new(ErrorKind::InvalidData, what.to_owned());
         let status_line = self.line()?;
         let status = status_line.split(' ').nth(1).and_then(|status| status.parse().ok());
@@ -112,11 +112,11 @@ impl Http {
             let (name, value) = line.split_once(':').ok_or_else(|| bad("no header"))?;
             headers.push((name.to_owned(), value.trim().to_owned()));
         }
-        let mut answer = Answer { status, headers, body: Vec::new() };
+        let mut answer = Response { status, headers, body: Vec::new() };
         if status == 100 {
-            return self.answer(of_head);
+            return self.read_response(is_head);
         }
-        if !of_head && status >= 200 && status != 204 && status != 304 {
+        if !is_head && status >= 200 && status != 204 && status != 304 {
             let length = answer.header("content-length").ok_or_else(|| bad("no content-length"))?;
             answer.body = vec![0; length.parse().map_err(|_| bad("bad content-length"))?];
             self.stream.read_exact(&mut answer.body)?;
@@ -166,12 +166,12 @@ pub(crate) fn request(method: &str, path: &str, headers: &[&str], body: &[u8]) -
 }
 
 /// Sends one request on a new connection.
-pub(crate) fn ask(addr: SocketAddr, method: &str, path: &str, body: &str) -> io::Result<Answer> {
-    Http::connect(addr)?.ask(method, path, &["connection: close"], body.as_bytes())
+pub(crate) fn send_request(addr: SocketAddr, method: &str, path: &str, body: &str) -> io::Result<Response> {
+    Http::connect(addr)?.request(method, path, &["connection: close"], body.as_bytes())
 }
 
-pub(crate) fn get(addr: SocketAddr, path: &str) -> io::Result<Answer> {
-    ask(addr, "GET", path, "")
+pub(crate) fn get(addr: SocketAddr, path: &str) -> io::Result<Response> {
+    send_request(addr, "GET", path, "")
 }
 
 pub(crate) fn set_body(key: &str, value: &str) -> String {
@@ -185,7 +185,7 @@ pub(crate) fn encoded(key: &str) -> String {
 
 /// Extracts the value from the response to `GET /kv/KEY`. Returns `None` for status 404.
 #[track_caller]
-pub(crate) fn value_in(answer: &Answer) -> Option<String> {
+pub(crate) fn value_in(answer: &Response) -> Option<String> {
     match answer.status {
         200 => Some(answer.json()["value"].as_str().expect("a value is a string").to_owned()),
         404 => None,
@@ -199,7 +199,7 @@ pub(crate) fn listing(addr: SocketAddr, parameters: &str) -> io::Result<BTreeMap
     let (mut all, mut after) = (BTreeMap::new(), String::new());
     loop {
         let path = format!("/kv?limit=1000{after}{parameters}");
-        let page = connection.ask("GET", &path, &[], b"")?;
+        let page = connection.request("GET", &path, &[], b"")?;
         if page.status != 200 {
             return Err(io::Error::other(format!("{page:?}")));
         }

@@ -20,13 +20,13 @@ use serde_json::Value;
 pub(crate) mod children;
 pub(crate) mod cluster;
 pub(crate) mod electors;
+pub(crate) mod fault_injector;
 pub(crate) mod http;
 pub(crate) mod net;
 pub(crate) mod replicas;
-pub(crate) mod saboteur;
 
 /// Deadline for a condition that must become true. Only a failing test waits until the deadline, so the value can allow for a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(180);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Environment variables that netbelt reads. Child processes must not inherit them from the user who runs the tests.
 const VARIABLES: [&str; 14] = [
@@ -133,13 +133,13 @@ pub(crate) fn node_in(dir: &Path, id: &str) -> Command {
 
 /// The exit code and output of a process that has exited.
 #[derive(Debug)]
-pub(crate) struct Ended {
+pub(crate) struct ProcessResult {
     pub(crate) code: Option<i32>,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
 }
 
-impl Ended {
+impl ProcessResult {
     /// Asserts that the process exited with `code` and did not panic.
     #[track_caller]
     pub(crate) fn expect(self, code: i32) -> Self {
@@ -150,7 +150,7 @@ impl Ended {
 
     /// Asserts that stderr contains each of `texts`.
     #[track_caller]
-    pub(crate) fn says(self, texts: &[&str]) -> Self {
+    pub(crate) fn expect_stderr(self, texts: &[&str]) -> Self {
         for text in texts {
             assert!(self.stderr.contains(text), "stderr lacks {text:?}:\n{}", self.stderr);
         }
@@ -167,22 +167,22 @@ impl Ended {
 }
 
 /// Runs a command until it exits.
-pub(crate) fn run(command: Command) -> Ended {
+pub(crate) fn run(command: Command) -> ProcessResult {
     run_with(command, "")
 }
 
 /// Runs a command with the input `stdin` until it exits.
-pub(crate) fn run_with(command: Command, stdin: impl Into<Vec<u8>>) -> Ended {
+pub(crate) fn run_with(command: Command, stdin: impl Into<Vec<u8>>) -> ProcessResult {
     let mut command = assert_cmd::Command::from_std(children::adopt(command));
     // The timeout is long because a command may perform thousands of operations, and a busy machine delays each operation.
-    let output = command.timeout(5 * PATIENCE).write_stdin(stdin).output().expect("the binary can be started");
+    let output = command.timeout(5 * WAIT_TIMEOUT).write_stdin(stdin).output().expect("the binary can be started");
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    Ended { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
+    ProcessResult { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
 }
 
 /// Raises the scheduling priority of `process` and of the calling thread, if the user has permission. At normal priority, a test of a time
 /// limit can fail on a busy machine.
-pub(crate) fn prefer(process: u32) {
+pub(crate) fn raise_priority(process: u32) {
     let thread = rustix::thread::gettid().as_raw_nonzero();
     let _ = Command::new("renice").args(["-n", "-15", "-p", &process.to_string(), &thread.to_string()]).output();
 }
@@ -209,7 +209,7 @@ pub(crate) fn write_script(path: &Path, text: &str) {
 /// Calls `attempt` until it returns `Ok`. Panics with the last error if the default timeout expires first.
 #[track_caller]
 pub(crate) fn eventually<T, E: Display>(what: &str, attempt: impl FnMut() -> Result<T, E>) -> T {
-    within(PATIENCE, what, attempt)
+    within(WAIT_TIMEOUT, what, attempt)
 }
 
 /// Like [`eventually`], but with the timeout `time`.
@@ -221,23 +221,23 @@ pub(crate) fn within<T, E: Display>(time: Duration, what: &str, mut attempt: imp
             Ok(answer) => return answer,
             Err(last) => assert!(Instant::now() < deadline, "waited in vain for {what}; last: {last}"),
         }
-        until_something_is_printed(Duration::from_millis(10));
+        wait_for_output(Duration::from_millis(10));
     }
 }
 
 /// Counter that is incremented whenever a child prints a line or closes its output, and the condition variable to wait for that.
-static BELL: (Mutex<u64>, Condvar) = (Mutex::new(0), Condvar::new());
+static OUTPUT_EVENTS: (Mutex<u64>, Condvar) = (Mutex::new(0), Condvar::new());
 
-fn ring() {
-    *lock(&BELL.0) += 1;
-    BELL.1.notify_all();
+fn notify_output() {
+    *lock(&OUTPUT_EVENTS.0) += 1;
+    OUTPUT_EVENTS.1.notify_all();
 }
 
 /// Waits until any child prints a line, but no longer than `at_most`.
-pub(crate) fn until_something_is_printed(at_most: Duration) {
-    let rung = lock(&BELL.0);
+pub(crate) fn wait_for_output(at_most: Duration) {
+    let rung = lock(&OUTPUT_EVENTS.0);
     let before = *rung;
-    drop(BELL.1.wait_timeout_while(rung, at_most, |now| *now == before));
+    drop(OUTPUT_EVENTS.1.wait_timeout_while(rung, at_most, |now| *now == before));
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -246,9 +246,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// The text that a child has printed to one stream so far, and whether the stream is closed.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Printed(Arc<Mutex<(String, bool)>>);
+pub(crate) struct CapturedOutput(Arc<Mutex<(String, bool)>>);
 
-impl Printed {
+impl CapturedOutput {
     /// Parses each complete line of the output as JSON.
     #[track_caller]
     pub(crate) fn events(&self) -> Vec<Value> {
@@ -265,23 +265,23 @@ impl Printed {
         })
     }
 
-    fn follow(stream: impl Read + Send + 'static, reader: Reader) -> Self {
+    fn follow(stream: impl Read + Send + 'static, reader: ReadMode) -> Self {
         let printed = Self::default();
-        let heard = printed.clone();
+        let shared = printed.clone();
         std::thread::spawn(move || {
             let mut stream = BufReader::new(stream);
             let mut line = Vec::new();
             while let Ok(1..) = stream.read_until(b'\n', &mut line) {
-                lock(&heard.0).0.push_str(&String::from_utf8_lossy(&line));
+                lock(&shared.0).0.push_str(&String::from_utf8_lossy(&line));
                 line.clear();
-                ring();
-                if reader == Reader::OneLine {
+                notify_output();
+                if reader == ReadMode::OneLine {
                     break;
                 }
             }
             drop(stream);
-            lock(&heard.0).1 = true;
-            ring();
+            lock(&shared.0).1 = true;
+            notify_output();
         });
         printed
     }
@@ -307,7 +307,7 @@ impl Printed {
 
 /// How much of a child's stdout the test reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reader {
+pub(crate) enum ReadMode {
     ToTheEnd,
     /// Reads the first line and then closes the pipe, as `head -1` does.
     OneLine,
@@ -317,28 +317,28 @@ pub(crate) enum Reader {
 #[derive(Debug)]
 pub(crate) struct Process {
     child: Child,
-    pub(crate) out: Printed,
-    pub(crate) err: Printed,
+    pub(crate) out: CapturedOutput,
+    pub(crate) err: CapturedOutput,
 }
 
 impl Process {
     pub(crate) fn start(command: Command) -> Self {
-        Self::start_read_by(command, Reader::ToTheEnd)
+        Self::start_with_read_mode(command, ReadMode::ToTheEnd)
     }
 
     /// Starts a command with a pipe as its stdin. Returns the process and the write end of the pipe.
-    pub(crate) fn start_fed(command: Command) -> (Self, ChildStdin) {
-        let mut process = Self::spawn(command, Reader::ToTheEnd, Stdio::piped());
+    pub(crate) fn start_with_stdin(command: Command) -> (Self, ChildStdin) {
+        let mut process = Self::spawn(command, ReadMode::ToTheEnd, Stdio::piped());
         let stdin = process.child.stdin.take().expect("it is piped");
         (process, stdin)
     }
 
     /// Starts a command. `reader` selects how much of its stdout is read.
-    pub(crate) fn start_read_by(command: Command, reader: Reader) -> Self {
+    pub(crate) fn start_with_read_mode(command: Command, reader: ReadMode) -> Self {
         Self::spawn(command, reader, Stdio::null())
     }
 
-    fn spawn(command: Command, reader: Reader, stdin: Stdio) -> Self {
+    fn spawn(command: Command, reader: ReadMode, stdin: Stdio) -> Self {
         let mut command = children::adopt(command);
         let mut child = command
             .stdin(stdin)
@@ -346,8 +346,8 @@ impl Process {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"));
-        let out = Printed::follow(child.stdout.take().expect("it is piped"), reader);
-        let err = Printed::follow(child.stderr.take().expect("it is piped"), Reader::ToTheEnd);
+        let out = CapturedOutput::follow(child.stdout.take().expect("it is piped"), reader);
+        let err = CapturedOutput::follow(child.stderr.take().expect("it is piped"), ReadMode::ToTheEnd);
         Self { child, out, err }
     }
 
@@ -362,7 +362,7 @@ impl Process {
 
     /// Waits until the process has exited and all its output has been read.
     #[track_caller]
-    pub(crate) fn ended(&mut self) -> ExitStatus {
+    pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
         eventually("the end of a process", || match self.child.try_wait() {
             Ok(Some(status)) if self.out.is_closed() && self.err.is_closed() => Ok(status),
             Ok(status) => Err(format!("{status:?}, stderr:\n{}", self.err.text())),
@@ -371,7 +371,7 @@ impl Process {
     }
 
     /// Returns true if the process has exited and all its output has been read.
-    pub(crate) fn has_ended(&mut self) -> bool {
+    pub(crate) fn has_exited(&mut self) -> bool {
         self.out.is_closed() && self.err.is_closed() && !matches!(self.child.try_wait(), Ok(None))
     }
 
@@ -422,7 +422,7 @@ impl Server {
             if let Some(ready) = out.lines().find(|line| line.contains(r#""event":"ready""#)) {
                 return Ok(Ok(serde_json::from_str::<Value>(ready).expect("a ready line is JSON")));
             }
-            if process.has_ended() {
+            if process.has_exited() {
                 return Ok(Err(process.err.text()));
             }
             Err(format!("stdout {out:?}, stderr {:?}", process.err.text()))
@@ -436,7 +436,7 @@ impl Server {
     #[track_caller]
     pub(crate) fn stop(&mut self) -> ExitStatus {
         self.process.signal("TERM");
-        self.process.ended()
+        self.process.wait_for_exit()
     }
 
     /// Returns the peak resident memory of the server, in bytes.
@@ -449,12 +449,12 @@ impl Server {
 
 /// A running `raft-node`. The process is killed on drop.
 #[derive(Debug)]
-pub(crate) struct Node {
+pub(crate) struct TestNode {
     server: Server,
     pub(crate) id: String,
 }
 
-impl Deref for Node {
+impl Deref for TestNode {
     type Target = Server;
 
     fn deref(&self) -> &Server {
@@ -462,13 +462,13 @@ impl Deref for Node {
     }
 }
 
-impl DerefMut for Node {
+impl DerefMut for TestNode {
     fn deref_mut(&mut self) -> &mut Server {
         &mut self.server
     }
 }
 
-impl Node {
+impl TestNode {
     /// Starts a single-node cluster with its data in `dir`, and waits until the node is the leader.
     #[track_caller]
     pub(crate) fn alone(dir: &Path) -> Self {
@@ -501,14 +501,14 @@ impl Node {
 
     /// Sends a GET request. Panics if no response arrives.
     #[track_caller]
-    pub(crate) fn get(&self, path: &str) -> http::Answer {
-        self.ask("GET", path, "")
+    pub(crate) fn get(&self, path: &str) -> http::Response {
+        self.request("GET", path, "")
     }
 
     /// Sends a request on a new connection. Panics if no response arrives.
     #[track_caller]
-    pub(crate) fn ask(&self, method: &str, path: &str, body: &str) -> http::Answer {
-        http::ask(self.addr, method, path, body).unwrap_or_else(|error| {
+    pub(crate) fn request(&self, method: &str, path: &str, body: &str) -> http::Response {
+        http::send_request(self.addr, method, path, body).unwrap_or_else(|error| {
             panic!("{method} {path} at {}: {error}; stderr:\n{}", self.addr, self.process.err.text())
         })
     }
@@ -516,7 +516,7 @@ impl Node {
     /// Sets a key and asserts that the write succeeds.
     #[track_caller]
     pub(crate) fn set(&self, key: &str, value: &str) {
-        let answer = self.ask("POST", "/kv", &http::set_body(key, value));
+        let answer = self.request("POST", "/kv", &http::set_body(key, value));
         assert_eq!(answer.status, 200, "{answer:?}");
     }
 

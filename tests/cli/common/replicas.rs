@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::cluster::reserve_port;
-use super::http::{self, Answer, Http};
+use super::http::{self, Http, Response};
 use super::{Server, eventually, replica_node};
 
 /// Timing options that are long enough for a busy machine.
@@ -41,7 +41,7 @@ impl Replicas {
             if replicas.leader() == 0 {
                 return Ok(());
             }
-            Err(format!("{:?}", replicas.ask(0, "POST", "/promote?timeout=5s", "")))
+            Err(format!("{:?}", replicas.request(0, "POST", "/promote?timeout=5s", "")))
         });
         replicas
     }
@@ -104,7 +104,7 @@ impl Replicas {
     }
 
     /// Replaces the flags that nodes get when they are next started.
-    pub(crate) fn reflag(&mut self, flags: &[&str]) {
+    pub(crate) fn set_flags(&mut self, flags: &[&str]) {
         self.flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
     }
 
@@ -151,29 +151,29 @@ impl Replicas {
     }
 
     /// Simulates a network partition: node `i` ignores the nodes in `ignored[i]`.
-    pub(crate) fn cut(&self, ignored: &[&[usize]]) {
+    pub(crate) fn partition(&self, ignored: &[&[usize]]) {
         for (number, ignored) in ignored.iter().enumerate() {
             let names: Vec<_> = ignored.iter().map(|other| Self::id(*other)).collect();
-            self.ask(number, "POST", "/cut", &json!({ "peers": names }).to_string()).expect(200);
+            self.request(number, "POST", "/cut", &json!({ "peers": names }).to_string()).expect(200);
         }
     }
 
     /// Sends a request to node `number`. Panics if no response arrives.
     #[track_caller]
-    pub(crate) fn ask(&self, number: usize, method: &str, path: &str, body: &str) -> Answer {
-        let answer = http::ask(self.addr(number), method, path, body);
+    pub(crate) fn request(&self, number: usize, method: &str, path: &str, body: &str) -> Response {
+        let answer = http::send_request(self.addr(number), method, path, body);
         answer.unwrap_or_else(|error| panic!("{method} {path} at node {number}: {error}"))
     }
 
     #[track_caller]
-    pub(crate) fn get(&self, number: usize, path: &str) -> Answer {
-        self.ask(number, "GET", path, "")
+    pub(crate) fn get(&self, number: usize, path: &str) -> Response {
+        self.request(number, "GET", path, "")
     }
 
     /// Writes a key at node `number`, asserts success, and returns the response body.
     #[track_caller]
     pub(crate) fn put(&self, number: usize, key: &str, value: &str) -> Value {
-        self.ask(number, "PUT", &format!("/key/{key}"), value).expect(200).json()
+        self.request(number, "PUT", &format!("/key/{key}"), value).expect(200).json()
     }
 
     /// Writes a key at the current leader, retrying until the write succeeds. Returns the leader's number.
@@ -181,7 +181,7 @@ impl Replicas {
     pub(crate) fn put_at_leader(&self, key: &str, value: &str) -> usize {
         eventually("a write that goes well", || {
             let leader = self.leader();
-            let answer = self.ask(leader, "PUT", &format!("/key/{key}"), value);
+            let answer = self.request(leader, "PUT", &format!("/key/{key}"), value);
             if answer.status == 200 { Ok(leader) } else { Err(format!("{answer:?}")) }
         })
     }
@@ -219,7 +219,7 @@ impl Replicas {
     pub(crate) fn wait_same(&self) {
         eventually("equal states", || {
             let leader = self.leader(); // the leader may change between attempts
-            let verdict = self.ask(leader, "POST", "/verify", "");
+            let verdict = self.request(leader, "POST", "/verify", "");
             let said = verdict.json();
             let is_same = verdict.status == 200 && said["same"] == true && said["silent"] == json!([]);
             if is_same { Ok(()) } else { Err(format!("{verdict:?}")) }
@@ -244,6 +244,6 @@ impl Replicas {
 /// Returns the JSON body of `GET /status`.
 pub(crate) fn status(addr: SocketAddr) -> io::Result<Value> {
     let mut connection = Http::connect_with(addr, Duration::from_secs(2))?;
-    let answer = connection.ask("GET", "/status", &["connection: close"], b"")?;
+    let answer = connection.request("GET", "/status", &["connection: close"], b"")?;
     if answer.status == 200 { Ok(answer.json()) } else { Err(io::Error::other(format!("{answer:?}"))) }
 }

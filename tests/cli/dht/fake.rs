@@ -31,7 +31,7 @@ pub(super) fn reply(id: Id, nodes: &[(Id, SocketAddr)]) -> Reply {
 }
 
 /// Starts a fake node that has no contacts and rejects every `put` with error `code`.
-pub(super) fn refuses(code: i64) -> SocketAddr {
+pub(super) fn rejecting_node(code: i64) -> SocketAddr {
     node(move |query| {
         Some(match query.method {
             Method::Put { .. } => Body::Error(Refusal::new(code, "no")),

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use super::{Network, at, node_command};
-use crate::common::{Process, Reader, Server, dht_get, run, run_with};
+use super::{Network, configure, node_command};
+use crate::common::{Process, ReadMode, Server, dht_get, run, run_with};
 
 /// Returns `length` deterministic pseudo-random bytes.
 pub(super) fn noise(length: usize) -> Vec<u8> {
@@ -19,7 +19,7 @@ pub(super) fn noise(length: usize) -> Vec<u8> {
 fn one_mebibyte_value_is_returned_unchanged() {
     let network = Network::start(3);
     let (value, out) = (noise(1 << 20), network.home.path().join("out"));
-    run_with(network.put_command(&["noise"]), value.clone()).expect(0).says(&["stored on 3 nodes"]);
+    run_with(network.put_command(&["noise"]), value.clone()).expect(0).expect_stderr(&["stored on 3 nodes"]);
     fs::write(&out, "what was there before").unwrap();
     let got = network.get(&["noise", "--out", out.to_str().unwrap()]).expect(0);
     assert_eq!(got.stdout, "");
@@ -31,8 +31,8 @@ fn get_exits_quietly_when_stdout_is_closed() {
     let network = Network::start(1);
     let lines: String = (0..20_000).map(|number| format!("{number}\n")).collect();
     run_with(network.put_command(&["lines"]), lines).expect(0);
-    let mut get = Process::start_read_by(network.get_command(&["lines"]), Reader::OneLine);
-    assert_eq!((get.ended().code(), get.out.text(), get.err.text()), (Some(0), "0\n".into(), String::new()));
+    let mut get = Process::start_with_read_mode(network.get_command(&["lines"]), ReadMode::OneLine);
+    assert_eq!((get.wait_for_exit().code(), get.out.text(), get.err.text()), (Some(0), "0\n".into(), String::new()));
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn keep_republishes_records_and_get_reports_missing_chunks() {
         node.process.out.event("renewed");
         node
     };
-    let get = |node: &Server, name: &str| run(at(dht_get(), node.addr, network.home.path(), &[name]));
+    let get = |node: &Server, name: &str| run(configure(dht_get(), node.addr, network.home.path(), &[name]));
     let greetings: String = records.lines().skip(5).map(|line| format!("{line}\n")).collect();
     let node = renewed_by(&greetings);
     assert_eq!(get(&node, "greeting").expect(0).stdout, "new", "the newest of them");
@@ -63,10 +63,10 @@ fn keep_republishes_records_and_get_reports_missing_chunks() {
     let first = records.lines().next().unwrap();
     let index = records.lines().nth(4).unwrap();
     let node = renewed_by(&format!("{first}\n"));
-    get(&node, address.trim()).expect(1).says(&["not found"]);
+    get(&node, address.trim()).expect(1).expect_stderr(&["not found"]);
     let node = renewed_by(&format!("{index}\nno record\n"));
     assert!(node.process.err.text().contains("line 2 of --keep"), "{}", node.process.err.text());
-    get(&node, address.trim()).expect(1).says(&["cannot find 4 of the 4 chunks of this value"]);
+    get(&node, address.trim()).expect(1).expect_stderr(&["cannot find 4 of the 4 chunks of this value"]);
 }
 
 #[test]
@@ -77,13 +77,13 @@ fn records_saved_by_get_can_be_republished() {
     network.get(&["greeting", "--save", saved.to_str().unwrap()]).expect(0);
     let node = Server::start(node_command(&["--keep", saved.to_str().unwrap()]));
     node.process.out.event("renewed");
-    assert_eq!(run(at(dht_get(), node.addr, network.home.path(), &["greeting"])).expect(0).stdout, "hello");
+    assert_eq!(run(configure(dht_get(), node.addr, network.home.path(), &["greeting"])).expect(0).stdout, "hello");
 }
 
 #[test]
 fn put_enforces_size_limit_and_lower_limit_on_mainline() {
     let network = Network::start(1);
-    run_with(network.put_command(&["x"]), vec![0; (2 << 20) + 1]).expect(2).says(&["at most 2 MiB"]);
+    run_with(network.put_command(&["x"]), vec![0; (2 << 20) + 1]).expect(2).expect_stderr(&["at most 2 MiB"]);
     let ended = run_with(network.put_command(&["x", "--mainline"]), vec![0; (16 << 10) + 1]).expect(2);
-    ended.says(&["more than 16 KiB with --mainline requires --force"]);
+    ended.expect_stderr(&["more than 16 KiB with --mainline requires --force"]);
 }

@@ -13,8 +13,8 @@ use netbelt::kademlia::{Body, Id, Item, Method, Refusal, Reply};
 
 use super::fake::{self, reply};
 use super::large::noise;
-use super::{Network, at, node_command};
-use crate::common::{Ended, Server, dht_get, dht_node, dht_put, eventually, run, run_with};
+use super::{Network, configure, node_command};
+use crate::common::{ProcessResult, Server, dht_get, dht_node, dht_put, eventually, run, run_with};
 
 fn node_at(listen: &str, arguments: &[&str]) -> Server {
     let mut command = dht_node();
@@ -22,12 +22,12 @@ fn node_at(listen: &str, arguments: &[&str]) -> Server {
     Server::start(command)
 }
 
-fn put(node: SocketAddr, home: &Path, arguments: &[&str]) -> Ended {
-    run(at(dht_put(), node, home, arguments))
+fn put(node: SocketAddr, home: &Path, arguments: &[&str]) -> ProcessResult {
+    run(configure(dht_put(), node, home, arguments))
 }
 
-fn get(node: SocketAddr, home: &Path, arguments: &[&str]) -> Ended {
-    run(at(dht_get(), node, home, arguments))
+fn get(node: SocketAddr, home: &Path, arguments: &[&str]) -> ProcessResult {
+    run(configure(dht_get(), node, home, arguments))
 }
 
 fn file(home: &Path, name: &str) -> String {
@@ -91,7 +91,7 @@ fn values_file_stays_bounded_when_values_are_renewed() {
     let (home, state) = (home.path(), file(home.path(), "state"));
     let (mut node, value) = (Server::start(node_command(&["--state", &state])), noise(200_000));
     for _ in 0..10 {
-        run_with(at(dht_put(), node.addr, home, &["large"]), value.clone()).expect(0);
+        run_with(configure(dht_put(), node.addr, home, &["large"]), value.clone()).expect(0);
     }
     eventually("the file has been rewritten", || {
         let lines = fs::read_to_string(format!("{state}.values")).unwrap().lines().count();
@@ -147,7 +147,7 @@ fn keep_option_renews_only_newest_version_and_its_chunks() {
 
 /// Starts eight fake nodes. Seven hold version 1 of an item. The eighth responds with version 2 after `delay`, or never if `delay` is
 /// `None`.
-fn holders(delay: Option<Duration>) -> (SocketAddr, String, Id) {
+fn start_holders(delay: Option<Duration>) -> (SocketAddr, String, Id) {
     let key = SigningKey::from_bytes(&[7; 32]);
     let version = |seq, value| Item::mutable(&key, Bytes::new(), seq, Bytes::from_static(value));
     let (old, new) = (version(1, b"3:old"), version(2, b"3:new"));
@@ -170,7 +170,7 @@ fn holders(delay: Option<Duration>) -> (SocketAddr, String, Id) {
 #[test]
 fn get_waits_for_a_slow_holder_of_the_newest_version() {
     let home = tempfile::tempdir().unwrap();
-    let (entrance, key, target) = holders(Some(Duration::from_millis(250)));
+    let (entrance, key, target) = start_holders(Some(Duration::from_millis(250)));
     for wanted in [key, target.to_string()] {
         assert_eq!(get(entrance, home.path(), &[&wanted]).expect(0).stdout, "new");
     }
@@ -179,9 +179,10 @@ fn get_waits_for_a_slow_holder_of_the_newest_version() {
 #[test]
 fn get_warns_if_a_close_node_does_not_answer() {
     let home = tempfile::tempdir().unwrap();
-    let (entrance, key, _) = holders(None);
-    let found =
-        get(entrance, home.path(), &[&key, "--json"]).expect(0).says(&["1 node close to this value did not answer"]);
+    let (entrance, key, _) = start_holders(None);
+    let found = get(entrance, home.path(), &[&key, "--json"])
+        .expect(0)
+        .expect_stderr(&["1 node close to this value did not answer"]);
     assert_eq!((&found.json()["value"], &found.json()["silent"]), (&"old".into(), &1.into()));
 }
 
@@ -189,8 +190,9 @@ fn get_warns_if_a_close_node_does_not_answer() {
 fn put_counts_no_copy_that_cannot_be_read_back() {
     let home = tempfile::tempdir().unwrap();
     let forgetful = fake::node(|_| Some(Body::Reply(reply(Id([7; 20]), &[]))));
-    let ended =
-        put(forgetful, home.path(), &["x", "1", "--json"]).expect(5).says(&["1 confirmed it but did not keep it"]);
+    let ended = put(forgetful, home.path(), &["x", "1", "--json"])
+        .expect(5)
+        .expect_stderr(&["1 confirmed it but did not keep it"]);
     assert!(ended.stdout.contains(r#""copies":0,"outcomes":{"missing":1}"#), "{}", ended.stdout);
 }
 
@@ -259,7 +261,7 @@ fn remembered_nodes_replace_a_dead_bootstrap_node() {
     network.put(&["greeting", "hello"]).expect(0);
     let (dead, home) = (network.addr(), network.home.path());
     network.nodes[0].process.signal("STOP"); // pause the node instead of killing it, so that no other test can take its port
-    let found = get(dead, home, &["greeting"]).expect(0).says(&["no node answers at", "earlier commands"]);
+    let found = get(dead, home, &["greeting"]).expect(0).expect_stderr(&["no node answers at", "earlier commands"]);
     assert_eq!(found.stdout, "hello");
     put(dead, home, &["greeting", "again"]).expect(0);
     let other = UdpSocket::bind("127.0.0.1:0").unwrap();

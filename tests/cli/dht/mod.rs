@@ -6,9 +6,9 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::common::{Ended, Server, dht_get, dht_node, dht_put, run};
+use crate::common::{ProcessResult, Server, dht_get, dht_node, dht_put, run};
 
-mod endings;
+mod exit_codes;
 mod fake;
 mod large;
 mod lasting;
@@ -50,25 +50,25 @@ impl Network {
 
     /// Returns a `dht-put` command that bootstraps from the first node.
     fn put_command(&self, arguments: &[&str]) -> Command {
-        at(dht_put(), self.addr(), self.home.path(), arguments)
+        configure(dht_put(), self.addr(), self.home.path(), arguments)
     }
 
-    fn put(&self, arguments: &[&str]) -> Ended {
+    fn put(&self, arguments: &[&str]) -> ProcessResult {
         run(self.put_command(arguments))
     }
 
     /// Returns a `dht-get` command that bootstraps from the last node.
     fn get_command(&self, arguments: &[&str]) -> Command {
-        at(dht_get(), self.nodes.last().unwrap().addr, self.home.path(), arguments)
+        configure(dht_get(), self.nodes.last().unwrap().addr, self.home.path(), arguments)
     }
 
-    fn get(&self, arguments: &[&str]) -> Ended {
+    fn get(&self, arguments: &[&str]) -> ProcessResult {
         run(self.get_command(arguments))
     }
 }
 
 /// Configures `command` to bootstrap from `bootstrap` and to keep the user's key in `home`.
-fn at(mut command: Command, bootstrap: SocketAddr, home: &Path, arguments: &[&str]) -> Command {
+fn configure(mut command: Command, bootstrap: SocketAddr, home: &Path, arguments: &[&str]) -> Command {
     command.env("DHT_BOOTSTRAP", bootstrap.to_string()).env("XDG_DATA_HOME", home).args(arguments);
     command
 }

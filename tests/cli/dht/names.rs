@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Network, at};
+use super::{Network, configure};
 use crate::common::{dht_get, dht_put, run, run_with};
 
 #[test]
@@ -42,12 +42,12 @@ fn only_owner_can_write_a_name_unless_it_is_public() {
     let address = network.put(&["greeting", "hello"]).expect(0).stdout;
     let address = address.trim();
     let stranger = tempfile::tempdir().unwrap();
-    let put = |arguments: &[&str]| run(at(dht_put(), network.addr(), stranger.path(), arguments));
-    let get = |arguments: &[&str]| run(at(dht_get(), network.addr(), stranger.path(), arguments));
+    let put = |arguments: &[&str]| run(configure(dht_put(), network.addr(), stranger.path(), arguments));
+    let get = |arguments: &[&str]| run(configure(dht_get(), network.addr(), stranger.path(), arguments));
     assert_eq!(get(&[address]).expect(0).stdout, "hello");
-    get(&["greeting"]).expect(1).says(&["you have no key pair yet", "KEY/greeting", "--public greeting"]);
-    put(&[address, "mine now"]).expect(2).says(&["only the owner"]);
-    put(&["greeting", "my own"]).expect(0).says(&["created your key pair"]);
+    get(&["greeting"]).expect(1).expect_stderr(&["you have no key pair yet", "KEY/greeting", "--public greeting"]);
+    put(&[address, "mine now"]).expect(2).expect_stderr(&["only the owner"]);
+    put(&["greeting", "my own"]).expect(0).expect_stderr(&["created your key pair"]);
     assert_eq!(
         (get(&["greeting"]).expect(0).stdout, get(&[address]).expect(0).stdout),
         ("my own".into(), "hello".into())
@@ -73,14 +73,15 @@ fn key_file_is_private_and_checked_on_use() {
     let mode = |mode| std::fs::set_permissions(&key, PermissionsExt::from_mode(mode)).unwrap();
     assert_eq!(key.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     mode(0o644);
-    let second = network.put(&["b", "1"]).expect(0).says(&["other users can read your key", "chmod 600"]).stdout;
+    let second =
+        network.put(&["b", "1"]).expect(0).expect_stderr(&["other users can read your key", "chmod 600"]).stdout;
     assert_eq!(first[..64], second[..64], "it stays the same");
     mode(0o600);
     let elsewhere = network.home.path().join("other.key");
     let other = network.put(&["a", "2", "--key", elsewhere.to_str().unwrap()]).expect(0).stdout;
     assert_ne!(first[..64], other[..64]);
     std::fs::write(&key, "no key").unwrap();
-    network.put(&["a", "1"]).expect(6).says(&["dht.key is not a key file", "64 hexadecimal digits"]);
+    network.put(&["a", "1"]).expect(6).expect_stderr(&["dht.key is not a key file", "64 hexadecimal digits"]);
 }
 
 #[test]
@@ -95,9 +96,12 @@ fn later_value_replaces_earlier_value() {
 #[test]
 fn cas_put_succeeds_only_with_expected_seq() {
     let network = Network::start(3);
-    network.put(&["x", "0", "--cas", "7"]).expect(1).says(&["there is no value with seq 7"]);
+    network.put(&["x", "0", "--cas", "7"]).expect(1).expect_stderr(&["there is no value with seq 7"]);
     let seq = network.put(&["x", "1", "--json"]).expect(0).json()["seq"].to_string();
-    network.put(&["x", "2", "--cas", "7"]).expect(1).says(&[&format!("has seq {seq}, not 7"), "nothing was stored"]);
+    network
+        .put(&["x", "2", "--cas", "7"])
+        .expect(1)
+        .expect_stderr(&[&format!("has seq {seq}, not 7"), "nothing was stored"]);
     assert_eq!(network.get(&["x"]).expect(0).stdout, "1");
     network.put(&["x", "2", "--cas", &seq]).expect(0);
     assert_eq!(network.get(&["x"]).expect(0).stdout, "2");
@@ -124,7 +128,7 @@ fn bep_44_items_are_addressed_by_id_key_and_salt() {
 fn torrent_peers_are_announced_and_found() {
     let network = Network::start(3);
     let info_hash = "5fbfbff10c5d6a4ec8a88e4c6ab4c28b95eee401";
-    network.get(&["--peers", info_hash]).expect(1).says(&["no host has announced"]);
+    network.get(&["--peers", info_hash]).expect(1).expect_stderr(&["no host has announced"]);
     network.put(&["--announce", info_hash, "--port", "6999"]).expect(0);
     assert_eq!(network.get(&["--peers", info_hash]).expect(0).stdout, "127.0.0.1:6999\n");
     let implied =

@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::UdpSocket;
 
-use super::{Network, at, node_command};
+use super::{Network, configure, node_command};
 use crate::common::{Server, dht_get, dht_node, dht_put, run};
 
 /// Returns a loopback address with an unused UDP port.
@@ -38,7 +38,7 @@ fn bootstrap_list_may_contain_own_address() {
     let own = free_port();
     let alone = start(&own, &own);
     let home = tempfile::tempdir().unwrap();
-    run(at(dht_put(), alone.addr, home.path(), &["greeting", "hello"])).expect(0);
+    run(configure(dht_put(), alone.addr, home.path(), &["greeting", "hello"])).expect(0);
     assert!(!alone.process.err.text().contains("no node answers"), "{}", alone.process.err.text());
 }
 
@@ -84,9 +84,9 @@ fn read_only_node_stores_no_values() {
     let way = network.addr().to_string();
     let node = Server::start(node_command(&["--read-only", "--bootstrap", &way]));
     node.process.out.event("bootstrapped");
-    network.put(&["greeting", "hello"]).expect(0).says(&["stored on 2 nodes"]);
+    network.put(&["greeting", "hello"]).expect(0).expect_stderr(&["stored on 2 nodes"]);
     let home = tempfile::tempdir().unwrap();
-    run(at(dht_get(), node.addr, home.path(), &["--public", "x", "--timeout", "500ms"])).expect(3);
+    run(configure(dht_get(), node.addr, home.path(), &["--public", "x", "--timeout", "500ms"])).expect(3);
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn node_prints_plain_text_without_json_option() {
     let addr = ready.rsplit(' ').next().unwrap().parse().unwrap();
     first.err.line_with("first node of a network");
     let home = tempfile::tempdir().unwrap();
-    run(at(dht_put(), addr, home.path(), &["greeting", "hello"])).expect(0);
+    run(configure(dht_put(), addr, home.path(), &["greeting", "hello"])).expect(0);
     first.out.line_with("stored ");
     assert!(!first.out.text().contains("received"), "a line for each query is for -v");
 }

@@ -3,15 +3,15 @@
 use std::net::UdpSocket;
 use std::process::Command;
 
-use crate::common::{Ended, dht_get, dht_node, dht_put, run};
+use crate::common::{ProcessResult, dht_get, dht_node, dht_put, run};
 
-fn with(mut command: Command, arguments: &[&str]) -> Ended {
+fn run_with_args(mut command: Command, arguments: &[&str]) -> ProcessResult {
     command.args(arguments);
     run(command)
 }
 
 /// Sets a bootstrap address, because the tools report a missing address before other usage errors.
-fn somewhere(mut command: Command) -> Command {
+fn with_bootstrap(mut command: Command) -> Command {
     command.env("DHT_BOOTSTRAP", "127.0.0.1:9");
     command
 }
@@ -19,33 +19,39 @@ fn somewhere(mut command: Command) -> Command {
 #[test]
 fn help_has_examples_and_exit_codes() {
     for (command, name) in [(dht_node as fn() -> _, "dht-node"), (dht_put, "dht-put"), (dht_get, "dht-get")] {
-        let help = with(command(), &["--help"]).expect(0).stdout;
+        let help = run_with_args(command(), &["--help"]).expect(0).stdout;
         for promised in ["Usage:", "Examples:", "Exit codes:", "--json", "--bootstrap", "DHT_BOOTSTRAP", "--mainline"] {
             assert!(help.contains(promised), "no {promised} in:\n{help}");
         }
-        assert_eq!(with(command(), &["--version"]).expect(0).stdout, format!("{name} {}\n", env!("CARGO_PKG_VERSION")));
+        assert_eq!(
+            run_with_args(command(), &["--version"]).expect(0).stdout,
+            format!("{name} {}\n", env!("CARGO_PKG_VERSION"))
+        );
     }
 }
 
 #[test]
 fn missing_bootstrap_address_is_reported_with_advice() {
     let words = ["--bootstrap HOST:PORT", "DHT_BOOTSTRAP", "dht-node"];
-    with(dht_put(), &["greeting", "hello"]).expect(2).says(&words);
-    with(dht_get(), &["--public", "greeting"]).expect(2).says(&words);
+    run_with_args(dht_put(), &["greeting", "hello"]).expect(2).expect_stderr(&words);
+    run_with_args(dht_get(), &["--public", "greeting"]).expect(2).expect_stderr(&words);
 }
 
 #[test]
 fn port_in_use_is_reported() {
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
-    let event = with(dht_node(), &["--json", "--listen", &addr]).expect(6).says(&[&addr, "in use", "--listen"]).json();
+    let event = run_with_args(dht_node(), &["--json", "--listen", &addr])
+        .expect(6)
+        .expect_stderr(&[&addr, "in use", "--listen"])
+        .json();
     assert_eq!((&event["event"], &event["kind"]), (&"error".into(), &"local".into()));
 }
 
 #[test]
 fn invalid_arguments_are_rejected_with_reason() {
-    let dht_put = || somewhere(dht_put());
-    let dht_get = || somewhere(dht_get());
+    let dht_put = || with_bootstrap(dht_put());
+    let dht_get = || with_bootstrap(dht_get());
     let (key, target) = (&"ab".repeat(32)[..], &"ab".repeat(20)[..]);
     for (arguments, words) in [
         (&[][..], &["dht-put NAME VALUE"][..]),
@@ -67,7 +73,7 @@ fn invalid_arguments_are_rejected_with_reason() {
         (&["x", "y", "--port", "1"], &["--announce"]),
         (&["x", "y", "--bootstrap", "6881"], &["127.0.0.1:6881"]),
     ] {
-        with(dht_put(), arguments).expect(2).says(words);
+        run_with_args(dht_put(), arguments).expect(2).expect_stderr(words);
     }
     for (arguments, words) in [
         (&[][..], &["KEY/NAME"][..]),
@@ -76,15 +82,17 @@ fn invalid_arguments_are_rejected_with_reason() {
         (&["x", "--peers", target], &["--peers"]),
         (&["x", "--timeout", "0s"], &["above zero"]),
     ] {
-        with(dht_get(), arguments).expect(2).says(words);
+        run_with_args(dht_get(), arguments).expect(2).expect_stderr(words);
     }
     for (arguments, words) in [
         (&["--listen", "6881"][..], &["127.0.0.1:6881"][..]),
         (&["--bootstrap", "x"], &["--bootstrap", "no port"]),
         (&["extra"], &["extra"]),
     ] {
-        with(dht_node(), arguments).expect(2).says(words);
+        run_with_args(dht_node(), arguments).expect(2).expect_stderr(words);
     }
-    with(dht_node(), &["--keep", "/nowhere"]).expect(6).says(&["--keep /nowhere"]);
-    with(dht_node(), &["--listen", "127.0.0.1:0", "--state", "/nowhere/x"]).expect(6).says(&["--state /nowhere/x"]);
+    run_with_args(dht_node(), &["--keep", "/nowhere"]).expect(6).expect_stderr(&["--keep /nowhere"]);
+    run_with_args(dht_node(), &["--listen", "127.0.0.1:0", "--state", "/nowhere/x"])
+        .expect(6)
+        .expect_stderr(&["--state /nowhere/x"]);
 }

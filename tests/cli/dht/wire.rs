@@ -11,7 +11,7 @@ use netbelt::kademlia::{Body, Id, Method, Reply};
 
 use super::fake::{self, reply};
 use super::large::noise;
-use super::{Network, at, node_command};
+use super::{Network, configure, node_command};
 use crate::common::{Server, dht_get, dht_node, dht_put, run, run_with};
 
 const PING: &[u8] = b"d1:ad2:id20:aaaaaaaaaaaaaaaaaaaae1:q4:ping2:roi1e1:t2:aa1:y1:qe";
@@ -51,7 +51,7 @@ fn queries_to_other_programs_are_rate_limited_on_private_ips() {
         Some(Body::Reply(Reply { item, ..reply(Id([7; 20]), &[]) }))
     });
     let home = tempfile::tempdir().unwrap();
-    run_with(at(dht_put(), node, home.path(), &["x"]), noise(4500)).expect(0);
+    run_with(configure(dht_put(), node, home.path(), &["x"]), noise(4500)).expect(0);
     let times: Vec<_> = times.try_iter().collect();
     let seconds = (times[times.len() - 1] - times[0]).as_secs_f64();
     assert!(times.len() > 12 && (times.len() as f64) < 4.0 * seconds + 9.0, "{} queries in {seconds} s", times.len());
@@ -77,14 +77,14 @@ fn large_value_works_in_small_network_with_public_addresses() {
     );
     let tools = std::path::Path::new(env!("CARGO_BIN_EXE_dht-node")).parent().unwrap();
     command.arg(tools).env("DHT_BOOTSTRAP", "203.0.113.1:6881").env("XDG_DATA_HOME", home.path());
-    assert_eq!(run(command).expect(0).says(&["stored on 3 nodes"]).stdout, "15000\n");
+    assert_eq!(run(command).expect(0).expect_stderr(&["stored on 3 nodes"]).stdout, "15000\n");
 }
 
 #[test]
 fn announce_with_implied_port_also_sends_source_port() {
     let (node, home) = (socket(), tempfile::tempdir().unwrap());
     let arguments = ["--announce", &"ab".repeat(20), "--implied-port"];
-    let _put = crate::common::Process::start(at(dht_put(), node.local_addr().unwrap(), home.path(), &arguments));
+    let _put = crate::common::Process::start(configure(dht_put(), node.local_addr().unwrap(), home.path(), &arguments));
     loop {
         let mut query = [0; 2000];
         let (length, from) = node.recv_from(&mut query).unwrap();
@@ -133,10 +133,10 @@ fn magnet_links_and_z_base_32_keys_are_accepted() {
     let z_base_32 = "47pjoycnsrfmxikm95jh13y88e8qnhzu5kungjpxyepgt7a8krpy";
     let link = format!("magnet:?xs=urn:btpk:{}&s=6869", key.trim());
     assert_eq!([z_base_32, &link].map(|wanted| network.get(&[wanted]).expect(0).stdout), ["plain", "salted"]);
-    network.get(&["magnet:?xt=urn:btih:12"]).expect(2).says(&["neither a valid"]);
+    network.get(&["magnet:?xt=urn:btih:12"]).expect(2).expect_stderr(&["neither a valid"]);
     network.put(&[z_base_32, "a name"]).expect(0);
     assert_eq!(network.get(&[z_base_32]).expect(0).stdout, "a name", "such a name was always valid");
-    run(at(dht_get(), network.addr(), network.home.path(), &["--peers", "magnet:?dn=x"]))
+    run(configure(dht_get(), network.addr(), network.home.path(), &["--peers", "magnet:?dn=x"]))
         .expect(2)
-        .says(&["xt=urn:btih:"]);
+        .expect_stderr(&["xt=urn:btih:"]);
 }

@@ -6,14 +6,14 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::{echo, peak_memory, serving, with_files};
-use crate::common::{Ended, Process, Reader, Server, eventually, run, tcp_echo};
+use super::{echo, peak_memory, serving, with_file_limit};
+use crate::common::{Process, ProcessResult, ReadMode, Server, eventually, run, tcp_echo};
 
-const AT_ONCE: [&str; 2] = ["--warm-up", "0s"];
+const NO_WARM_UP: [&str; 2] = ["--warm-up", "0s"];
 
-fn bench_of(addr: SocketAddr, arguments: &[&str]) -> Command {
+fn bench_command(addr: SocketAddr, arguments: &[&str]) -> Command {
     let mut command = tcp_echo();
-    command.args(["bench", &addr.to_string()]).args(AT_ONCE).args(arguments);
+    command.args(["bench", &addr.to_string()]).args(NO_WARM_UP).args(arguments);
     command
 }
 
@@ -21,21 +21,21 @@ fn bench_of(addr: SocketAddr, arguments: &[&str]) -> Command {
 #[track_caller]
 fn bench(server: &Server, arguments: &[&str]) -> Value {
     let command = || {
-        let mut command = bench_of(server.addr, arguments);
+        let mut command = bench_command(server.addr, arguments);
         command.arg("--json");
         if !arguments.contains(&"--duration") {
             command.args(["--duration", "150ms"]);
         }
         command
     };
-    let ended = measured(command).expect(0);
+    let ended = run_until_reply(command).expect(0);
     assert_eq!(ended.stderr, "");
     ended.json()
 }
 
 /// Runs a benchmark. Repeats the run if no reply arrived during the measurement, which can happen on a busy machine.
 #[track_caller]
-fn measured(bench: impl Fn() -> Command) -> Ended {
+fn run_until_reply(bench: impl Fn() -> Command) -> ProcessResult {
     eventually("a bench with a reply", || {
         let ended = run(bench());
         if ended.stderr.contains("no reply in that time") { Err(ended.stderr) } else { Ok(ended) }
@@ -43,7 +43,7 @@ fn measured(bench: impl Fn() -> Command) -> Ended {
 }
 
 /// Requests a progress report with SIGUSR1. Fails if `bench` has no handler yet, because the signal would kill the process.
-fn ask_how_far(bench: &Process) -> Result<(), String> {
+fn request_progress(bench: &Process) -> Result<(), String> {
     const USR1: u64 = 1 << 9;
     let status = std::fs::read_to_string(format!("/proc/{}/status", bench.pid())).map_err(|error| error.to_string())?;
     let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).expect("Linux says so");
@@ -58,7 +58,7 @@ fn ask_how_far(bench: &Process) -> Result<(), String> {
 #[track_caller]
 fn wait_for_seconds(bench: &Process, seconds: f64) -> Value {
     eventually("an interval", || {
-        ask_how_far(bench)?;
+        request_progress(bench)?;
         let interval = bench.out.events().into_iter().rfind(|event| event["event"] == "interval");
         let interval = interval.ok_or_else(|| "none yet".to_owned())?;
         if interval["seconds"].as_f64().unwrap() >= seconds { Ok(interval) } else { Err(interval.to_string()) }
@@ -66,7 +66,7 @@ fn wait_for_seconds(bench: &Process, seconds: f64) -> Value {
 }
 
 /// Starts a server that changes the received bytes with `answer` and sends the result back. The server never stops.
-fn answering(answer: impl Fn(&mut Vec<u8>) + Clone + Send + 'static) -> SocketAddr {
+fn fake_server(answer: impl Fn(&mut Vec<u8>) + Clone + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
     std::thread::spawn(move || {
@@ -137,7 +137,7 @@ fn rate_option_limits_message_count() {
 #[test]
 fn one_second_server_stall_shows_in_latency() {
     let server = serving(&[]);
-    let mut bench = bench_of(server.addr, &["--conns", "2", "--rate", "1000", "--duration", "2s"]);
+    let mut bench = bench_command(server.addr, &["--conns", "2", "--rate", "1000", "--duration", "2s"]);
     bench.arg("--json");
     let mut bench = Process::start(bench);
     wait_for_seconds(&bench, 0.3);
@@ -145,7 +145,7 @@ fn one_second_server_stall_shows_in_latency() {
     let stopped = wait_for_seconds(&bench, 0.0)["seconds"].as_f64().unwrap();
     wait_for_seconds(&bench, stopped + 1.0);
     server.process.signal("CONT");
-    assert_eq!(bench.ended().code(), Some(0));
+    assert_eq!(bench.wait_for_exit().code(), Some(0));
     let summary = bench.out.event("summary");
     let number = |key: &str| summary[key].as_f64().unwrap();
     // Half of the 2000 messages were scheduled during the stall. The first waited one second, and each later message waited less.
@@ -158,13 +158,13 @@ fn one_second_server_stall_shows_in_latency() {
 fn server_stall_until_end_shows_as_unanswered_time() {
     for way in [&["--rate", "1000"] as &[_], &[], &["--reconnect"]] {
         let server = serving(&[]);
-        let mut bench = bench_of(server.addr, &[&["--conns", "2", "--duration", "900ms", "--json"], way].concat());
+        let mut bench = bench_command(server.addr, &[&["--conns", "2", "--duration", "900ms", "--json"], way].concat());
         bench.args(["--timeout", "20s"]);
         let mut bench = Process::start(bench);
         wait_for_seconds(&bench, 0.1);
         server.process.signal("STOP");
         let stopped = wait_for_seconds(&bench, 0.0)["seconds"].as_f64().unwrap();
-        assert_eq!(bench.ended().code(), Some(0));
+        assert_eq!(bench.wait_for_exit().code(), Some(0));
         server.process.signal("CONT");
         let summary = bench.out.event("summary");
         let measured = summary["seconds"].as_f64().unwrap();
@@ -175,20 +175,21 @@ fn server_stall_until_end_shows_as_unanswered_time() {
 
 #[test]
 fn wrong_reply_counts_as_error_and_is_not_measured() {
-    let addr = answering(|bytes| bytes.fill(b'z'));
-    let mut command = bench_of(addr, &["--json", "--conns", "3", "--duration", "200ms"]);
+    let addr = fake_server(|bytes| bytes.fill(b'z'));
+    let mut command = bench_command(addr, &["--json", "--conns", "3", "--duration", "200ms"]);
     command.args(["--workers", "1"]);
-    let ended = run(command).expect(5).says(&["echoed no message", "the reply differs from the message", "zzzz"]);
+    let ended =
+        run(command).expect(5).expect_stderr(&["echoed no message", "the reply differs from the message", "zzzz"]);
     let events: Vec<Value> = ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!((&events[0]["event"], &events[0]["messages"]), (&"summary".into(), &0.into()));
     assert!(events[0]["errors"].as_u64().is_some_and(|errors| errors >= 3), "{}", events[0]);
     assert!(events[0]["first_error"].as_str().is_some_and(|error| error.contains("zzz")), "{}", events[0]);
     assert_eq!((events.len(), &events[1]["kind"]), (2, &"peer".into()));
     // A reply with one extra byte is also an error.
-    let addr = answering(|bytes| bytes.push(b'a'));
-    let ended = run(bench_of(addr, &["--conns", "1", "--duration", "200ms", "--json"])).expect(1);
+    let addr = fake_server(|bytes| bytes.push(b'a'));
+    let ended = run(bench_command(addr, &["--conns", "1", "--duration", "200ms", "--json"])).expect(1);
     let summary: Value =
-        serde_json::from_str(ended.says(&["; the first was: "]).stdout.lines().next().unwrap()).unwrap();
+        serde_json::from_str(ended.expect_stderr(&["; the first was: "]).stdout.lines().next().unwrap()).unwrap();
     assert!(summary["errors"].as_u64().is_some_and(|errors| errors >= 1), "{summary}");
     assert!(summary["first_error"].as_str().is_some_and(|error| error.contains("the reply differs")), "{summary}");
 }
@@ -196,12 +197,12 @@ fn wrong_reply_counts_as_error_and_is_not_measured() {
 #[test]
 fn server_crash_is_counted_in_errors() {
     let mut server = serving(&[]);
-    let mut bench = bench_of(server.addr, &["--conns", "3", "--duration", "700ms", "--json"]);
+    let mut bench = bench_command(server.addr, &["--conns", "3", "--duration", "700ms", "--json"]);
     bench.args(["--rate", "300"]);
     let mut bench = Process::start(bench);
     wait_for_seconds(&bench, 0.2);
     server.process.kill();
-    bench.ended();
+    bench.wait_for_exit();
     let summary = bench.out.event("summary");
     assert!(summary["errors"].as_u64().is_some_and(|errors| errors >= 3), "{summary}");
     assert!(summary["messages"].as_u64().is_some_and(|messages| messages > 10), "{summary}");
@@ -212,7 +213,7 @@ fn server_crash_is_counted_in_errors() {
 fn summary_has_time_of_last_reply_after_server_crash() {
     for way in [&["--rate", "300"] as &[_], &[], &["--reconnect"]] {
         let mut server = serving(&[]);
-        let bench = bench_of(server.addr, &[&["--conns", "3", "--duration", "1500ms", "--json"], way].concat());
+        let bench = bench_command(server.addr, &[&["--conns", "3", "--duration", "1500ms", "--json"], way].concat());
         let mut bench = Process::start(bench);
         wait_for_seconds(&bench, 0.2);
         server.process.kill();
@@ -220,11 +221,11 @@ fn summary_has_time_of_last_reply_after_server_crash() {
         let intervals = || bench.out.events().into_iter().filter(|event| event["event"] == "interval");
         let before = intervals().count();
         let killed = eventually("an interval after the end", || {
-            ask_how_far(&bench)?;
+            request_progress(&bench)?;
             let second = intervals().nth(before + 1).and_then(|interval| interval["seconds"].as_f64());
             second.ok_or_else(|| "not yet".to_owned())
         });
-        assert_eq!(bench.ended().code(), Some(1));
+        assert_eq!(bench.wait_for_exit().code(), Some(1));
         let summary = bench.out.event("summary");
         let number = |key: &str| summary[key].as_f64().unwrap_or_else(|| panic!("no {key} in {summary}"));
         assert!(
@@ -254,7 +255,8 @@ fn missed_rate_is_reported() {
     let missed = bench(&server, &["--conns", "1", "--rate", "100000000"]);
     assert_eq!(missed["rate_kept"], false, "{missed}");
     assert!(missed["due"].as_u64() > missed["messages"].as_u64(), "{missed}");
-    let told = run(bench_of(server.addr, &["--conns", "1", "--rate", "100000000", "--duration", "150ms"])).expect(0);
+    let told =
+        run(bench_command(server.addr, &["--conns", "1", "--rate", "100000000", "--duration", "150ms"])).expect(0);
     assert!(told.stdout.contains("the rate was not reached: "), "{}", told.stdout);
 }
 
@@ -264,21 +266,21 @@ fn missing_measurements_are_not_reported_as_zero() {
     let mut command = tcp_echo();
     command.args(["bench", &server.addr.to_string(), "--warm-up", "1h", "--json"]);
     let mut warming = Process::start(command);
-    eventually("a bench that can be asked", || ask_how_far(&warming));
+    eventually("a bench that can be asked", || request_progress(&warming));
     warming.signal("INT");
-    assert_eq!(warming.ended().code(), Some(130));
+    assert_eq!(warming.wait_for_exit().code(), Some(130));
     let summary = warming.out.event("summary");
     for key in ["msgs_per_s", "mb_per_s", "p50_us", "max_us"] {
         assert!(summary[key].is_null(), "{key} in {summary}");
     }
-    let addr = answering(|bytes| bytes.fill(b'z'));
-    let told = run(bench_of(addr, &["--conns", "1", "--duration", "100ms"])).expect(5).stdout;
+    let addr = fake_server(|bytes| bytes.fill(b'z'));
+    let told = run(bench_command(addr, &["--conns", "1", "--duration", "100ms"])).expect(5).stdout;
     assert!(told.contains("no latency was measured") && !told.contains("p50"), "{told}");
 }
 
 #[test]
 fn unreachable_server_is_reported_and_not_measured() {
-    let refused = echo(&["bench", "127.0.0.1:1", "--json"]).expect(3).says(&["connection refused"]);
+    let refused = echo(&["bench", "127.0.0.1:1", "--json"]).expect(3).expect_stderr(&["connection refused"]);
     assert_eq!(refused.json()["kind"], "refused");
     let unknown = echo(&["bench", "nosuchhost.invalid:1", "--json"]).expect(3);
     assert_eq!(unknown.json()["kind"], "name_not_found");
@@ -288,13 +290,13 @@ fn unreachable_server_is_reported_and_not_measured() {
 fn interrupted_bench_prints_partial_summary() {
     let server = serving(&[]);
     for (name, code) in [("INT", 130), ("TERM", 143)] {
-        let mut command = bench_of(server.addr, &["--conns", "2", "--duration", "1h"]);
+        let mut command = bench_command(server.addr, &["--conns", "2", "--duration", "1h"]);
         command.arg("--json");
         let mut bench = Process::start(command);
         let interval = wait_for_seconds(&bench, 0.1);
         assert!(interval["ops"].as_u64().is_some_and(|count| count > 0), "{interval}");
         bench.signal(name);
-        assert_eq!(bench.ended().code(), Some(code));
+        assert_eq!(bench.wait_for_exit().code(), Some(code));
         let summary = bench.out.event("summary");
         assert_eq!(summary["interrupted"], true, "{summary}");
         assert!(summary["messages"].as_u64().is_some_and(|count| count > 0), "{summary}");
@@ -305,7 +307,7 @@ fn interrupted_bench_prints_partial_summary() {
 #[test]
 fn text_output_has_histogram_and_live_line_on_terminal() {
     let server = serving(&[]);
-    let ended = run(bench_of(server.addr, &["--conns", "2", "--duration", "150ms"])).expect(0);
+    let ended = run(bench_command(server.addr, &["--conns", "2", "--duration", "150ms"])).expect(0);
     for part in ["2 connections, messages of 64 bytes", "messages/s", "0 errors", "p50 ", "p999 ", "max ", " %  █"] {
         assert!(ended.stdout.contains(part), "no {part:?} in:\n{}", ended.stdout);
     }
@@ -326,14 +328,14 @@ fn text_output_has_histogram_and_live_line_on_terminal() {
 #[test]
 fn bench_exits_quietly_when_stdout_is_closed() {
     let server = serving(&[]);
-    let mut command = bench_of(server.addr, &["--conns", "2", "--duration", "400ms"]);
+    let mut command = bench_command(server.addr, &["--conns", "2", "--duration", "400ms"]);
     command.arg("--json");
-    let mut bench = Process::start_read_by(command, Reader::OneLine);
+    let mut bench = Process::start_with_read_mode(command, ReadMode::OneLine);
     eventually("an interval", || {
-        ask_how_far(&bench)?;
+        request_progress(&bench)?;
         if bench.out.text().is_empty() { Err("none yet".to_owned()) } else { Ok(()) }
     });
-    assert_eq!(bench.ended().code(), Some(0));
+    assert_eq!(bench.wait_for_exit().code(), Some(0));
     assert_eq!(bench.err.text(), "");
 }
 
@@ -353,21 +355,21 @@ fn usage_error_names_invalid_option() {
         (&["--frame", "foo"], &["--frame", "length"]),
         (&["--reconnect", "--window", "2"], &["--reconnect", "--window"]),
     ] {
-        echo(&[&["bench", "127.0.0.1:1"], arguments].concat()).expect(2).says(words);
+        echo(&[&["bench", "127.0.0.1:1"], arguments].concat()).expect(2).expect_stderr(words);
     }
-    echo(&["bench"]).expect(2).says(&["<HOST:PORT>"]);
+    echo(&["bench"]).expect(2).expect_stderr(&["<HOST:PORT>"]);
 }
 
 #[test]
 fn huge_durations_do_not_panic() {
     let server = serving(&[]);
     let ages = "500000000000y";
-    let mut command = bench_of(server.addr, &["--conns", "1", "--json", "--duration", ages, "--timeout", ages]);
+    let mut command = bench_command(server.addr, &["--conns", "1", "--json", "--duration", ages, "--timeout", ages]);
     command.arg("--frame").arg("raw");
     let mut bench = Process::start(command);
     wait_for_seconds(&bench, 0.0);
     bench.signal("INT");
-    assert_eq!(bench.ended().code(), Some(130));
+    assert_eq!(bench.wait_for_exit().code(), Some(130));
     assert_eq!(bench.err.text(), "tcp-echo: interrupted\n");
     let server = serving(&["--idle-timeout", ages]);
     let address = server.addr.to_string();
@@ -380,13 +382,16 @@ fn connections_beyond_file_limit_are_rejected() {
     let server = serving(&[]);
     let addr = server.addr.to_string();
     let bench = |conns: &str, more: &[&str]| {
-        measured(|| {
-            let mut command = with_files(200);
-            command.args(["bench", &addr, "--json", "--duration", "100ms", "--conns", conns]).args(AT_ONCE).args(more);
+        run_until_reply(|| {
+            let mut command = with_file_limit(200);
+            command
+                .args(["bench", &addr, "--json", "--duration", "100ms", "--conns", conns])
+                .args(NO_WARM_UP)
+                .args(more);
             command
         })
     };
-    bench("137", &[]).expect(2).says(&["--conns 137", "(136)", "ulimit -n"]);
+    bench("137", &[]).expect(2).expect_stderr(&["--conns 137", "(136)", "ulimit -n"]);
     let fits = |conns, more: &[&str]| {
         eventually("a run for which the machine was fast enough", || match bench(conns, more) {
             ended if ended.stderr.contains("no reply arrived in the measured time") => Err(ended.stderr),
@@ -397,14 +402,15 @@ fn connections_beyond_file_limit_are_rejected() {
         });
     };
     fits("136", &[]);
-    bench("69", &["--rate", "1000"]).expect(2).says(&["--conns 69", "(68)", "ulimit -n"]);
+    bench("69", &["--rate", "1000"]).expect(2).expect_stderr(&["--conns 69", "(68)", "ulimit -n"]);
     fits("68", &["--rate", "1000"]);
 }
 
 #[test]
 fn large_messages_are_not_copied_per_connection() {
     let server = serving(&[]);
-    let mut command = bench_of(server.addr, &["--conns", "40", "--size", "8MiB", "--window", "2", "--duration", "1h"]);
+    let mut command =
+        bench_command(server.addr, &["--conns", "40", "--size", "8MiB", "--window", "2", "--duration", "1h"]);
     command.arg("--json");
     let bench = Process::start(command);
     eventually("messages", || {

@@ -4,16 +4,16 @@ use std::io::{ErrorKind, Write};
 use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
-use super::{dial, echo, serving, take, until_closed};
+use super::{dial, echo, read_bytes, read_until_closed, serving};
 use crate::common::{Server, eventually};
 
 /// Sends numbered lines and returns the numbers that the server echoes before it closes the connection.
-fn answered(server: &Server, lines: usize) -> Vec<usize> {
+fn echoed_numbers(server: &Server, lines: usize) -> Vec<usize> {
     let mut client = dial(server.addr);
     let all: String = (0..lines).map(|number| format!("{number}\n")).collect();
     client.write_all(all.as_bytes()).unwrap();
     client.shutdown(Shutdown::Write).unwrap();
-    String::from_utf8(until_closed(&client).unwrap()).unwrap().lines().map(|line| line.parse().unwrap()).collect()
+    String::from_utf8(read_until_closed(&client).unwrap()).unwrap().lines().map(|line| line.parse().unwrap()).collect()
 }
 
 #[test]
@@ -25,18 +25,18 @@ fn delays_of_replies_do_not_add_up() {
     for _ in 0..50 {
         client.write_all(b"x\n").unwrap(); // each write is a separate packet
     }
-    take(&client, 2);
+    read_bytes(&client, 2);
     assert!(begun.elapsed() >= Duration::from_millis(300), "{:?}", begun.elapsed());
-    take(&client, 98);
+    read_bytes(&client, 98);
     assert!(begun.elapsed() < Duration::from_secs(10), "one after the other they take 15 s: {:?}", begun.elapsed());
-    assert_eq!(answered(&server, 1000), (0..1000).collect::<Vec<_>>(), "all come, in order, before it closes");
+    assert_eq!(echoed_numbers(&server, 1000), (0..1000).collect::<Vec<_>>(), "all come, in order, before it closes");
 }
 
 #[test]
 fn dropped_messages_are_the_same_for_the_same_seed() {
     let drops = |seed: &str| {
         let server = serving(&["--frame", "lines", "--drop", "20%", "--seed", seed]);
-        let connections = [answered(&server, 1000), answered(&server, 1000)];
+        let connections = [echoed_numbers(&server, 1000), echoed_numbers(&server, 1000)];
         assert!(connections.iter().all(|came| (700..900).contains(&came.len()) && came.is_sorted()), "{connections:?}");
         assert_ne!(connections[0], connections[1], "each connection has its own");
         connections
@@ -51,7 +51,7 @@ fn random_seed_is_logged_and_reproduces_drops() {
     let line = first.process.err.line_with("--seed ");
     let seed = line.split("--seed ").nth(1).unwrap().split(' ').next().unwrap();
     let second = serving(&["--frame", "lines", "--drop", "50%", "--seed", seed]);
-    assert_eq!(answered(&first, 200), answered(&second, 200));
+    assert_eq!(echoed_numbers(&first, 200), echoed_numbers(&second, 200));
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn reset_option_sends_tcp_reset_and_spares_idle_connection() {
     for _ in 0..20 {
         let mut client = dial(server.addr);
         client.write_all(b"hello\n").unwrap();
-        assert_eq!(until_closed(&client).unwrap_err().kind(), ErrorKind::ConnectionReset);
+        assert_eq!(read_until_closed(&client).unwrap_err().kind(), ErrorKind::ConnectionReset);
     }
     let ends = eventually("the ends", || {
         let events = server.process.out.events();
@@ -70,7 +70,7 @@ fn reset_option_sends_tcp_reset_and_spares_idle_connection() {
     });
     assert!(ends.iter().all(|end| end["reason"] == "reset"), "{ends:?}");
     silent.shutdown(Shutdown::Write).unwrap();
-    assert_eq!(until_closed(&silent).unwrap(), b"");
+    assert_eq!(read_until_closed(&silent).unwrap(), b"");
 }
 
 #[test]
@@ -78,13 +78,13 @@ fn send_and_bench_report_injected_faults() {
     let server = serving(&["--drop", "100%"]);
     let addr = server.addr.to_string();
     let twice = ["send", &addr, "hello", "--count", "2", "--timeout", "200ms"];
-    echo(&twice).expect(124).says(&["echoed 0 of 5 bytes, then sent nothing for 200ms"]);
-    echo(&["send", &addr, "hello"]).expect(5).says(&["echoed 0 of 5 bytes, then the connection was closed"]);
+    echo(&twice).expect(124).expect_stderr(&["echoed 0 of 5 bytes, then sent nothing for 200ms"]);
+    echo(&["send", &addr, "hello"]).expect(5).expect_stderr(&["echoed 0 of 5 bytes, then the connection was closed"]);
     let server = serving(&["--reset", "100%"]);
-    echo(&["send", &server.addr.to_string(), "hello"]).expect(5).says(&["0 of 5 bytes", "reset"]);
+    echo(&["send", &server.addr.to_string(), "hello"]).expect(5).expect_stderr(&["0 of 5 bytes", "reset"]);
     let server = serving(&["--frame", "lines", "--reset", "1%", "--seed", "1"]);
     let load = ["bench", &server.addr.to_string(), "--frame", "lines", "--conns", "2", "--duration", "500ms", "--json"];
-    let ended = echo(&load).expect(1).says(&["error"]);
+    let ended = echo(&load).expect(1).expect_stderr(&["error"]);
     assert!(ended.stdout.contains("reset"), "{}", ended.stdout);
 }
 
@@ -95,9 +95,9 @@ fn sigterm_waits_for_delayed_replies() {
     client.write_all(b"late\n").unwrap();
     server.process.out.event("connect");
     server.process.signal("TERM");
-    assert_eq!(until_closed(&client).unwrap(), b"late\n");
+    assert_eq!(read_until_closed(&client).unwrap(), b"late\n");
     drop(client);
-    assert_eq!(server.process.ended().code(), Some(0));
+    assert_eq!(server.process.wait_for_exit().code(), Some(0));
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn huge_delay_does_not_panic() {
     let server = serving(&["--delay", "500000000000y"]);
     echo(&["send", &server.addr.to_string(), "hello", "--timeout", "200ms"])
         .expect(124)
-        .says(&["sent nothing for 200ms"]);
+        .expect_stderr(&["sent nothing for 200ms"]);
 }
 
 #[test]
@@ -121,7 +121,11 @@ fn invalid_percentages_are_rejected() {
     for (option, value) in
         [("--drop", "200%"), ("--drop", "-1%"), ("--reset", "1"), ("--reset", "nan%"), ("--drop", "%")]
     {
-        echo(&["serve", &format!("{option}={value}")]).expect(2).says(&[option, "from 0% to 100%", "such as 1%"]);
+        echo(&["serve", &format!("{option}={value}")]).expect(2).expect_stderr(&[
+            option,
+            "from 0% to 100%",
+            "such as 1%",
+        ]);
     }
 }
 
@@ -134,6 +138,6 @@ fn option_without_effect_is_rejected() {
         (&["--seed", "7"], &["--seed", "--drop", "--reset"]),
         (&["--delay", "1s", "--seed", "7"], &["--seed", "--drop", "--reset"]),
     ] {
-        echo(&[&["serve"], options].concat()).expect(2).says(words);
+        echo(&[&["serve"], options].concat()).expect(2).expect_stderr(words);
     }
 }

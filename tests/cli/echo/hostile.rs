@@ -7,14 +7,14 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::{
-    assert_echoes, dial, last_words, peak_memory, processor_time, reset, serving, serving_with_files, take,
-    until_closed, with_length,
+    assert_echoes, dial, peak_memory, processor_time, read_bytes, read_text_until_closed, read_until_closed, reset,
+    serving, serving_with_file_limit, with_length,
 };
-use crate::common::{PATIENCE, Server, eventually, within};
+use crate::common::{Server, WAIT_TIMEOUT, eventually, within};
 
 /// Waits for the server's `disconnect` event for `connection`, and returns the event.
 #[track_caller]
-fn end_of(server: &Server, connection: &TcpStream) -> serde_json::Value {
+fn disconnect_event(server: &Server, connection: &TcpStream) -> serde_json::Value {
     let peer = connection.local_addr().unwrap().to_string();
     eventually("a disconnect", || {
         let events = server.process.out.events();
@@ -34,7 +34,7 @@ fn huge_length_prefix_is_rejected_without_allocating() {
             let mut bad = dial(server.addr);
             bad.write_all(&[&prefix.to_be_bytes(), b"and some".as_slice()].concat()).unwrap();
             let why = format!("tcp-echo: a frame of {len} bytes exceeds the limit of 1048576");
-            assert_eq!(until_closed(&bad).unwrap(), with_length(why.as_bytes()));
+            assert_eq!(read_until_closed(&bad).unwrap(), with_length(why.as_bytes()));
         }
     }
     let grown = server.peak_memory() - before;
@@ -57,9 +57,9 @@ fn oversized_frame_is_rejected_and_earlier_frames_are_echoed() {
         assert_echoes(&other, &good);
         let mut connection = dial(server.addr);
         connection.write_all(&[good.as_slice(), &good, &bad, &good].concat()).unwrap();
-        assert_eq!(until_closed(&connection).unwrap(), [good.as_slice(), &good, &notice].concat(), "{framing}");
+        assert_eq!(read_until_closed(&connection).unwrap(), [good.as_slice(), &good, &notice].concat(), "{framing}");
         let error = server.process.out.event("error");
-        let end = end_of(&server, &connection);
+        let end = disconnect_event(&server, &connection);
         assert_eq!((&error["kind"], &error["connection"]), (&"peer".into(), &end["connection"]), "{error}");
         assert!(error["message"].as_str().unwrap().contains("exceeds the limit of 64"), "{error}");
         assert_eq!((&end["reason"], &end["frames"]), (&"protocol".into(), &2.into()), "{end}");
@@ -73,7 +73,7 @@ fn unterminated_line_is_rejected_once_it_exceeds_limit() {
     let mut endless = dial(server.addr);
     assert_echoes(&endless, b"short\n");
     endless.write_all(&[b'x'; 65]).unwrap();
-    assert_eq!(last_words(&endless), "tcp-echo: a frame of 65 bytes exceeds the limit of 64\n");
+    assert_eq!(read_text_until_closed(&endless), "tcp-echo: a frame of 65 bytes exceeds the limit of 64\n");
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn thousand_simultaneous_connections_are_all_served() {
         client.write_all(&number.to_be_bytes()).unwrap();
     }
     for (number, client) in clients.iter().enumerate() {
-        assert_eq!(take(client, 8), number.to_be_bytes());
+        assert_eq!(read_bytes(client, 8), number.to_be_bytes());
     }
     assert_echoes(&dial(server.addr), b"one more");
     drop(clients);
@@ -127,7 +127,7 @@ fn thousand_simultaneous_connections_are_all_served() {
 
 #[test]
 fn server_at_file_limit_neither_exits_nor_spins() {
-    let server = serving_with_files(40, &[]);
+    let server = serving_with_file_limit(40, &[]);
     let served = dial(server.addr);
     assert_echoes(&served, b"before");
     let crowd: Vec<_> = (0..80).map(|_| dial(server.addr)).collect();
@@ -144,7 +144,7 @@ fn server_at_file_limit_neither_exits_nor_spins() {
     eventually("room again", || {
         let mut client = dial(server.addr);
         client.write_all(b"after").unwrap();
-        let answer = take(&client, 5);
+        let answer = read_bytes(&client, 5);
         if answer == b"after" { Ok(()) } else { Err(format!("{answer:?}")) }
     });
     assert_echoes(&served, b"after");
@@ -169,8 +169,8 @@ fn partial_frames_of_many_clients_cannot_exhaust_memory() {
         }
         crowd.push(connection);
     };
-    refused.set_read_timeout(Some(PATIENCE)).unwrap();
-    let notice = take(&refused, 70);
+    refused.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+    let notice = read_bytes(&refused, 70);
     let notice = String::from_utf8_lossy(&notice);
     assert!(notice.contains("all 268435456 bytes"), "{notice}");
     assert!(crowd.len() >= 4, "{} were taken", crowd.len());
@@ -192,50 +192,50 @@ fn partial_frames_of_many_clients_cannot_exhaust_memory() {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Act {
+enum Action {
     Connect,
     Prefix(u32),
-    Half,
+    PartialFrame,
     Flood,
     Garbage(u64),
     HalfClose,
     Reset,
-    Leave,
+    Close,
 }
 
-fn act() -> impl Strategy<Value = Act> {
+fn act() -> impl Strategy<Value = Action> {
     prop_oneof![
-        3 => Just(Act::Connect),
-        1 => prop_oneof![Just(u32::MAX), Just(0), any::<u32>()].prop_map(Act::Prefix),
-        1 => Just(Act::Half),
-        1 => Just(Act::Flood),
-        2 => any::<u64>().prop_map(Act::Garbage),
-        1 => Just(Act::HalfClose),
-        1 => Just(Act::Reset),
-        1 => Just(Act::Leave),
+        3 => Just(Action::Connect),
+        1 => prop_oneof![Just(u32::MAX), Just(0), any::<u32>()].prop_map(Action::Prefix),
+        1 => Just(Action::PartialFrame),
+        1 => Just(Action::Flood),
+        2 => any::<u64>().prop_map(Action::Garbage),
+        1 => Just(Action::HalfClose),
+        1 => Just(Action::Reset),
+        1 => Just(Action::Close),
     ]
 }
 
 /// Opens a new connection, or performs `act` on the open connection that `on` selects. Write errors are ignored.
-fn perform(act: Act, on: usize, server: &Server, open: &mut Vec<TcpStream>) {
-    if let Act::Connect = act {
+fn perform(act: Action, on: usize, server: &Server, open: &mut Vec<TcpStream>) {
+    if let Action::Connect = act {
         open.push(dial(server.addr));
         return;
     }
     let Some(on) = on.checked_rem(open.len()) else { return };
     open[on].set_write_timeout(Some(Duration::from_millis(1))).unwrap();
     let _ = match act {
-        Act::Connect => Ok(()),
-        Act::Prefix(len) => open[on].write_all(&len.to_be_bytes()),
-        Act::Half => open[on].write_all(b"\0\0\x01\0half"),
-        Act::Flood => open[on].write_all(&b"\0\0\0\x02x\n".repeat(20_000)), // the client never reads the replies
-        Act::Garbage(seed) => open[on].write_all(&super::noise(seed, 300)),
-        Act::HalfClose => open[on].shutdown(Shutdown::Write),
-        Act::Reset => {
+        Action::Connect => Ok(()),
+        Action::Prefix(len) => open[on].write_all(&len.to_be_bytes()),
+        Action::PartialFrame => open[on].write_all(b"\0\0\x01\0half"),
+        Action::Flood => open[on].write_all(&b"\0\0\0\x02x\n".repeat(20_000)), // the client never reads the replies
+        Action::Garbage(seed) => open[on].write_all(&super::random_bytes(seed, 300)),
+        Action::HalfClose => open[on].shutdown(Shutdown::Write),
+        Action::Reset => {
             reset(open.swap_remove(on));
             Ok(())
         }
-        Act::Leave => {
+        Action::Close => {
             drop(open.swap_remove(on));
             Ok(())
         }
@@ -259,7 +259,7 @@ fn random_hostile_clients_do_not_disturb_normal_client() {
         });
         assert_eq!(server.process.err.text(), "");
         drop(good);
-        within(PATIENCE, "all of them to end", || {
+        within(WAIT_TIMEOUT, "all of them to end", || {
             let text = server.process.out.text();
             let count = |name: &str| text.matches(&format!(r#""event":"{name}""#)).count();
             if count("connect") == count("disconnect") { Ok(()) } else { Err(count("disconnect")) }
@@ -274,8 +274,10 @@ fn rejected_connections_do_not_disturb_accepted_client() {
     assert_echoes(&inside, b"inside\n");
     let crowd: Vec<_> = (0..300).map(|_| dial(server.addr)).collect();
     assert_echoes(&inside, b"inside\n");
-    let told =
-        crowd.iter().filter(|client| last_words_or_nothing(client).contains("too many connections (limit 1)")).count();
+    let told = crowd
+        .iter()
+        .filter(|client| read_text_ignoring_errors(client).contains("too many connections (limit 1)"))
+        .count();
     assert!(told >= 64, "{told} of 300 were told why");
     eventually("all to be counted", || {
         let rejects = server.process.out.text().matches(r#""event":"reject""#).count();
@@ -285,7 +287,7 @@ fn rejected_connections_do_not_disturb_accepted_client() {
 }
 
 /// Reads text until the connection ends, and ignores errors. The text is empty if the server disconnects without a message.
-fn last_words_or_nothing(client: &TcpStream) -> String {
+fn read_text_ignoring_errors(client: &TcpStream) -> String {
     let mut text = String::new();
     let _ = (&*client).read_to_string(&mut text);
     text
@@ -297,7 +299,7 @@ fn server_survives_http_request_and_port_scan() {
     let mut browser = dial(server.addr);
     browser.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").unwrap();
     browser.shutdown(Shutdown::Write).unwrap();
-    assert_eq!(last_words(&browser), "GET / HTTP/1.1\r\nhost: x\r\n\r\n");
+    assert_eq!(read_text_until_closed(&browser), "GET / HTTP/1.1\r\nhost: x\r\n\r\n");
     for _ in 0..100 {
         drop(dial(server.addr));
     }

@@ -8,15 +8,15 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-use crate::common::{Ended, PATIENCE, Process, Server, run, tcp_echo};
+use crate::common::{Process, ProcessResult, Server, WAIT_TIMEOUT, run, tcp_echo};
 
 mod bench;
 mod faults;
 mod hostile;
-mod route;
 mod rows;
 mod send;
 mod serve;
+mod socket_options;
 mod unix;
 
 /// Starts `tcp-echo serve` on a free port.
@@ -34,14 +34,14 @@ fn serving_at(listen: &str, arguments: &[&str]) -> Server {
 
 /// Starts a server that may open at most `files` files.
 #[track_caller]
-fn serving_with_files(files: usize, arguments: &[&str]) -> Server {
-    let mut command = with_files(files);
+fn serving_with_file_limit(files: usize, arguments: &[&str]) -> Server {
+    let mut command = with_file_limit(files);
     command.args(["serve", "--json", "--listen", "127.0.0.1:0"]).args(arguments);
     Server::start(command)
 }
 
 /// Returns a `tcp-echo` command that may open at most `files` files.
-fn with_files(files: usize) -> Command {
+fn with_file_limit(files: usize) -> Command {
     let inner = tcp_echo();
     let mut command = Command::new("sh");
     command.args(["-c", &format!("ulimit -n {files}; exec \"$@\""), "sh"]).arg(inner.get_program());
@@ -49,7 +49,7 @@ fn with_files(files: usize) -> Command {
     command
 }
 
-fn echo(arguments: &[&str]) -> Ended {
+fn echo(arguments: &[&str]) -> ProcessResult {
     let mut command = tcp_echo();
     command.args(arguments);
     run(command)
@@ -58,22 +58,22 @@ fn echo(arguments: &[&str]) -> Ended {
 /// Connects to `addr`, with the standard test timeout for connecting, reading and writing.
 #[track_caller]
 fn dial(addr: SocketAddr) -> TcpStream {
-    let stream = TcpStream::connect_timeout(&addr, PATIENCE).unwrap_or_else(|error| panic!("{addr}: {error}"));
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    stream.set_write_timeout(Some(PATIENCE)).unwrap();
+    let stream = TcpStream::connect_timeout(&addr, WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{addr}: {error}"));
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+    stream.set_write_timeout(Some(WAIT_TIMEOUT)).unwrap();
     stream.set_nodelay(true).unwrap();
     stream
 }
 
 #[track_caller]
-fn take(mut stream: &TcpStream, len: usize) -> Vec<u8> {
+fn read_bytes(mut stream: &TcpStream, len: usize) -> Vec<u8> {
     let mut bytes = vec![0; len];
     stream.read_exact(&mut bytes).unwrap_or_else(|error| panic!("waiting for {len} bytes: {error}"));
     bytes
 }
 
 /// Reads until the server closes the connection.
-fn until_closed(mut stream: &TcpStream) -> io::Result<Vec<u8>> {
+fn read_until_closed(mut stream: &TcpStream) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     stream.read_to_end(&mut bytes)?;
     Ok(bytes)
@@ -81,15 +81,15 @@ fn until_closed(mut stream: &TcpStream) -> io::Result<Vec<u8>> {
 
 /// Reads UTF-8 text until the server closes the connection.
 #[track_caller]
-fn last_words(stream: &TcpStream) -> String {
-    String::from_utf8(until_closed(stream).expect("what it says, then the end")).expect("text")
+fn read_text_until_closed(stream: &TcpStream) -> String {
+    String::from_utf8(read_until_closed(stream).expect("what it says, then the end")).expect("text")
 }
 
 /// Sends `bytes` and asserts that the server echoes them.
 #[track_caller]
 fn assert_echoes(mut stream: &TcpStream, bytes: &[u8]) {
     stream.write_all(bytes).unwrap();
-    assert_eq!(take(stream, bytes.len()), bytes);
+    assert_eq!(read_bytes(stream, bytes.len()), bytes);
 }
 
 /// Returns `payload` with a 4-byte length prefix.
@@ -103,7 +103,7 @@ fn reset(stream: TcpStream) {
     drop(stream);
 }
 
-fn noise(seed: u64, len: usize) -> Vec<u8> {
+fn random_bytes(seed: u64, len: usize) -> Vec<u8> {
     let mut bytes = vec![0; len];
     ChaCha8Rng::seed_from_u64(seed).fill_bytes(&mut bytes);
     bytes

@@ -7,20 +7,20 @@ use hdrhistogram::Histogram;
 use serde_json::Value;
 
 use super::{echo, serving};
-use crate::common::{Ended, Process, Reader, Server, eventually, tcp_echo};
+use crate::common::{Process, ProcessResult, ReadMode, Server, eventually, tcp_echo};
 
 /// Runs a short benchmark with two connections.
-fn bench(server: &Server, arguments: &[&str]) -> Ended {
+fn bench(server: &Server, arguments: &[&str]) -> ProcessResult {
     let addr = server.addr.to_string();
     echo(&[&["bench", &addr, "--conns", "2", "--warmup", "50ms", "--duration", "500ms"], arguments].concat())
 }
 
-fn events(ended: &Ended) -> Vec<Value> {
+fn events(ended: &ProcessResult) -> Vec<Value> {
     ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 /// Decodes a histogram of an exported log: HdrHistogram's encoding V2 in a zlib stream of stored blocks.
-fn decoded(text: &str) -> Histogram<u64> {
+fn decode_histogram(text: &str) -> Histogram<u64> {
     let bytes = BASE64_STANDARD.decode(text).unwrap();
     let mut stream = &bytes[..];
     assert_eq!((stream.get_u32(), stream.get_u32() as usize), (0x1c84_9314, bytes.len() - 8));
@@ -89,8 +89,8 @@ fn bench_with_intervals_exits_quietly_when_stdout_is_closed() {
     let server = serving(&[]);
     let mut command = tcp_echo();
     command.args(["bench", &server.addr.to_string(), "--duration", "1h", "--interval", "50ms"]);
-    let mut bench = Process::start_read_by(command, Reader::OneLine);
-    assert_eq!(bench.ended().code(), Some(0));
+    let mut bench = Process::start_with_read_mode(command, ReadMode::OneLine);
+    assert_eq!(bench.wait_for_exit().code(), Some(0));
     assert_eq!(bench.err.text(), "");
 }
 
@@ -112,7 +112,7 @@ fn exported_histograms_match_interval_rows() {
         let fields: Vec<_> = line.split(',').collect();
         let [start, length, highest, encoded] = fields[..] else { panic!("{line}") };
         let [start, length, highest] = [start, length, highest].map(|number| number.parse::<f64>().unwrap());
-        let latency = decoded(encoded);
+        let latency = decode_histogram(encoded);
         let row = rows.next().unwrap();
         assert_eq!(before + latency.len(), row["ops"], "{row}");
         assert!((start - next).abs() < 0.002, "{row}");
@@ -125,7 +125,7 @@ fn exported_histograms_match_interval_rows() {
     }
     assert_eq!((starts, rows.len()), (2, 1), "one row an interval, then the summary");
     let nowhere = bench(&server, &["--export", "/nonexistent/latency.hlog"]).expect(6);
-    nowhere.says(&["--export", "/nonexistent/latency.hlog"]);
+    nowhere.expect_stderr(&["--export", "/nonexistent/latency.hlog"]);
 }
 
 #[test]
@@ -157,9 +157,9 @@ fn one_way_reports_throughput_and_tcp_statistics() {
 #[test]
 fn mismatch_of_one_way_and_discard_is_reported() {
     let server = serving(&[]);
-    bench(&server, &["--one-way"]).says(&["the server sent a reply", "tcp-echo serve --discard"]);
+    bench(&server, &["--one-way"]).expect_stderr(&["the server sent a reply", "tcp-echo serve --discard"]);
     let mute = serving(&["--discard"]);
-    bench(&mute, &["--timeout", "100ms"]).expect(5).says(&["echoed no message", "no reply within 100ms"]);
+    bench(&mute, &["--timeout", "100ms"]).expect(5).expect_stderr(&["echoed no message", "no reply within 100ms"]);
 }
 
 #[test]
@@ -169,14 +169,16 @@ fn export_never_overwrites_existing_file() {
     let file = dir.path().join("latency.hlog");
     let earlier = "#[StartTime: 1.000]\n0.000,1.000,5.000,HIST\n";
     std::fs::write(&file, format!("{earlier}1.000,1.0")).unwrap();
-    bench(&server, &["--export", file.to_str().unwrap()]).expect(6).says(&["already contains", "--append"]);
-    bench(&server, &["--export", file.to_str().unwrap(), "--append"]).expect(0).says(&["incomplete record of 9 bytes"]);
+    bench(&server, &["--export", file.to_str().unwrap()]).expect(6).expect_stderr(&["already contains", "--append"]);
+    bench(&server, &["--export", file.to_str().unwrap(), "--append"])
+        .expect(0)
+        .expect_stderr(&["incomplete record of 9 bytes"]);
     let log = std::fs::read_to_string(&file).unwrap();
     assert!(log.starts_with(&format!("{earlier}#[Latencies")), "{log}");
 }
 
 /// Waits until the server has closed all connections of a benchmark, and returns the sum of `field` over their `disconnect` events.
-fn at_the_server(server: &Server, field: &str) -> u64 {
+fn server_total(server: &Server, field: &str) -> u64 {
     eventually("the end of the probe and of both connections", || {
         let ends: Vec<_> =
             server.process.out.events().into_iter().filter(|event| event["event"] == "disconnect").collect();
@@ -190,9 +192,9 @@ fn reverse_counts_the_data_that_the_server_sends() {
     let server = serving(&["--discard"]);
     let summary = bench(&server, &["-R", "--json"]).expect(0).json();
     let received = summary["messages"].as_u64().unwrap() * (128 << 10);
-    assert!(summary["reverse"] == true && (1..=at_the_server(&server, "bytes")).contains(&received), "{summary}");
-    assert!(at_the_server(&server, "received_bytes") < 100);
-    bench(&serving(&[]), &["--reverse"]).expect(5).says(&["sent no message", "serve --discard"]);
+    assert!(summary["reverse"] == true && (1..=server_total(&server, "bytes")).contains(&received), "{summary}");
+    assert!(server_total(&server, "received_bytes") < 100);
+    bench(&serving(&[]), &["--reverse"]).expect(5).expect_stderr(&["sent no message", "serve --discard"]);
 }
 
 #[test]
@@ -200,8 +202,8 @@ fn server_result_reports_bytes_received_by_server() {
     let server = serving(&["--discard"]);
     let summary = bench(&server, &["--one-way", "--server-result", "--json"]).expect(0).json();
     let reported = summary["server_bytes"].as_u64().unwrap();
-    assert!((1..=at_the_server(&server, "received_bytes")).contains(&reported), "{summary}");
+    assert!((1..=server_total(&server, "received_bytes")).contains(&reported), "{summary}");
     let per_s = reported as f64 / 1e6 / summary["seconds"].as_f64().unwrap();
     assert!((summary["server_mb_per_s"].as_f64().unwrap() / per_s - 1.0).abs() < 0.01, "{summary}");
-    bench(&serving(&[]), &["--one-way", "--server-result"]).expect(5).says(&["serve --discard"]);
+    bench(&serving(&[]), &["--one-way", "--server-result"]).expect(5).expect_stderr(&["serve --discard"]);
 }

@@ -10,32 +10,32 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{dial, echo, noise, reset, serving, take};
-use crate::common::{Ended, PATIENCE, Process, Reader, Server, eventually, run, run_with, tcp_echo};
+use super::{dial, echo, random_bytes, read_bytes, reset, serving};
+use crate::common::{Process, ProcessResult, ReadMode, Server, WAIT_TIMEOUT, eventually, run, run_with, tcp_echo};
 
-fn send(server: &Server, arguments: &[&str]) -> Ended {
+fn send(server: &Server, arguments: &[&str]) -> ProcessResult {
     echo(&[&["send", &server.addr.to_string()], arguments].concat())
 }
 
-fn feed(server: &Server, arguments: &[&str], stdin: impl Into<Vec<u8>>) -> Ended {
+fn send_stdin(server: &Server, arguments: &[&str], stdin: impl Into<Vec<u8>>) -> ProcessResult {
     let mut command = tcp_echo();
     command.args(["send", &server.addr.to_string()]).args(arguments);
     run_with(command, stdin)
 }
 
 /// Starts a server thread that calls `behave` with its first connection.
-fn behaving(behave: impl FnOnce(TcpStream) + Send + 'static) -> (SocketAddr, JoinHandle<()>) {
+fn fake_server(behave: impl FnOnce(TcpStream) + Send + 'static) -> (SocketAddr, JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
     let thread = std::thread::spawn(move || {
         let (stream, _) = listener.accept().unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         behave(stream);
     });
     (addr, thread)
 }
 
-fn lines(ended: &Ended) -> Vec<Value> {
+fn lines(ended: &ProcessResult) -> Vec<Value> {
     ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
@@ -68,26 +68,26 @@ fn json_has_round_trip_time_per_reply_and_one_summary() {
     assert_eq!((events.len(), &summary["event"], &summary["interrupted"]), (4, &"summary".into(), &false.into()));
     assert_eq!((&summary["sent_bytes"], &summary["received_bytes"]), (&15.into(), &15.into()), "{summary}");
     let server = serving(&["--frame", "length"]);
-    let binary = feed(&server, &["--frame", "length", "--json"], b"\xff\x00\n".as_slice()).expect(0);
+    let binary = send_stdin(&server, &["--frame", "length", "--json"], b"\xff\x00\n".as_slice()).expect(0);
     assert_eq!((&lines(&binary)[0]["hex"], &lines(&binary)[0]["bytes"]), (&"ff00".into(), &2.into()));
 }
 
 #[test]
 fn stdin_of_any_size_is_echoed_unchanged() {
     let server = serving(&[]);
-    for bytes in [Vec::new(), b"no end".to_vec(), b"line\n".to_vec(), noise(1, 9_000_001)] {
+    for bytes in [Vec::new(), b"no end".to_vec(), b"line\n".to_vec(), random_bytes(1, 9_000_001)] {
         let mut command = tcp_echo();
         command.args(["send", &server.addr.to_string(), "--check"]);
-        let output = assert_cmd::Command::from_std(command).timeout(PATIENCE).write_stdin(bytes.clone()).output();
+        let output = assert_cmd::Command::from_std(command).timeout(WAIT_TIMEOUT).write_stdin(bytes.clone()).output();
         let output = output.unwrap();
         assert!(output.status.success(), "{output:?}");
         assert!(output.stdout == bytes, "{} of {} bytes, or others", output.stdout.len(), bytes.len());
     }
     let text = "one\n\nthree\n".repeat(10_000);
     let lines = serving(&["--frame", "lines"]);
-    assert!(feed(&lines, &["--frame", "lines", "--check"], text.clone()).expect(0).stdout == text);
+    assert!(send_stdin(&lines, &["--frame", "lines", "--check"], text.clone()).expect(0).stdout == text);
     let length = serving(&["--frame", "length"]);
-    assert!(feed(&length, &["--frame", "length", "--check"], text.clone()).expect(0).stdout == text);
+    assert!(send_stdin(&length, &["--frame", "length", "--check"], text.clone()).expect(0).stdout == text);
 }
 
 #[test]
@@ -101,14 +101,15 @@ fn oversized_message_is_rejected_before_sending() {
         (&["--frame", "foo", "x"], &["--frame", "length"]),
     ] {
         // No server listens on port 1, so exit code 2 shows that the arguments are checked before connecting.
-        echo(&[&["send", "127.0.0.1:1"], arguments].concat()).expect(2).says(words);
+        echo(&[&["send", "127.0.0.1:1"], arguments].concat()).expect(2).expect_stderr(words);
     }
-    echo(&["send"]).expect(2).says(&["<HOST:PORT>"]);
-    echo(&["send", "localhost", "x"]).expect(2).says(&["HOST:PORT"]);
+    echo(&["send"]).expect(2).expect_stderr(&["<HOST:PORT>"]);
+    echo(&["send", "localhost", "x"]).expect(2).expect_stderr(&["HOST:PORT"]);
     let server = serving(&["--frame", "length"]);
-    let ended = feed(&server, &["--frame", "length", "--max-frame", "5"], "short\ntoo long\nnever sent\n").expect(2);
-    ended.says(&["line 2 of stdin", "--max-frame", "5 bytes"]);
-    let exact = feed(&server, &["--frame", "length", "--max-frame", "5"], "12345\n12345").expect(0);
+    let ended =
+        send_stdin(&server, &["--frame", "length", "--max-frame", "5"], "short\ntoo long\nnever sent\n").expect(2);
+    ended.expect_stderr(&["line 2 of stdin", "--max-frame", "5 bytes"]);
+    let exact = send_stdin(&server, &["--frame", "length", "--max-frame", "5"], "12345\n12345").expect(0);
     assert_eq!(exact.stdout, "12345\n12345\n");
 }
 
@@ -116,8 +117,8 @@ fn oversized_message_is_rejected_before_sending() {
 fn rejected_frame_fails_with_message_from_server() {
     let server = serving(&["--frame", "lines", "--max-frame", "10"]);
     let ended = send(&server, &["--frame", "lines", "--check", "longer than ten"]).expect(5);
-    ended.says(&["rejected the request: a frame of 15 bytes exceeds the limit of 10"]);
-    let ended = feed(&server, &["--frame", "lines"], "good\nlonger than ten\nnever\n").expect(5);
+    ended.expect_stderr(&["rejected the request: a frame of 15 bytes exceeds the limit of 10"]);
+    let ended = send_stdin(&server, &["--frame", "lines"], "good\nlonger than ten\nnever\n").expect(5);
     assert!(ended.stdout.starts_with("good\ntcp-echo: a frame of "), "{}", ended.stdout);
 }
 
@@ -126,12 +127,13 @@ fn connection_limit_message_is_not_mistaken_for_echo() {
     let server = serving(&["--max-conns", "1"]);
     let _held = dial(server.addr);
     server.process.out.event("connect");
-    let ended =
-        send(&server, &["hello", "--json"]).expect(5).says(&["rejected the request: too many connections (limit 1)"]);
-    assert_eq!(ended.json()["kind"], "peer");
-    feed(&server, &["--frame", "lines"], "one\n")
+    let ended = send(&server, &["hello", "--json"])
         .expect(5)
-        .says(&["rejected the request: too many connections (limit 1)"]);
+        .expect_stderr(&["rejected the request: too many connections (limit 1)"]);
+    assert_eq!(ended.json()["kind"], "peer");
+    send_stdin(&server, &["--frame", "lines"], "one\n")
+        .expect(5)
+        .expect_stderr(&["rejected the request: too many connections (limit 1)"]);
     // An echoed message that only looks like a rejection is not an error.
     let other = serving(&[]);
     send(&other, &["tcp-echo: hello"]).expect(0);
@@ -140,8 +142,8 @@ fn connection_limit_message_is_not_mistaken_for_echo() {
 #[test]
 fn unterminated_last_line_does_not_cause_panic() {
     let server = serving(&["--frame", "lines"]);
-    assert_eq!(feed(&server, &["--frame", "lines"], "one\ntwo").expect(0).stdout, "one\ntwo\n");
-    let (addr, other) = behaving(|mut stream| stream.write_all(b"abc").unwrap());
+    assert_eq!(send_stdin(&server, &["--frame", "lines"], "one\ntwo").expect(0).stdout, "one\ntwo\n");
+    let (addr, other) = fake_server(|mut stream| stream.write_all(b"abc").unwrap());
     echo(&["send", &addr.to_string(), "--frame", "lines", "hi"]).expect(5);
     other.join().unwrap();
 }
@@ -157,10 +159,10 @@ fn unwritable_stderr_does_not_change_exit_code() {
 #[test]
 fn connect_failures_have_distinct_error_kinds() {
     let refused = echo(&["send", "127.0.0.1:1", "x", "--json"]).expect(3);
-    let refused = refused.says(&["cannot connect to 127.0.0.1:1: connection refused", "tcp-echo serve"]);
+    let refused = refused.expect_stderr(&["cannot connect to 127.0.0.1:1: connection refused", "tcp-echo serve"]);
     assert_eq!(refused.json()["kind"], "refused");
     for name in ["nosuchhost.invalid:7000", "a..b:7000"] {
-        let unknown = echo(&["send", name, "x", "--json"]).expect(3).says(&["cannot find", name]);
+        let unknown = echo(&["send", name, "x", "--json"]).expect(3).expect_stderr(&["cannot find", name]);
         assert_eq!(unknown.json()["kind"], "name_not_found");
     }
     // A listener with a full accept queue does not respond to new connections.
@@ -173,7 +175,7 @@ fn connect_failures_have_distinct_error_kinds() {
         queue.push(stream);
     }
     let late = echo(&["send", &addr.to_string(), "x", "--connect-timeout", "100ms", "--json"]).expect(124);
-    let late = late.says(&[&addr.to_string(), "no answer within 100ms", "--connect-timeout"]);
+    let late = late.expect_stderr(&[&addr.to_string(), "no answer within 100ms", "--connect-timeout"]);
     assert_eq!(late.json()["kind"], "deadline");
 }
 
@@ -182,27 +184,28 @@ fn send_times_out_if_server_never_replies() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap(); // never accepts a connection
     let addr = listener.local_addr().unwrap();
     let ended = echo(&["send", &addr.to_string(), "hello", "--timeout", "100ms", "--json"]).expect(124);
-    let ended = ended.says(&[&addr.to_string(), "sent nothing for 100ms", "0 of 5 bytes", "--timeout"]);
+    let ended = ended.expect_stderr(&[&addr.to_string(), "sent nothing for 100ms", "0 of 5 bytes", "--timeout"]);
     assert_eq!(ended.json()["kind"], "deadline");
 }
 
 #[test]
 fn early_close_or_reset_is_reported_with_byte_count() {
-    let (addr, _) = behaving(|mut stream| {
-        take(&stream, 5);
+    let (addr, _) = fake_server(|mut stream| {
+        read_bytes(&stream, 5);
         stream.write_all(b"hel").unwrap();
     });
     let ended = echo(&["send", &addr.to_string(), "hello", "--json"]).expect(5);
-    let ended = ended.says(&[&addr.to_string(), "echoed 3 of 5 bytes, then the connection was closed"]);
+    let ended = ended.expect_stderr(&[&addr.to_string(), "echoed 3 of 5 bytes, then the connection was closed"]);
     assert_eq!(ended.json()["kind"], "closed");
-    let (addr, _) = behaving(|stream| {
-        take(&stream, 2);
+    let (addr, _) = fake_server(|stream| {
+        read_bytes(&stream, 2);
         reset(stream);
     });
-    let ended = echo(&["send", &addr.to_string(), "hello", "--json"]).expect(5).says(&["0 of 5 bytes", "reset"]);
+    let ended =
+        echo(&["send", &addr.to_string(), "hello", "--json"]).expect(5).expect_stderr(&["0 of 5 bytes", "reset"]);
     assert_eq!(ended.json()["kind"], "closed");
-    let (addr, _) = behaving(|mut stream| {
-        take(&stream, 100_000);
+    let (addr, _) = fake_server(|mut stream| {
+        read_bytes(&stream, 100_000);
         stream.write_all(&[0; 1000]).unwrap();
     });
     let mut command = tcp_echo();
@@ -213,21 +216,21 @@ fn early_close_or_reset_is_reported_with_byte_count() {
 
 #[test]
 fn send_fails_if_server_closes_before_stdin_is_sent() {
-    let (addr, server) = behaving(drop);
+    let (addr, server) = fake_server(drop);
     let mut command = tcp_echo();
     command.args(["send", &addr.to_string(), "--json"]);
-    let (mut process, mut stdin) = Process::start_fed(command);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
     server.join().unwrap(); // the server has closed the connection while no reply was pending
     let _ = stdin.write_all(b"hello");
     drop(stdin);
-    assert_eq!(process.ended().code(), Some(5), "{}", process.out.text());
+    assert_eq!(process.wait_for_exit().code(), Some(5), "{}", process.out.text());
     assert_eq!(process.out.event("error")["kind"], "closed");
 }
 
 #[test]
 fn greeting_followed_by_close_is_printed_without_error() {
     let server = serving(&["--greet", "Hello from server", "--hangup"]);
-    let ended = feed(&server, &[], "").expect(0);
+    let ended = send_stdin(&server, &[], "").expect(0);
     assert_eq!(ended.stdout, "Hello from server");
     assert_eq!(send(&server, &["hi"]).expect(0).stdout, "Hello from server\n");
 }
@@ -235,17 +238,17 @@ fn greeting_followed_by_close_is_printed_without_error() {
 #[test]
 fn check_option_fails_if_reply_differs() {
     let other = |stream: TcpStream| {
-        take(&stream, 5);
+        read_bytes(&stream, 5);
         let mut stream = stream;
         stream.write_all(b"jello").unwrap();
         stream.shutdown(Shutdown::Write).unwrap();
         drop(stream.read_to_end(&mut Vec::new()));
     };
-    let (addr, _) = behaving(other);
+    let (addr, _) = fake_server(other);
     let ended = echo(&["send", &addr.to_string(), "--check", "hello", "--json"]).expect(1);
-    let ended = ended.says(&["returned 5 bytes", "differ from the 5 bytes"]);
+    let ended = ended.expect_stderr(&["returned 5 bytes", "differ from the 5 bytes"]);
     assert_eq!(lines(&ended).last().unwrap()["kind"], "no");
-    let (addr, _) = behaving(other);
+    let (addr, _) = fake_server(other);
     assert_eq!(echo(&["send", &addr.to_string(), "hello"]).expect(0).stdout, "jello\n");
 }
 
@@ -261,7 +264,7 @@ fn retries_reach_server_that_starts_later() {
     let mut serve = tcp_echo();
     serve.args(["serve", "--json", "--listen", &addr.to_string()]);
     let _server = Server::start(serve);
-    assert_eq!(client.ended().code(), Some(0));
+    assert_eq!(client.wait_for_exit().code(), Some(0));
     assert_eq!(client.out.text(), "hello\n");
     let ended = echo(&["send", "127.0.0.1:1", "x", "--retries", "2"]).expect(3);
     assert_eq!(ended.stderr.matches("retrying").count(), 2, "{}", ended.stderr);
@@ -273,11 +276,11 @@ fn signal_stops_send_with_summary_and_signal_exit_code() {
     for (name, code) in [("INT", 130), ("TERM", 143)] {
         let mut command = tcp_echo();
         command.args(["send", &server.addr.to_string(), "--json"]);
-        let (mut process, mut stdin) = Process::start_fed(command);
+        let (mut process, mut stdin) = Process::start_with_stdin(command);
         stdin.write_all(b"hello").unwrap();
         process.out.event("reply");
         process.signal(name);
-        assert_eq!(process.ended().code(), Some(code));
+        assert_eq!(process.wait_for_exit().code(), Some(code));
         let summary = process.out.event("summary");
         assert_eq!((&summary["sent_bytes"], &summary["received_bytes"]), (&5.into(), &5.into()), "{summary}");
         assert_eq!(summary["interrupted"], true, "{summary}");
@@ -291,8 +294,8 @@ fn closed_stdio_is_ignored_but_io_errors_are_reported() {
     let server = serving(&["--frame", "lines"]);
     let mut command = tcp_echo();
     command.args(["send", &server.addr.to_string(), "--frame", "lines", "-n", "1000000", "hello"]);
-    let mut process = Process::start_read_by(command, Reader::OneLine);
-    assert_eq!(process.ended().code(), Some(0));
+    let mut process = Process::start_with_read_mode(command, ReadMode::OneLine);
+    assert_eq!(process.wait_for_exit().code(), Some(0));
     assert_eq!(process.err.text(), "");
     // An empty or closed stdin is not an error.
     for redirection in ["</dev/null", "<&-", "<&- >&-"] {
@@ -329,17 +332,17 @@ fn is_answered_when_typing_slowly(timeout: Duration) -> bool {
     let mut command = tcp_echo();
     let timeout_ms = format!("{}ms", timeout.as_millis());
     command.args(["send", &server.addr.to_string(), "--frame", "lines", "--timeout", &timeout_ms]);
-    let (mut process, mut stdin) = Process::start_fed(command);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
     for line in ["one", "two"] {
         stdin.write_all(format!("{line}\n").as_bytes()).unwrap();
         let is_answered =
             eventually("an answer or the end", || match process.out.text().lines().any(|it| it == line) {
-                false if process.has_ended() => Ok(false),
+                false if process.has_exited() => Ok(false),
                 false => Err(process.out.text()),
                 true => Ok(true),
             });
         if !is_answered {
-            assert_eq!(process.ended().code(), Some(124), "{}", process.err.text());
+            assert_eq!(process.wait_for_exit().code(), Some(124), "{}", process.err.text());
             return false;
         }
         // Wait longer than `--timeout` while no reply is pending.
@@ -348,7 +351,7 @@ fn is_answered_when_typing_slowly(timeout: Duration) -> bool {
         let _ = end.read(&mut [0]);
     }
     drop(stdin);
-    assert_eq!(process.ended().code(), Some(0), "{}", process.err.text());
+    assert_eq!(process.wait_for_exit().code(), Some(0), "{}", process.err.text());
     assert_eq!(process.out.text(), "one\ntwo\n");
     true
 }

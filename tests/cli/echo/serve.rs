@@ -9,13 +9,13 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::{
-    assert_echoes, dial, echo, last_words, noise, serving, serving_at, take, until_closed, with_files, with_length,
-    write_until_stuck,
+    assert_echoes, dial, echo, random_bytes, read_bytes, read_text_until_closed, read_until_closed, serving,
+    serving_at, with_file_limit, with_length, write_until_stuck,
 };
-use crate::common::{PATIENCE, Process, Reader, Server, eventually, run, tcp_echo};
+use crate::common::{Process, ReadMode, Server, WAIT_TIMEOUT, eventually, run, tcp_echo};
 
 /// Writes `stream` in chunks of irregular sizes while it reads the echo. Returns all bytes received before the server closes.
-fn through(server: &Server, stream: &[u8]) -> Vec<u8> {
+fn round_trip(server: &Server, stream: &[u8]) -> Vec<u8> {
     let connection = dial(server.addr);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -30,7 +30,7 @@ fn through(server: &Server, stream: &[u8]) -> Vec<u8> {
             }
             output.shutdown(Shutdown::Write).unwrap();
         });
-        until_closed(&connection).unwrap()
+        read_until_closed(&connection).unwrap()
     })
 }
 
@@ -38,7 +38,7 @@ fn through(server: &Server, stream: &[u8]) -> Vec<u8> {
 fn large_stream_is_echoed_exactly_in_every_framing() {
     let mut rng = ChaCha8Rng::seed_from_u64(7);
     let sizes = [5_000; 200].into_iter().chain([60_000; 200]).map(|most| (rng.next_u32() % most) as usize);
-    let frames: Vec<_> = sizes.chain([0, 1 << 20]).zip(1..).map(|(len, seed)| noise(seed, len)).collect();
+    let frames: Vec<_> = sizes.chain([0, 1 << 20]).zip(1..).map(|(len, seed)| random_bytes(seed, len)).collect();
     let lines = frames.iter().map(|frame| {
         let line = frame.iter().map(|byte| if *byte == b'\n' { b' ' } else { *byte });
         line.chain([b'\n']).collect::<Vec<_>>()
@@ -51,7 +51,7 @@ fn large_stream_is_echoed_exactly_in_every_framing() {
     for (framing, stream) in streams {
         let server = serving(&["--frame", framing]);
         assert!(stream.len() > 5 << 20, "{} bytes", stream.len());
-        assert!(through(&server, &stream) == stream, "{framing}: other bytes came back");
+        assert!(round_trip(&server, &stream) == stream, "{framing}: other bytes came back");
         let end = server.process.out.event("disconnect");
         assert_eq!((&end["bytes"], &end["reason"]), (&stream.len().into(), &"closed".into()), "{end}");
         if framing != "raw" {
@@ -69,14 +69,14 @@ fn frame_is_echoed_only_when_complete() {
         let mut connection = dial(server.addr);
         for cut in 1..next.len() {
             connection.write_all(&[&whole, &next[..cut]].concat()).unwrap();
-            assert_eq!(take(&connection, whole.len()), whole);
+            assert_eq!(read_bytes(&connection, whole.len()), whole);
             connection.set_read_timeout(Some(Duration::from_millis(5))).unwrap();
             let nothing = connection.peek(&mut [0]).expect_err("half a frame came back");
             let waited = [ErrorKind::WouldBlock, ErrorKind::TimedOut, ErrorKind::Interrupted];
             assert!(waited.contains(&nothing.kind()), "{nothing}");
-            connection.set_read_timeout(Some(PATIENCE)).unwrap();
+            connection.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
             connection.write_all(&next[cut..]).unwrap();
-            assert_eq!(take(&connection, next.len()), next);
+            assert_eq!(read_bytes(&connection, next.len()), next);
         }
     }
 }
@@ -84,15 +84,15 @@ fn frame_is_echoed_only_when_complete() {
 #[test]
 fn unterminated_last_line_is_echoed_at_end_of_stream() {
     let server = serving(&["--frame", "lines"]);
-    assert_eq!(through(&server, b"one\ntwo"), b"one\ntwo");
-    assert_eq!(through(&server, b""), b"");
+    assert_eq!(round_trip(&server, b"one\ntwo"), b"one\ntwo");
+    assert_eq!(round_trip(&server, b""), b"");
     assert_eq!(server.process.out.event("disconnect")["reason"], "closed");
 }
 
 #[test]
 fn partial_frame_at_end_of_stream_is_reported_to_client() {
     let server = serving(&["--frame", "length"]);
-    let answer = through(&server, &[with_length(b"whole"), with_length(b"cut off")[..7].to_vec()].concat());
+    let answer = round_trip(&server, &[with_length(b"whole"), with_length(b"cut off")[..7].to_vec()].concat());
     let notice = "tcp-echo: the client closed the connection in the middle of a frame, after 7 bytes of it";
     assert_eq!(answer, [with_length(b"whole"), with_length(notice.as_bytes())].concat());
     assert_eq!(server.process.out.event("error")["kind"], "peer");
@@ -113,7 +113,7 @@ fn connection_over_limit_is_rejected_until_another_closes() {
         assert_echoes(&second, &hello);
         let mut third = dial(server.addr);
         third.write_all(&hello).unwrap(); // unread data at the server must not cause a reset that discards the rejection message
-        assert_eq!(until_closed(&third).unwrap(), refusal);
+        assert_eq!(read_until_closed(&third).unwrap(), refusal);
         let reject = server.process.out.event("reject");
         assert_eq!(
             (&reject["peer"], &reject["max_conns"]),
@@ -124,7 +124,7 @@ fn connection_over_limit_is_rejected_until_another_closes() {
         eventually("room for another", || {
             let mut another = dial(server.addr);
             another.write_all(&hello).unwrap();
-            let answer = take(&another, hello.len());
+            let answer = read_bytes(&another, hello.len());
             if answer == hello { Ok(()) } else { Err(format!("{answer:?}")) }
         });
         assert_echoes(&second, &hello);
@@ -159,7 +159,7 @@ fn only_idle_or_stalled_connections_are_closed() {
             Ok(())
         });
     });
-    assert_eq!(until_closed(&silent).unwrap(), b"");
+    assert_eq!(read_until_closed(&silent).unwrap(), b"");
     assert_echoes(&active, b"still here\n");
 }
 
@@ -174,7 +174,7 @@ fn slow_reader_gets_backpressure_and_loses_no_data() {
         let grown = server.peak_memory() - before;
         assert!(grown < 8 << 20, "{grown} bytes more, for {taken}");
         connection.shutdown(Shutdown::Write).unwrap();
-        let back = until_closed(&connection).unwrap();
+        let back = read_until_closed(&connection).unwrap();
         let sent: Vec<u8> = blocks().flatten().take(taken).collect();
         assert!(back == sent, "{framing}: {} of {taken} bytes came back, or others", back.len());
     }
@@ -183,16 +183,16 @@ fn slow_reader_gets_backpressure_and_loses_no_data() {
 #[test]
 fn sigterm_echoes_pending_data_and_exits_0() {
     let mut server = serving(&[]);
-    let sent: Vec<_> = (0..40).map(|seed| noise(seed, 30_000)).collect();
+    let sent: Vec<_> = (0..40).map(|seed| random_bytes(seed, 30_000)).collect();
     let clients: Vec<_> = sent.iter().map(|_| dial(server.addr)).collect();
     for (mut client, sent) in clients.iter().zip(&sent) {
         client.write_all(sent).unwrap();
     }
     server.process.signal("TERM");
     for (client, sent) in clients.iter().zip(&sent) {
-        assert!(until_closed(client).unwrap() == *sent);
+        assert!(read_until_closed(client).unwrap() == *sent);
     }
-    assert_eq!(server.process.ended().code(), Some(0));
+    assert_eq!(server.process.wait_for_exit().code(), Some(0));
     let events = server.process.out.events();
     let summary = events.last().unwrap();
     assert_eq!(summary["event"], "summary", "{summary}");
@@ -214,9 +214,9 @@ fn sigterm_serves_connections_in_accept_queue() {
     server.process.signal("TERM");
     server.process.signal("CONT");
     for client in &clients {
-        assert_eq!(until_closed(client).unwrap(), b"early");
+        assert_eq!(read_until_closed(client).unwrap(), b"early");
     }
-    assert_eq!(server.process.ended().code(), Some(0));
+    assert_eq!(server.process.wait_for_exit().code(), Some(0));
 }
 
 #[test]
@@ -225,7 +225,7 @@ fn stalled_client_delays_shutdown_by_at_most_five_seconds() {
     let deaf = dial(server.addr);
     write_until_stuck(&deaf, &mut std::iter::repeat_n(vec![0; 64 << 10], 2_000));
     server.process.signal("TERM");
-    assert_eq!(server.process.ended().code(), Some(0));
+    assert_eq!(server.process.wait_for_exit().code(), Some(0));
     assert!(
         server.process.err.text().contains("closed 1 connection that did not finish within 5s"),
         "{}",
@@ -253,7 +253,7 @@ fn second_sigterm_stops_server_immediately() {
             Err(_) => Ok(()),
         });
         server.process.signal("TERM");
-        let code = server.process.ended().code();
+        let code = server.process.wait_for_exit().code();
         if code == Some(143) {
             assert!(!server.process.err.text().contains("in time"), "{}", server.process.err.text());
             return;
@@ -277,7 +277,7 @@ fn server_listens_on_ipv6_dual_stack_and_localhost() {
     assert_eq!(server.addr.ip().to_string(), "127.0.0.1", "as every tool reads it");
     assert_echoes(&dial(server.addr), b"by name");
     let second = format!("localhost:{}", server.addr.port());
-    echo(&["serve", "--listen", &second]).expect(6).says(&[&second, "in use"]);
+    echo(&["serve", "--listen", &second]).expect(6).expect_stderr(&[&second, "in use"]);
     assert_eq!(echo(&["send", &second, "by name"]).expect(0).stdout, "by name\n");
 }
 
@@ -285,35 +285,35 @@ fn server_listens_on_ipv6_dual_stack_and_localhost() {
 fn greeting_is_sent_first_and_not_lost_with_hangup() {
     let server = serving(&["--greet", "Hello from server"]);
     let connection = dial(server.addr);
-    assert_eq!(take(&connection, 17), b"Hello from server");
+    assert_eq!(read_bytes(&connection, 17), b"Hello from server");
     assert_echoes(&connection, b"and an echo");
     let lines = serving(&["--greet", "Hello", "--frame", "lines"]);
-    assert_eq!(take(&dial(lines.addr), 6), b"Hello\n");
+    assert_eq!(read_bytes(&dial(lines.addr), 6), b"Hello\n");
 
     let greeting = "Hello from server. ".repeat(5_000);
     let server = serving(&["--greet", &greeting, "--hangup"]);
     let mut eager = dial(server.addr);
     let _ = eager.write_all(&[0; 50_000]); // if the server closed with this data unread, the reset would discard the greeting
-    assert_eq!(last_words(&eager), greeting);
+    assert_eq!(read_text_until_closed(&eager), greeting);
     let end = server.process.out.event("disconnect");
     assert_eq!((&end["reason"], &end["bytes"]), (&"hangup".into(), &greeting.len().into()), "{end}");
-    assert_eq!(last_words(&dial(serving(&["--hangup"]).addr)), "");
+    assert_eq!(read_text_until_closed(&dial(serving(&["--hangup"]).addr)), "");
 }
 
 #[test]
 fn port_in_use_is_reported_with_hint() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
-    let ended = echo(&["serve", "--listen", &addr, "--json"]).expect(6).says(&[&addr, "in use", "--listen"]);
+    let ended = echo(&["serve", "--listen", &addr, "--json"]).expect(6).expect_stderr(&[&addr, "in use", "--listen"]);
     assert_eq!(ended.json()["kind"], "local");
     let other = serving(&[]);
-    echo(&["serve", "--listen", &other.addr.to_string()]).expect(6).says(&["in use"]);
+    echo(&["serve", "--listen", &other.addr.to_string()]).expect(6).expect_stderr(&["in use"]);
 }
 
 #[test]
 fn unusable_listen_address_is_reported() {
-    echo(&["serve", "--listen", "192.0.2.1:0"]).expect(6).says(&["192.0.2.1:0", "an address of this machine"]);
-    echo(&["serve", "--listen", "nosuchhost.invalid:0"]).expect(3).says(&["nosuchhost.invalid:0", "name"]);
+    echo(&["serve", "--listen", "192.0.2.1:0"]).expect(6).expect_stderr(&["192.0.2.1:0", "an address of this machine"]);
+    echo(&["serve", "--listen", "nosuchhost.invalid:0"]).expect(3).expect_stderr(&["nosuchhost.invalid:0", "name"]);
 }
 
 #[test]
@@ -331,7 +331,7 @@ fn usage_error_names_invalid_option() {
         (&["serve", "127.0.0.1:0"], &["127.0.0.1:0"]),
         (&[], &["serve", "send", "bench"]),
     ] {
-        let ended = echo(arguments).expect(2).says(words);
+        let ended = echo(arguments).expect(2).expect_stderr(words);
         assert_eq!(ended.stdout, "");
     }
 }
@@ -353,7 +353,7 @@ fn server_writes_ready_file_and_notifies_systemd() {
     let (file, socket) = (dir.path().join("ready.json"), dir.path().join("notify"));
     std::fs::write(&file, "of an earlier life").unwrap();
     let systemd = UnixDatagram::bind(&socket).unwrap();
-    systemd.set_read_timeout(Some(PATIENCE)).unwrap();
+    systemd.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let mut command = tcp_echo();
     command.args(["serve", "--json", "--listen", "127.0.0.1:0", "--ready-file"]).arg(&file);
     command.env("NOTIFY_SOCKET", &socket);
@@ -369,7 +369,7 @@ fn server_writes_ready_file_and_notifies_systemd() {
     }
     let mut text = tcp_echo();
     text.args(["serve", "--listen", "127.0.0.1:0", "--ready-file", "/nonexistent/ready"]);
-    run(text).expect(6).says(&["--ready-file", "/nonexistent/ready"]);
+    run(text).expect(6).expect_stderr(&["--ready-file", "/nonexistent/ready"]);
 }
 
 #[test]
@@ -386,7 +386,7 @@ fn server_prints_ready_line_and_totals_on_sigusr1_and_exit() {
     assert!(line.starts_with("1 connection (1 open), 5 bytes, 0 rejected"), "{line}");
     drop(client);
     server.signal("INT");
-    assert_eq!(server.ended().code(), Some(0));
+    assert_eq!(server.wait_for_exit().code(), Some(0));
     assert_eq!(server.out.text().lines().count(), 3, "{}", server.out.text());
 
     let mut server = serving(&[]);
@@ -400,14 +400,14 @@ fn server_prints_ready_line_and_totals_on_sigusr1_and_exit() {
 fn server_exits_quietly_when_stdout_is_closed() {
     let mut command = tcp_echo();
     command.args(["serve", "--json", "--listen", "127.0.0.1:0"]);
-    let mut server = Process::start_read_by(command, Reader::OneLine);
+    let mut server = Process::start_with_read_mode(command, ReadMode::OneLine);
     let ready: serde_json::Value = serde_json::from_str(&server.out.line_with("ready")).unwrap();
     let addr = ready["addr"].as_str().unwrap().parse().unwrap();
-    eventually("the end", || match std::net::TcpStream::connect_timeout(&addr, PATIENCE) {
+    eventually("the end", || match std::net::TcpStream::connect_timeout(&addr, WAIT_TIMEOUT) {
         Ok(_) => Err("it takes connections"),
         Err(_) => Ok(()),
     });
-    assert_eq!(server.ended().code(), Some(0));
+    assert_eq!(server.wait_for_exit().code(), Some(0));
     assert_eq!(server.err.text(), "");
 }
 
@@ -415,8 +415,8 @@ fn server_exits_quietly_when_stdout_is_closed() {
 fn idle_server_exits_when_stdout_is_closed() {
     let mut command = tcp_echo();
     command.args(["serve", "--json", "--listen", "127.0.0.1:0"]);
-    let mut server = Process::start_read_by(command, Reader::OneLine);
-    assert_eq!(server.ended().code(), Some(0));
+    let mut server = Process::start_with_read_mode(command, ReadMode::OneLine);
+    assert_eq!(server.wait_for_exit().code(), Some(0));
     assert_eq!(server.err.text(), "");
 }
 
@@ -431,7 +431,7 @@ fn client_sending_during_sigterm_receives_all_echoed_bytes() {
             let mut numbers = numbers();
             while (&connection).write_all(&numbers.by_ref().take(4000).collect::<Vec<_>>()).is_ok() {}
         });
-        let mut back = take(&connection, 1 << 20);
+        let mut back = read_bytes(&connection, 1 << 20);
         server.process.signal("TERM");
         let mut buffer = vec![0; 10_000];
         while let Ok(read @ 1..) = std::io::Read::read(&mut &connection, &mut buffer) {
@@ -441,7 +441,7 @@ fn client_sending_during_sigterm_receives_all_echoed_bytes() {
         back
     });
     assert!(numbers().take(back.len()).eq(back.iter().copied()), "what came back is not what was sent");
-    assert_eq!(server.process.ended().code(), Some(0));
+    assert_eq!(server.process.wait_for_exit().code(), Some(0));
     let events = server.process.out.events();
     let summary = events.last().unwrap();
     assert_eq!(summary["bytes"], back.len(), "what was echoed arrives: {summary}");
@@ -465,7 +465,7 @@ fn blocked_stdout_does_not_stall_clients() {
     }
     let mut client = dial(addr);
     client.write_all(b"still there?").unwrap();
-    assert_eq!(take(&client, 12), b"still there?");
+    assert_eq!(read_bytes(&client, 12), b"still there?");
     drop(client);
     for _ in 0..2 {
         crate::common::signal(child.id(), "TERM");
@@ -478,8 +478,8 @@ fn blocked_stdout_does_not_stall_clients() {
 
 #[test]
 fn failure_to_start_threads_is_reported_instead_of_ready() {
-    let mut command = with_files(60);
+    let mut command = with_file_limit(60);
     command.args(["serve", "--listen", "127.0.0.1:0", "--workers", "100"]);
-    let ended = run(command).expect(6).says(&["cannot start 100 threads", "--workers", "ulimit -n"]);
+    let ended = run(command).expect(6).expect_stderr(&["cannot start 100 threads", "--workers", "ulimit -n"]);
     assert_eq!(ended.stdout, "");
 }

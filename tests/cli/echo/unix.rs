@@ -7,31 +7,31 @@ use std::os::unix::net::{UnixDatagram, UnixListener, UnixStream};
 use std::path::Path;
 
 use super::echo;
-use crate::common::{PATIENCE, Process, eventually, run, tcp_echo};
+use crate::common::{Process, WAIT_TIMEOUT, eventually, run, tcp_echo};
 
 /// Starts `tcp-echo serve` on the socket `path` and waits until the server is ready.
 #[track_caller]
 fn serving_at(path: &Path, arguments: &[&str]) -> Process {
     let server = starting_at(path, arguments);
-    assert_eq!(server.out.event("ready")["addr"], at(path).as_str());
+    assert_eq!(server.out.event("ready")["addr"], unix_addr(path).as_str());
     server
 }
 
 fn starting_at(path: &Path, arguments: &[&str]) -> Process {
     let mut command = tcp_echo();
-    command.args(["serve", "--json", "--listen", &at(path)]).args(arguments);
+    command.args(["serve", "--json", "--listen", &unix_addr(path)]).args(arguments);
     Process::start(command)
 }
 
-fn at(path: &Path) -> String {
+fn unix_addr(path: &Path) -> String {
     format!("unix:{}", path.display())
 }
 
 /// Sends `sent`, shuts down the write side, and returns the reply.
 #[track_caller]
-fn ask(path: &Path, sent: &[u8]) -> Vec<u8> {
+fn round_trip(path: &Path, sent: &[u8]) -> Vec<u8> {
     let mut stream = UnixStream::connect(path).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     stream.write_all(sent).unwrap();
     stream.shutdown(Shutdown::Write).unwrap();
     let mut back = Vec::new();
@@ -44,7 +44,7 @@ fn unix_socket_works_like_tcp_and_is_removed_at_exit() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("echo.sock");
     let mut server = serving_at(&path, &["--workers", "2"]);
-    let sent = super::noise(1, 3_000_000);
+    let sent = super::random_bytes(1, 3_000_000);
     let mut stream = UnixStream::connect(&path).unwrap();
     let mut back = stream.try_clone().unwrap();
     std::thread::scope(|scope| {
@@ -56,9 +56,9 @@ fn unix_socket_works_like_tcp_and_is_removed_at_exit() {
         back.read_to_end(&mut all).unwrap();
         assert!(all == sent, "{} bytes came back, or others", all.len());
     });
-    assert_eq!(echo(&["send", &at(&path), "hello", "world", "--check"]).expect(0).stdout, "hello world\n");
+    assert_eq!(echo(&["send", &unix_addr(&path), "hello", "world", "--check"]).expect(0).stdout, "hello world\n");
     for way in [&["--window", "4"] as &[_], &["--reconnect"], &["--rate", "1000"]] {
-        let load = ["bench", &at(&path), "--conns", "5", "--duration", "150ms", "--warm-up", "0s", "--json"];
+        let load = ["bench", &unix_addr(&path), "--conns", "5", "--duration", "150ms", "--warm-up", "0s", "--json"];
         let summary = echo(&[&load, way].concat()).expect(0).json();
         assert!(summary["messages"].as_u64() > Some(5) && summary["errors"] == 0, "{summary}");
         assert!(summary.get("retransmits").is_none(), "that is TCP's: {summary}");
@@ -66,9 +66,9 @@ fn unix_socket_works_like_tcp_and_is_removed_at_exit() {
     let peer = server.out.event("connect")["peer"].as_str().unwrap().to_owned();
     assert_eq!(peer, format!("process {}", std::process::id()));
     server.signal("TERM");
-    assert_eq!(server.ended().code(), Some(0));
+    assert_eq!(server.wait_for_exit().code(), Some(0));
     assert!(!path.exists(), "the file stayed");
-    echo(&["send", &at(&path), "x"]).expect(3).says(&[&at(&path), "is the server running?"]);
+    echo(&["send", &unix_addr(&path), "x"]).expect(3).expect_stderr(&[&unix_addr(&path), "is the server running?"]);
 }
 
 #[test]
@@ -76,19 +76,19 @@ fn stale_socket_is_replaced_but_live_socket_is_not() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("echo.sock");
     let mut first = serving_at(&path, &[]);
-    echo(&["serve", "--listen", &at(&path)]).expect(6).says(&["a server is running there", "--listen"]);
-    assert_eq!(ask(&path, b"still there"), b"still there");
+    echo(&["serve", "--listen", &unix_addr(&path)]).expect(6).expect_stderr(&["a server is running there", "--listen"]);
+    assert_eq!(round_trip(&path, b"still there"), b"still there");
     first.kill();
-    echo(&["send", &at(&path), "x"]).expect(3).says(&["connection refused"]);
+    echo(&["send", &unix_addr(&path), "x"]).expect(3).expect_stderr(&["connection refused"]);
     let _second = serving_at(&path, &[]);
-    assert_eq!(ask(&path, b"taken over"), b"taken over");
+    assert_eq!(round_trip(&path, b"taken over"), b"taken over");
 
     // Sockets of other programs must stay too: a listener that never accepts, and a datagram socket.
     let (busy, datagrams) = (dir.path().join("busy"), dir.path().join("datagrams"));
     let _busy = UnixListener::bind(&busy).unwrap();
     let _datagrams = UnixDatagram::bind(&datagrams).unwrap();
     for path in [busy, datagrams] {
-        echo(&["serve", "--listen", &at(&path)]).expect(6).says(&["a server is running there"]);
+        echo(&["serve", "--listen", &unix_addr(&path)]).expect(6).expect_stderr(&["a server is running there"]);
         assert!(path.exists());
     }
 }
@@ -98,11 +98,11 @@ fn server_removes_only_its_own_socket_file() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("notes.txt");
     fs::write(&path, "precious").unwrap();
-    echo(&["serve", "--listen", &at(&path)]).expect(6).says(&["not a socket", "--listen"]);
+    echo(&["serve", "--listen", &unix_addr(&path)]).expect(6).expect_stderr(&["not a socket", "--listen"]);
     assert_eq!(fs::read_to_string(&path).unwrap(), "precious");
     let link = dir.path().join("link");
     std::os::unix::fs::symlink(&path, &link).unwrap();
-    echo(&["serve", "--listen", &at(&link)]).expect(6).says(&["not a socket"]);
+    echo(&["serve", "--listen", &unix_addr(&link)]).expect(6).expect_stderr(&["not a socket"]);
     assert!(link.is_symlink());
 
     // If another file has replaced the socket, the server must not remove that file at exit.
@@ -111,7 +111,7 @@ fn server_removes_only_its_own_socket_file() {
     fs::remove_file(&socket).unwrap();
     fs::write(&socket, "precious, too").unwrap();
     server.signal("TERM");
-    assert_eq!(server.ended().code(), Some(0));
+    assert_eq!(server.wait_for_exit().code(), Some(0));
     assert_eq!(fs::read_to_string(&socket).unwrap(), "precious, too");
 }
 
@@ -122,17 +122,17 @@ fn exactly_one_server_wins_race_for_stale_socket() {
     serving_at(&path, &[]).kill();
     let mut servers: Vec<_> = (0..8).map(|_| starting_at(&path, &["--workers", "1"])).collect();
     eventually("seven that give up", || {
-        let ended = servers.iter_mut().filter_map(|server| server.has_ended().then_some(())).count();
+        let ended = servers.iter_mut().filter_map(|server| server.has_exited().then_some(())).count();
         if ended == 7 { Ok(()) } else { Err(ended) }
     });
     for server in &mut servers {
-        if server.has_ended() {
+        if server.has_exited() {
             assert!(server.err.text().contains("a server is running there"), "{}", server.err.text());
         } else {
             server.out.event("ready");
         }
     }
-    assert_eq!(ask(&path, b"one"), b"one");
+    assert_eq!(round_trip(&path, b"one"), b"one");
 }
 
 #[test]
@@ -141,21 +141,21 @@ fn invalid_socket_path_is_rejected_with_hint() {
     for command in ["serve --listen", "send", "bench"] {
         let arguments: Vec<_> = command.split(' ').collect();
         let with = |place: &str| echo(&[&arguments, &[place] as &[_]].concat());
-        with(&long).expect(2).says(&["125 bytes", "at most 107"]);
-        with("unix:").expect(2).says(&["has no path", "unix:/run/echo.sock"]);
-        with("/run/echo.sock").expect(2).says(&["write unix:PATH"]);
+        with(&long).expect(2).expect_stderr(&["125 bytes", "at most 107"]);
+        with("unix:").expect(2).expect_stderr(&["has no path", "unix:/run/echo.sock"]);
+        with("/run/echo.sock").expect(2).expect_stderr(&["write unix:PATH"]);
     }
-    echo(&["serve", "--listen", "unix:/nonexistent/echo.sock"]).expect(6).says(&["does the directory exist?"]);
-    echo(&["send", "unix:/run/echo.sock", "x", "--bind", "127.0.0.1"]).expect(2).says(&["--bind", "TCP"]);
+    echo(&["serve", "--listen", "unix:/nonexistent/echo.sock"]).expect(6).expect_stderr(&["does the directory exist?"]);
+    echo(&["send", "unix:/run/echo.sock", "x", "--bind", "127.0.0.1"]).expect(2).expect_stderr(&["--bind", "TCP"]);
     echo(&["serve", "--listen", "unix:echo.sock", "--keepalive-time", "9s"])
         .expect(2)
-        .says(&["--keepalive-time", "TCP"]);
+        .expect_stderr(&["--keepalive-time", "TCP"]);
     // The longest allowed path and a relative path are both accepted.
     let dir = tempfile::tempdir().unwrap();
     let name = "x".repeat(106 - dir.path().as_os_str().len());
     drop(serving_at(&dir.path().join(name), &[]));
     let mut command = tcp_echo();
     command.args(["serve", "--listen", "unix:echo.sock", "--ready-file", "/nonexistent/ready"]).current_dir(&dir);
-    run(command).expect(6).says(&["--ready-file"]);
+    run(command).expect(6).expect_stderr(&["--ready-file"]);
     assert!(!dir.path().join("echo.sock").exists(), "it goes with a server that did not begin, too");
 }

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 
-use super::{answers, sim};
-use crate::common::{Ended, netsim, run_with};
+use super::{json_lines, sim};
+use crate::common::{ProcessResult, netsim, run_with};
 
-fn script(text: &str) -> Ended {
+fn script(text: &str) -> ProcessResult {
     let mut command = netsim();
     command.args(["bully", "--script", "-"]);
     run_with(command, text)
@@ -26,7 +26,7 @@ fn quorum_sweep_reports_counts_and_injects_every_fault_kind() {
         "--check-determinism",
     ])
     .expect(0);
-    let all = answers(&ended);
+    let all = json_lines(&ended);
     let summary = all.last().unwrap();
     assert_eq!((&summary["seeds"], &summary["failed"]), (&json!(20), &json!(0)));
     for figure in ["elections", "leaders", "commands"] {
@@ -43,22 +43,22 @@ fn split_brain_without_quorum_is_counted_but_allowed() {
     let ended =
         sim(&["bully", "--seeds", "0..10", "--until", "10s", "--quorum=off", "--faults", "partition", "--json"])
             .expect(0);
-    assert!(answers(&ended).pop().unwrap()["double_leader_ms"].as_u64().unwrap() > 100);
+    assert!(json_lines(&ended).pop().unwrap()["double_leader_ms"].as_u64().unwrap() > 100);
 }
 
 #[test]
 fn options_override_settings_chosen_by_seed() {
     let first = sim(&["bully", "--seed", "5", "--until", "2s", "--sticky=off", "--nodes", "3"]).expect(0).stdout;
     assert!(first.starts_with("seed 5, 3 nodes: rule ") && first.contains("sticky off"), "{first}");
-    sim(&["bully", "--seed", "1", "--rule", "best"]).expect(2).says(&["'best'", "highest and lowest"]);
-    sim(&["bully", "--seed", "1", "--quorum=maybe"]).expect(2).says(&["maybe"]);
-    sim(&["bully", "--script", "-", "--sticky"]).expect(2).says(&["cannot be used with"]);
-    sim(&["bully"]).expect(2).says(&["netsim bully --help"]);
+    sim(&["bully", "--seed", "1", "--rule", "best"]).expect(2).expect_stderr(&["'best'", "highest and lowest"]);
+    sim(&["bully", "--seed", "1", "--quorum=maybe"]).expect(2).expect_stderr(&["maybe"]);
+    sim(&["bully", "--script", "-", "--sticky"]).expect(2).expect_stderr(&["cannot be used with"]);
+    sim(&["bully"]).expect(2).expect_stderr(&["netsim bully --help"]);
 }
 
 #[test]
 fn state_command_prints_every_field() {
-    let all = answers(&script("nodes 3 quorum=on\nelapse 500 3\ndeliver all\nstate 3\nstate 1\n").expect(0));
+    let all = json_lines(&script("nodes 3 quorum=on\nelapse 500 3\ndeliver all\nstate 3\nstate 1\n").expect(0));
     assert_eq!(
         all[3],
         json!({"id": 3, "up": true, "state": "leader", "term": 1, "leader": 3, "promised": 3, "leads_until_ms": 1500, "alive": [1, 2]})
@@ -75,7 +75,7 @@ fn successor_is_elected_after_resigned_leaders_command_ends() {
         "nodes 3 quorum=on\ndeliver all\nelapse 500\ndeliver all\nexpect 3 state=leader\nresign 2\nended 3\nresign 3\n\
          expect 3 state=leaving\nended 3\ndeliver all\nexpect 1 leader=n2\nexpect 2 state=leader term=2\ncrash 2\nresign 2\n",
     );
-    let all = answers(&all.expect(0));
+    let all = json_lines(&all.expect(0));
     let refused: Vec<_> =
         all.iter().filter(|a| a["ok"] == false).map(|a| (a["line"].clone(), a["error"].clone())).collect();
     assert_eq!(
@@ -102,7 +102,7 @@ fn wiped_node_voting_twice_in_one_term_causes_violation() {
     let text = "nodes 3 quorum=on\nelapse 500 3\ndeliver 3 1 election\ndeliver 1 3 willing\ndeliver 3 1 claim\ndeliver 1 3 promise\n\
         expect 3 state=leader term=1\nwipe 1\nelapse 500 2\ndeliver 2 1 election\ndeliver 1 2 willing\nfire 2 silence\n\
         deliver 2 1 claim\ndeliver 1 2 promise\n";
-    script(text).expect(1).says(&["line 14", "one leader per term"]);
+    script(text).expect(1).expect_stderr(&["line 14", "one leader per term"]);
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn script_error_lists_valid_choices() {
         ("resign", "an argument is missing (usage: resign N)"),
         ("ended 9", "there is no node 9. The nodes are 1, 2, 3"),
     ] {
-        script(&format!("nodes 3\n{line}\n")).expect(2).says(&["stdin, line 2", said]);
+        script(&format!("nodes 3\n{line}\n")).expect(2).expect_stderr(&["stdin, line 2", said]);
     }
 }
 

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::{answers, sim};
-use crate::common::{Ended, netsim, run_with};
+use super::{json_lines, sim};
+use crate::common::{ProcessResult, netsim, run_with};
 
-fn script(text: &str) -> Ended {
+fn script(text: &str) -> ProcessResult {
     let mut command = netsim();
     command.args(["dht", "--script", "-"]);
     run_with(command, text)
@@ -40,15 +40,19 @@ fn properties_hold_in_small_networks_with_faults() {
 
 #[test]
 fn too_few_working_nodes_or_too_many_nodes_are_rejected() {
-    sim(&["dht", "--nodes", "4", "--dead", "0.9", "--liars", "0.9"]).expect(2).says(&["no working node is left"]);
-    sim(&["dht", "--nodes", "1000", "--seeds", "0..3"]).expect(2).says(&["at most 99 nodes, not 1000", "--lookups"]);
+    sim(&["dht", "--nodes", "4", "--dead", "0.9", "--liars", "0.9"])
+        .expect(2)
+        .expect_stderr(&["no working node is left"]);
+    sim(&["dht", "--nodes", "1000", "--seeds", "0..3"])
+        .expect(2)
+        .expect_stderr(&["at most 99 nodes, not 1000", "--lookups"]);
 }
 
 #[test]
 fn get_returns_latest_value_after_writer_crashes() {
     let text = "nodes 5 5:manner=read-only\nrun 5000\nput 2 fruit apple\nrun 2000\nput 3 fruit pear\nrun 2000\ncrash 3\n\
         get 5 fruit\nget 4 nothing\nrun 12000\nexpect 5 got=pear state=joined\nexpect 4 got=nothing keeps=fruit\nstate 3\n";
-    let all = answers(&script(text).expect(0));
+    let all = json_lines(&script(text).expect(0));
     let got = all.iter().find(|answer| answer["get"] == "fruit").unwrap();
     assert_eq!((&got["text"], &got["version"], &got["forged"]), (&json!("pear"), &json!(2), &json!(0)), "{got}");
     let none = all.iter().find(|answer| answer["get"] == "nothing").unwrap();
@@ -59,7 +63,7 @@ fn get_returns_latest_value_after_writer_crashes() {
 #[test]
 fn forged_value_is_detected() {
     let text = "nodes 6 2:manner=liar\nrun 5000\nput 3 a b\nrun 3000\nget 4 a\nrun 12000\nexpect 4 got=b\n";
-    let all = answers(&script(text).expect(0));
+    let all = json_lines(&script(text).expect(0));
     let got = all.iter().find(|answer| answer["get"] == "a").unwrap();
     assert_eq!(got["forged"], 1, "{got}");
 }
@@ -71,6 +75,6 @@ fn script_error_lists_valid_choices() {
         ("put 1 name", "an argument is missing (usage: put N NAME TEXT)"),
         ("deliver 1 2 store", "The types are ping, find_node, "),
     ] {
-        script(&format!("nodes 3\n{line}\n")).expect(2).says(&["stdin, line 2", said]);
+        script(&format!("nodes 3\n{line}\n")).expect(2).expect_stderr(&["stdin, line 2", said]);
     }
 }

@@ -41,8 +41,8 @@ fn from_option_selects_script_part_by_line_number() {
     let path = trace(dir.path(), "nodes 3\nfire 1 election\ndeliver all\npropose 1 x\ndeliver all\n");
     let svg = sim(&["draw", &path, "--from", "4"]).expect(0).stdout;
     assert!(svg.contains("propose 1 x") && !svg.contains("fire 1 election"), "{svg}");
-    sim(&["draw", &path, "--from", "9"]).expect(2).says(&["no line 9"]);
-    sim(&["draw", &path, "--from", "1s"]).expect(2).says(&["lines of it"]);
+    sim(&["draw", &path, "--from", "9"]).expect(2).expect_stderr(&["no line 9"]);
+    sim(&["draw", &path, "--from", "1s"]).expect(2).expect_stderr(&["lines of it"]);
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn picture_of_fault_free_run_shows_busiest_period() {
 
 #[test]
 fn names_from_unknown_protocol_are_drawn_unchanged() {
-    let svg = picture_of(
+    let svg = picture_of_trace(
         r#"{"event":"start","id":1,"time_us":0}
 {"event":"start","id":2,"time_us":0}
 {"event":"role","id":1,"state":"coordinator","round":4,"time_us":5000}
@@ -208,7 +208,7 @@ fn names_from_unknown_protocol_are_drawn_unchanged() {
 }
 
 /// Returns the picture of a two-node trace that consists of a header and `lines`.
-fn picture_of(lines: &str) -> String {
+fn picture_of_trace(lines: &str) -> String {
     let mut command = netsim();
     command.args(["draw", "-", "--heartbeats"]);
     let header = r#"{"event":"trace","nodes":2,"axis":"time_us"}"#;
@@ -217,7 +217,7 @@ fn picture_of(lines: &str) -> String {
 
 #[test]
 fn node_without_role_event_is_drawn_as_up() {
-    let svg = picture_of(
+    let svg = picture_of_trace(
         r#"{"event":"start","id":1,"time_us":0}
 {"event":"start","id":2,"time_us":0}
 {"event":"table","id":1,"peers":3,"time_us":5000}
@@ -234,7 +234,7 @@ fn node_without_role_event_is_drawn_as_up() {
 
 #[test]
 fn other_protocols_events_are_not_interpreted_as_raft_events() {
-    let svg = picture_of(
+    let svg = picture_of_trace(
         r#"{"event":"role","id":1,"state":"primary","term":4,"time_us":0}
 {"event":"state","id":1,"largest":7,"time_us":1000}
 {"event":"commit","id":1,"of":"x","time_us":2000}
@@ -260,7 +260,7 @@ fn other_protocols_events_are_not_interpreted_as_raft_events() {
 
 #[test]
 fn heartbeat_reply_is_a_heartbeat_in_the_legend() {
-    let svg = picture_of(
+    let svg = picture_of_trace(
         r#"{"event":"role","id":1,"state":"leader","term":1,"voters":2,"time_us":0}
 {"event":"role","id":2,"state":"follower","term":1,"voters":2,"time_us":0}
 {"event":"send","msg":1,"from":1,"to":2,"type":"heartbeat","term":1,"time_us":1000}
@@ -287,7 +287,7 @@ fn node_id_out_of_range_is_rejected() {
         let trace = format!("{header}\n{{\"time_us\":0,\"step\":0,{bad}}}\n");
         let path = dir.path().join("bad.jsonl");
         fs::write(&path, trace).unwrap();
-        sim(&["draw", path.to_str().unwrap()]).expect(2).says(&["line 2", "1 to 10000"]);
+        sim(&["draw", path.to_str().unwrap()]).expect(2).expect_stderr(&["line 2", "1 to 10000"]);
     }
 }
 
@@ -299,9 +299,9 @@ fn invalid_trace_file_is_rejected() {
     {
         let path = dir.path().join("bad.jsonl");
         fs::write(&path, text).unwrap();
-        sim(&["draw", path.to_str().unwrap()]).expect(2).says(&["not a trace", said]);
+        sim(&["draw", path.to_str().unwrap()]).expect(2).expect_stderr(&["not a trace", said]);
     }
-    sim(&["draw", "/nonexistent.jsonl"]).expect(2).says(&["/nonexistent.jsonl"]);
+    sim(&["draw", "/nonexistent.jsonl"]).expect(2).expect_stderr(&["/nonexistent.jsonl"]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::common::{Ended, netsim, run, run_with};
+use crate::common::{ProcessResult, netsim, run, run_with};
 
 mod bully;
 mod dht;
@@ -22,14 +22,14 @@ fn examples_and_script_commands_in_help_fit_80_columns() {
     }
 }
 
-fn sim(arguments: &[&str]) -> Ended {
+fn sim(arguments: &[&str]) -> ProcessResult {
     let mut command = netsim();
     command.args(arguments);
     run(command)
 }
 
 /// Runs `netsim raft` with the script `text` on stdin.
-fn script(text: &str) -> Ended {
+fn script(text: &str) -> ProcessResult {
     let mut command = netsim();
     command.args(["raft", "--script", "-"]);
     run_with(command, text)
@@ -37,6 +37,6 @@ fn script(text: &str) -> Ended {
 
 /// Parses each line of stdout as JSON.
 #[track_caller]
-fn answers(ended: &Ended) -> Vec<Value> {
+fn json_lines(ended: &ProcessResult) -> Vec<Value> {
     ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line:?}"))).collect()
 }

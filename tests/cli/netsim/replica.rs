@@ -2,10 +2,10 @@
 
 use serde_json::json;
 
-use super::{answers, sim};
-use crate::common::{Ended, netsim, run_with};
+use super::{json_lines, sim};
+use crate::common::{ProcessResult, netsim, run_with};
 
-fn script(text: &str) -> Ended {
+fn script(text: &str) -> ProcessResult {
     let mut command = netsim();
     command.args(["replica", "--script", "-"]);
     run_with(command, text)
@@ -15,7 +15,7 @@ fn script(text: &str) -> Ended {
 fn sweep_counts_lost_writes_and_injects_every_fault_kind() {
     let arguments = ["replica", "--seeds", "0..20", "--until", "10s", "--rule", "lowest", "--replication", "async"];
     let ended = sim(&[&arguments[..], &["--json", "--check-determinism"]].concat()).expect(0);
-    let all = answers(&ended);
+    let all = json_lines(&ended);
     let summary = all.last().unwrap();
     assert_eq!((&summary["seeds"], &summary["failed"]), (&json!(20), &json!(0)));
     for figure in ["acknowledged", "lost", "seen_and_gone", "rejected", "reads", "leaders", "whole_copies"] {
@@ -34,7 +34,7 @@ fn sweep_counts_lost_writes_and_injects_every_fault_kind() {
 fn vote_rule_with_semi_sync_loses_no_writes() {
     let arguments =
         ["replica", "--seeds", "0..10", "--until", "10s", "--rule", "vote", "--replication", "semi-sync", "--json"];
-    let summary = answers(&sim(&arguments).expect(0)).pop().unwrap();
+    let summary = json_lines(&sim(&arguments).expect(0)).pop().unwrap();
     assert_eq!((&summary["lost"], &summary["seen_and_gone"]), (&json!(0), &json!(0)));
     assert!(summary["acknowledged"].as_u64().unwrap() > 100, "{summary}");
 }
@@ -46,10 +46,10 @@ fn options_override_settings_chosen_by_seed() {
         sim(&[&["replica", "--seed", "5", "--until", "2s", "--nodes", "3"][..], &told].concat()).expect(0).stdout;
     let decided = "seed 5, 3 nodes: rule vote, async, min-replicas 1, lag timeout 200ms, ";
     assert!(first.starts_with(decided), "{first}");
-    sim(&["replica", "--seed", "1", "--rule", "best"]).expect(2).says(&["'best'", "lowest, highest, vote"]);
-    sim(&["replica", "--seed", "1", "--replication", "half"]).expect(2).says(&["'half'", "semi-sync"]);
-    sim(&["replica", "--script", "-", "--rule", "vote"]).expect(2).says(&["cannot be used with"]);
-    sim(&["replica"]).expect(2).says(&["netsim replica --help"]);
+    sim(&["replica", "--seed", "1", "--rule", "best"]).expect(2).expect_stderr(&["'best'", "lowest, highest, vote"]);
+    sim(&["replica", "--seed", "1", "--replication", "half"]).expect(2).expect_stderr(&["'half'", "semi-sync"]);
+    sim(&["replica", "--script", "-", "--rule", "vote"]).expect(2).expect_stderr(&["cannot be used with"]);
+    sim(&["replica"]).expect(2).expect_stderr(&["netsim replica --help"]);
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn script_prints_each_response_when_request_completes() {
     let text = "nodes 3 rule=vote replication=semi-sync\nrun 2000\nput 2 a x\nput 1 a x\nrun 100\nget 3 a 2\ndelete 1 a 7\nverify 1\n\
                 run 500\nsnapshot 1\nrun 500\nstep-down 1 3\nrun 1000\nexpect 3 state=leader store=a=x\npromote 2\nrun 1000\n\
                 expect 2 state=leader lacks=none\n";
-    let all = answers(&script(text).expect(0));
+    let all = json_lines(&script(text).expect(0));
     let told = |name: &str| {
         let of: Vec<_> = all.iter().filter(|answer| answer.get(name).is_some() && answer.get("id").is_some()).collect();
         of.into_iter().map(|answer| (answer["ok"].clone(), answer["line"].clone())).collect::<Vec<_>>()
@@ -78,7 +78,7 @@ fn diverged_node_keeps_rejected_writes_until_save_command() {
     let text = "nodes 3 saves=by-hand\nrun 2000\nput 1 a before\nrun 100\nisolate 1\nput 1 a lost\nrun 16000\nput 2 b kept\n\
                 run 100\nheal\nrun 8000\nexpect 1 is=diverged store=a=lost rejected=none\nsave 1\nrun 3000\n\
                 expect 1 is=none store=a=before,b=kept rejected=a=lost lacks=a=lost\nsave 1\n";
-    let all = answers(&script(text).expect(0));
+    let all = json_lines(&script(text).expect(0));
     assert_eq!(all.last().unwrap()["error"], "node 1 has no rejected writes to save");
 }
 
@@ -89,7 +89,7 @@ const LOSES_A_WRITE: &str =
 #[test]
 fn lost_write_is_reported_at_end_of_script() {
     let ended = script(LOSES_A_WRITE).expect(0);
-    assert!(answers(&ended).iter().all(|answer| answer.get("lost").is_none()), "{}", ended.stdout);
+    assert!(json_lines(&ended).iter().all(|answer| answer.get("lost").is_none()), "{}", ended.stdout);
     assert_eq!(
         ended.stderr,
         "lost: n1 acknowledged b=two (offset 3, term 1), and no running node has it; it is in the rejected writes of n1\n"
@@ -104,7 +104,7 @@ fn json_output_reports_lost_write_in_last_line() {
     command.args(["replica", "--script", "-", "--json"]);
     let ended = run_with(command, LOSES_A_WRITE).expect(0);
     assert_eq!(ended.stderr, "");
-    let lost = &answers(&ended).pop().unwrap()["lost"];
+    let lost = &json_lines(&ended).pop().unwrap()["lost"];
     assert_eq!(
         (lost.as_array().map(Vec::len), &lost[0]["write"], &lost[0]["id"]),
         (Some(1), &json!("b=two"), &json!(1))
@@ -116,31 +116,32 @@ fn json_output_reports_lost_write_in_last_line() {
 #[test]
 fn write_that_only_a_stopped_node_has_counts_as_lost() {
     let text = "nodes 3\nrun 2000\nisolate 1\nput 1 a one\ncrash 1\nrun 16000\n";
-    script(text).expect(0).says(&["lost: n1 acknowledged a=one", "and only stopped nodes have it: n1"]);
+    script(text).expect(0).expect_stderr(&["lost: n1 acknowledged a=one", "and only stopped nodes have it: n1"]);
     let all_stopped = script(&format!("{text}crash 2\ncrash 3\n")).expect(0);
     assert_eq!(all_stopped.stderr, "", "a write is not lost while no node runs");
 }
 
 #[test]
 fn failed_expect_exits_1_and_script_error_exits_2() {
-    script("nodes 3\nrun 2000\nexpect 1 state=follower\n").expect(1).says(&["line 3", "state=leader"]);
-    script("nodes 3 rule=best\n").expect(2).says(&["rule=lowest|highest|vote"]);
-    script("nodes 3\nput 1 a\n").expect(2).says(&["put N KEY VALUE"]);
-    script("nodes 3\nfire 1 snapshot\n").expect(2).says(&["election|heartbeat|resend|note"]);
-    script("nodes 3\nrun 99999999\n").expect(2).says(&["up to an hour"]);
-    script("nodes 3\npromote 1 gently\n").expect(2).says(&["gently", "promote N [force]"]);
+    script("nodes 3\nrun 2000\nexpect 1 state=follower\n").expect(1).expect_stderr(&["line 3", "state=leader"]);
+    script("nodes 3 rule=best\n").expect(2).expect_stderr(&["rule=lowest|highest|vote"]);
+    script("nodes 3\nput 1 a\n").expect(2).expect_stderr(&["put N KEY VALUE"]);
+    script("nodes 3\nfire 1 snapshot\n").expect(2).expect_stderr(&["election|heartbeat|resend|note"]);
+    script("nodes 3\nrun 99999999\n").expect(2).expect_stderr(&["up to an hour"]);
+    script("nodes 3\npromote 1 gently\n").expect(2).expect_stderr(&["gently", "promote N [force]"]);
 }
 
 /// A script in which node 3 is isolated and becomes a leader, while the other nodes accept two writes.
-const RETURN: &str = "nodes 3 replication=async rule=lowest\nrun 8000\nisolate 3\nput 1 a one\nput 1 b two\nrun 8000\n";
+const ISOLATED_LEADER: &str =
+    "nodes 3 replication=async rule=lowest\nrun 8000\nisolate 3\nput 1 a one\nput 1 b two\nrun 8000\n";
 
 #[test]
 fn rejoining_leader_without_writes_causes_no_data_loss() {
     script(&format!(
-        "{RETURN}snapshot 1\nsnapshot 2\nrun 100\nheal\nrun 8000\nexpect 3 lacks=none store=a=one,b=two\n"
+        "{ISOLATED_LEADER}snapshot 1\nsnapshot 2\nrun 100\nheal\nrun 8000\nexpect 3 lacks=none store=a=one,b=two\n"
     ))
     .expect(0);
-    script(&format!("{RETURN}heal\nrun 8000\nexpect 1 lacks=none store=a=one,b=two\n")).expect(0);
+    script(&format!("{ISOLATED_LEADER}heal\nrun 8000\nexpect 1 lacks=none store=a=one,b=two\n")).expect(0);
 }
 
 #[test]

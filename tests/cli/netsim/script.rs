@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{answers, script, sim};
+use super::{json_lines, script, sim};
 use crate::common::{netsim, run_with};
 
 /// A script that starts three nodes and elects node 1 as the leader.
@@ -10,7 +10,7 @@ const ELECTED: &str = "nodes 3\nfire 1 election\ndeliver all\n";
 
 /// Runs `text` after the election, and returns only the output of `text`.
 fn after_election(text: &str) -> Vec<Value> {
-    let mut all = answers(&script(&format!("{ELECTED}{text}")).expect(0));
+    let mut all = json_lines(&script(&format!("{ELECTED}{text}")).expect(0));
     all.split_off(3)
 }
 
@@ -60,7 +60,7 @@ fn read_completes_after_majority_confirms_leader() {
 
 #[test]
 fn messages_in_flight_are_shown_oldest_first() {
-    let all = answers(&script("nodes 3 prevote=off\nfire 2 election\npending\n").expect(0));
+    let all = json_lines(&script("nodes 3 prevote=off\nfire 2 election\npending\n").expect(0));
     let links: Vec<_> =
         all.iter().filter(|a| !a["type"].is_null()).map(|a| (a["from"].clone(), a["to"].clone())).collect();
     assert_eq!(links, [(json!(2), json!(1)), (json!(2), json!(3))]);
@@ -87,21 +87,21 @@ fn script_error_exits_2_and_quotes_line() {
         ("nodes 0\n", vec!["line 1", "'0'"]),
         ("nodes 3\nelapse 99999999999\n", vec!["line 2", "up to an hour"]),
     ] {
-        script(text).expect(2).says(&said);
+        script(text).expect(2).expect_stderr(&said);
     }
-    sim(&["raft", "--script", "/nonexistent.netsim"]).expect(2).says(&["/nonexistent.netsim"]);
-    script(&format!("nodes 1\npropose 1 {}\n", "x".repeat(70_000))).expect(2).says(&["line 2", "longer than"]);
+    sim(&["raft", "--script", "/nonexistent.netsim"]).expect(2).expect_stderr(&["/nonexistent.netsim"]);
+    script(&format!("nodes 1\npropose 1 {}\n", "x".repeat(70_000))).expect(2).expect_stderr(&["line 2", "longer than"]);
 }
 
 #[test]
 fn output_before_script_error_is_printed() {
-    let all = answers(&script("nodes 3\nstate 1\nnonsense\n").expect(2));
+    let all = json_lines(&script("nodes 3\nstate 1\nnonsense\n").expect(2));
     assert_eq!(all[1]["id"], 1);
 }
 
 #[test]
 fn elapse_for_one_node_makes_only_that_node_a_candidate() {
-    let all = answers(&script("nodes 3\nelapse 400 2\nstate\n").expect(0));
+    let all = json_lines(&script("nodes 3\nelapse 400 2\nstate\n").expect(0));
     let states: Vec<_> = all[2..].iter().map(|state| state["state"].clone()).collect();
     assert_eq!(states, ["follower", "candidate", "follower"]);
 }
@@ -110,9 +110,9 @@ fn elapse_for_one_node_makes_only_that_node_a_candidate() {
 fn without_check_quorum_follower_votes_despite_live_leader() {
     let elect_another = "fire 2 election\ndeliver all\nstate 2\n";
     let sticky = script(&format!("nodes 3 prevote=off\nfire 1 election\ndeliver all\n{elect_another}")).expect(0);
-    assert_eq!(answers(&sticky).last().unwrap()["state"], "candidate");
+    assert_eq!(json_lines(&sticky).last().unwrap()["state"], "candidate");
     let off = script(&format!("nodes 3 prevote=off checkquorum=off\nfire 1 election\ndeliver all\n{elect_another}"));
-    assert_eq!(answers(&off.expect(0)).last().unwrap()["state"], "leader");
+    assert_eq!(json_lines(&off.expect(0)).last().unwrap()["state"], "leader");
 }
 
 #[test]
@@ -138,9 +138,9 @@ fn failed_expect_exits_1_and_prints_actual_values() {
     let oks: Vec<_> = after_election(good).iter().map(|answer| answer["ok"].clone()).collect();
     assert_eq!(oks, [json!(true), json!(true)]);
     let ended = script(&format!("{ELECTED}expect 2 state=leader term=1 last=7\nstate 1\n")).expect(1);
-    let ended =
-        ended.says(&["line 4, \"expect 2 state=leader", "n2 has state=follower last=1, not state=leader last=7"]);
-    let last = answers(&ended).pop().unwrap();
+    let ended = ended
+        .expect_stderr(&["line 4, \"expect 2 state=leader", "n2 has state=follower last=1, not state=leader last=7"]);
+    let last = json_lines(&ended).pop().unwrap();
     assert_eq!((&last["ok"], &last["line"], &last["id"]), (&json!(false), &json!(4), &json!(2)));
     assert_eq!(last["found"], json!({ "state": "follower", "last": "1" }));
     assert_eq!(last["expected"], json!({ "state": "leader", "last": "7" }));
@@ -157,7 +157,7 @@ fn wiped_node_voting_twice_elects_two_leaders_in_one_term() {
     let second = "fire 3 election\ndeliver 3 2\ndeliver 2 3\n";
     script(&format!("{first}{second}expect 1 state=leader\nexpect 3 state=candidate\n")).expect(0);
     let ended = script(&format!("{first}wipe 2\nexpect 2 up=true term=0 voted_for=none last=0\n{second}")).expect(1);
-    ended.says(&["line 10", "election safety: n1 and n3 were both elected"]);
+    ended.expect_stderr(&["line 10", "election safety: n1 and n3 were both elected"]);
 }
 
 #[test]
@@ -194,20 +194,20 @@ fn trace_on_stdout_replaces_other_output_and_can_be_drawn() {
     let mut command = netsim();
     command.args(["raft", "--script", "-", "--trace", "-"]);
     let trace = run_with(command, format!("{ELECTED}state\nexpect 1 state=leader\n")).expect(0);
-    let lines = answers(&trace);
+    let lines = json_lines(&trace);
     assert_eq!(lines[0]["event"], "trace");
     assert!(lines.iter().all(|line| line["event"].is_string()), "{}", trace.stdout);
     let mut command = netsim();
     command.args(["draw", "-"]);
     assert!(run_with(command, trace.stdout).expect(0).stdout.contains("leader, term 1"));
     let seed = sim(&["raft", "--seed", "3", "--until", "1s", "--trace", "-"]).expect(0);
-    assert_eq!(answers(&seed)[0]["event"], "trace");
+    assert_eq!(json_lines(&seed)[0]["event"], "trace");
     let mut command = netsim();
     command.args(["raft", "--script", "-", "--trace", "-"]);
     let failed = run_with(command, "nodes 3\nexpect 1 term=7\n")
         .expect(1)
-        .says(&["line 2, \"expect 1 term=7\": n1 has term=0, not term=7"]);
-    assert_eq!(answers(&failed)[0]["event"], "trace", "what happened until then");
+        .expect_stderr(&["line 2, \"expect 1 term=7\": n1 has term=0, not term=7"]);
+    assert_eq!(json_lines(&failed)[0]["event"], "trace", "what happened until then");
 }
 
 /// No script can make a correct Raft violate a property, so `scripts/mutants.sh` runs this test with an injected bug.
@@ -215,8 +215,8 @@ fn trace_on_stdout_replaces_other_output_and_can_be_drawn() {
 #[cfg_attr(not(feature = "mutants"), ignore = "needs a build with the feature mutants, and NETBELT_MUTANT")]
 fn violation_exits_1_and_names_line_command_and_property() {
     let ended = script("nodes 3 prevote=off\nfire 1 election\ncut 1 2\n# and now another\nfire 2 election\nstate\n");
-    let ended = ended.expect(1).says(&["line 5", "election safety"]);
-    let violation = answers(&ended).pop().unwrap();
+    let ended = ended.expect(1).expect_stderr(&["line 5", "election safety"]);
+    let violation = json_lines(&ended).pop().unwrap();
     assert_eq!((&violation["line"], &violation["command"]), (&json!(5), &json!("fire 2 election")));
     assert!(violation["violation"].as_str().unwrap().contains("election safety"), "{violation}");
 }

@@ -4,12 +4,12 @@ use std::fs;
 
 use serde_json::json;
 
-use super::{answers, sim};
+use super::{json_lines, sim};
 
 #[test]
 fn a_sweep_ends_with_a_summary() {
     let ended = sim(&["raft", "--seeds", "0..6", "--until", "3s", "--json", "--check-determinism"]).expect(0);
-    let mut all = answers(&ended);
+    let mut all = json_lines(&ended);
     let summary = all.pop().unwrap();
     assert_eq!((&summary["event"], &summary["seeds"], &summary["failed"]), (&json!("summary"), &json!(6), &json!(0)));
     assert!(summary["times_real_time"].as_f64().unwrap() > 0.0 && summary["faults"]["loss"].as_u64().unwrap() > 0);
@@ -29,7 +29,7 @@ fn seeded_run_prints_its_settings_and_is_deterministic() {
 #[test]
 fn only_requested_faults_are_injected() {
     let ended = sim(&["raft", "--seeds", "0..8", "--until", "3s", "--faults", "crash,disk", "--json"]).expect(0);
-    let faults = &answers(&ended).pop().unwrap()["faults"];
+    let faults = &json_lines(&ended).pop().unwrap()["faults"];
     assert!(faults["crash"].as_u64().unwrap() > 0, "{faults}");
     for other in ["loss", "dup", "delay", "partition", "pause", "members"] {
         assert_eq!(faults[other], 0, "{faults}");
@@ -61,7 +61,7 @@ fn invalid_arguments_exit_2() {
         (vec!["raft", "--seed", "1", "--faults", "rain"], "'rain' is not a kind of fault"),
         (vec!["raft", "--seed", "1", "--script", "-"], "cannot be used with"),
     ] {
-        sim(&arguments).expect(2).says(&[said]);
+        sim(&arguments).expect(2).expect_stderr(&[said]);
     }
-    sim(&["raft", "--seed", "1", "--until", "1s", "--trace", "/dev/null/x"]).expect(6).says(&["/dev/null/x"]);
+    sim(&["raft", "--seed", "1", "--until", "1s", "--trace", "/dev/null/x"]).expect(6).expect_stderr(&["/dev/null/x"]);
 }

@@ -2,12 +2,12 @@
 
 use serde_json::json;
 
-use super::{answers, sim};
+use super::{json_lines, sim};
 
 #[test]
 fn sweep_passes_and_injects_every_fault_kind() {
     let ended = sim(&["sync", "--peers", "3", "--seeds", "0..20", "--json", "--check-determinism"]).expect(0);
-    let summary = answers(&ended).pop().unwrap();
+    let summary = json_lines(&ended).pop().unwrap();
     assert_eq!((&summary["seeds"], &summary["failed"]), (&json!(20), &json!(0)));
     for figure in ["saved", "between", "told", "installed", "copies"] {
         assert!(summary[figure].as_u64().unwrap() > 5, "{figure} in {summary}");
@@ -36,6 +36,8 @@ fn seeded_run_prints_its_settings() {
         "{}",
         ended.stdout
     );
-    sim(&["sync"]).expect(2).says(&["--seeds 0..100"]);
-    sim(&["sync", "--seed", "1", "--faults", "rain"]).expect(2).says(&["'rain' is not a kind of fault", "power"]);
+    sim(&["sync"]).expect(2).expect_stderr(&["--seeds 0..100"]);
+    sim(&["sync", "--seed", "1", "--faults", "rain"])
+        .expect(2)
+        .expect_stderr(&["'rain' is not a kind of fault", "power"]);
 }

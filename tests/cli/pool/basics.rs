@@ -8,38 +8,38 @@ use crate::common::{Process, run, signal, write_script};
 
 #[test]
 fn each_line_is_a_job_and_is_appended_to_the_command() {
-    let ended = pool_of("a b\nc\n\nlast", &["--keep-blank", "--", "printf", "<%s>\n"]).expect(0);
+    let ended = run_pool("a b\nc\n\nlast", &["--keep-blank", "--", "printf", "<%s>\n"]).expect(0);
     assert_eq!(sorted(&ended.stdout), ["<>", "<a b>", "<c>", "<last>"]);
     assert_eq!(ended.stderr, "");
 }
 
 #[test]
 fn command_without_double_dash_keeps_its_own_options() {
-    assert_eq!(pool_of("x", &["-j2", "printf", "-v%s", "--json"]).expect(0).stdout, "-v--json-vx");
+    assert_eq!(run_pool("x", &["-j2", "printf", "-v%s", "--json"]).expect(0).stdout, "-v--json-vx");
 }
 
 #[test]
 fn placeholders_are_replaced_in_any_position() {
-    let ended = pool_of("a\nb\n", &["-j1", "--", "echo", "{#}:{}:{%}", "{}{}"]).expect(0);
+    let ended = run_pool("a\nb\n", &["-j1", "--", "echo", "{#}:{}:{%}", "{}{}"]).expect(0);
     assert_eq!(ended.stdout, "1:a:1 aa\n2:b:1 bb\n");
-    assert_eq!(pool_of("echo\n", &["--", "{}", "hi"]).expect(0).stdout, "hi\n");
+    assert_eq!(run_pool("echo\n", &["--", "{}", "hi"]).expect(0).stdout, "hi\n");
 }
 
 #[test]
 fn shell_metacharacters_in_input_are_passed_literally() {
     let nasty = "$(touch x) `touch x`; touch x & | > x * ~ \\ \"'";
-    assert_eq!(pool_of(nasty, &["--", "printf", "%s"]).expect(0).stdout, nasty);
+    assert_eq!(run_pool(nasty, &["--", "printf", "%s"]).expect(0).stdout, nasty);
 }
 
 #[test]
 fn nul_separated_jobs_can_contain_newlines() {
-    let ended = pool_of("a\nb\0c\0", &["-0", "-k", "--", "printf", "<%s>"]).expect(0);
+    let ended = run_pool("a\nb\0c\0", &["-0", "-k", "--", "printf", "<%s>"]).expect(0);
     assert_eq!(ended.stdout, "<a\nb><c>");
 }
 
 #[test]
 fn non_utf8_job_is_reported_in_base64() {
-    let ended = pool_of(b"\xff\xfe\n".to_vec(), &["--json", "--", "printf", "%s"]).expect(0);
+    let ended = run_pool(b"\xff\xfe\n".to_vec(), &["--json", "--", "printf", "%s"]).expect(0);
     let (jobs, _) = jobs_and_summary(&ended);
     assert_eq!((&jobs[0]["input_base64"], &jobs[0]["stdout_base64"]), (&"//4=".into(), &"//4=".into()), "{}", jobs[0]);
     assert!(jobs[0].get("input").is_none() && jobs[0].get("stdout").is_none());
@@ -47,7 +47,7 @@ fn non_utf8_job_is_reported_in_base64() {
 
 #[test]
 fn job_event_reports_worker_and_result() {
-    let ended = pool_of("a\n", &["--json", "--", "sh", "-c", "echo out $1; echo err >&2; exit 3", "sh"]).expect(1);
+    let ended = run_pool("a\n", &["--json", "--", "sh", "-c", "echo out $1; echo err >&2; exit 3", "sh"]).expect(1);
     let (jobs, summary) = jobs_and_summary(&ended);
     let job = &jobs[0];
     let numbers = |key: &str| job[key].as_u64();
@@ -65,16 +65,16 @@ fn job_event_reports_worker_and_result() {
 
 #[test]
 fn job_killed_by_signal_has_no_exit_code() {
-    let ended = pool_of("KILL\n", &["--json", "--", "sh", "-c", "kill -$1 $$", "sh"]).expect(1);
+    let ended = run_pool("KILL\n", &["--json", "--", "sh", "-c", "kill -$1 $$", "sh"]).expect(1);
     let (jobs, _) = jobs_and_summary(&ended);
     assert_eq!((&jobs[0]["exit"], &jobs[0]["signal"]), (&Value::Null, &9.into()), "{}", jobs[0]);
 }
 
 #[test]
 fn failed_job_is_reported_and_other_jobs_still_run() {
-    let ended = pool_of("0\n7\n0\n", &["--", "sh", "-c", "exit $1", "sh"]).expect(1);
-    ended.says(&["job 2 (7): exit code 7", "2 of 3 jobs succeeded, 1 failed"]);
-    assert_eq!(pool_of("0\n7\n", &["-q", "--", "sh", "-c", "exit $1", "sh"]).expect(1).stderr.lines().count(), 1);
+    let ended = run_pool("0\n7\n0\n", &["--", "sh", "-c", "exit $1", "sh"]).expect(1);
+    ended.expect_stderr(&["job 2 (7): exit code 7", "2 of 3 jobs succeeded, 1 failed"]);
+    assert_eq!(run_pool("0\n7\n", &["-q", "--", "sh", "-c", "exit $1", "sh"]).expect(1).stderr.lines().count(), 1);
 }
 
 #[test]
@@ -84,21 +84,21 @@ fn missing_or_non_executable_command_fails_only_its_job() {
     fs::write(&plain, "text").unwrap();
     fs::set_permissions(&plain, fs::Permissions::from_mode(0o644)).unwrap();
     let plain = plain.to_str().unwrap();
-    let ended = pool_of(format!("no-such-command\n{plain}\ntrue\n"), &["--json", "--", "{}"]).expect(1);
+    let ended = run_pool(format!("no-such-command\n{plain}\ntrue\n"), &["--json", "--", "{}"]).expect(1);
     let (jobs, _) = jobs_and_summary(&ended);
     let exits: Vec<_> = jobs.iter().map(|job| job["exit"].as_i64()).collect();
     assert_eq!(exits, [Some(127), Some(126), Some(0)]);
     let error = jobs[0]["error"].as_str().unwrap();
     assert!(error.contains("no-such-command") && error.contains("not found"), "{error}");
     assert!(jobs[1]["error"].as_str().unwrap().contains("not executable"), "{}", jobs[1]);
-    pool_of("x", &["--", "no-such-command"]).expect(1).says(&["job 1 (x)", "no-such-command", "not found"]);
+    run_pool("x", &["--", "no-such-command"]).expect(1).expect_stderr(&["job 1 (x)", "no-such-command", "not found"]);
 }
 
 #[test]
 fn oversized_input_or_nul_byte_fails_only_its_job() {
     // Linux limits an argument to 128 KiB, and worker-pool limits a job to 1 MiB.
     let input = [b"a\0b\n".to_vec(), vec![b'x'; 200 << 10], b"\n".to_vec(), vec![b'y'; 2 << 20], b"\nlast\n".to_vec()];
-    let ended = pool_of(input.concat(), &["--json", "--", "echo"]).expect(1);
+    let ended = run_pool(input.concat(), &["--json", "--", "echo"]).expect(1);
     let (jobs, summary) = jobs_and_summary(&ended);
     let errors: Vec<_> = jobs.iter().map(|job| job["error"].as_str().unwrap_or_default()).collect();
     assert!(errors[0].contains("NUL") && errors[0].contains("-0"), "{}", errors[0]);
@@ -109,12 +109,12 @@ fn oversized_input_or_nul_byte_fails_only_its_job() {
 
 #[test]
 fn stdin_of_jobs_is_empty() {
-    assert_eq!(pool_of("a\nb\n", &["-j1", "--", "sh", "-c", "cat; echo $1", "sh"]).expect(0).stdout, "a\nb\n");
+    assert_eq!(run_pool("a\nb\n", &["-j1", "--", "sh", "-c", "cat; echo $1", "sh"]).expect(0).stdout, "a\nb\n");
 }
 
 #[test]
 fn ten_thousand_jobs_are_each_run_once() {
-    let ended = pool_of(seq(10_000), &["-j8", "--json", "--", "true"]).expect(0);
+    let ended = run_pool(seq(10_000), &["-j8", "--json", "--", "true"]).expect(0);
     let (jobs, summary) = jobs_and_summary(&ended);
     let numbers: Vec<_> = jobs.iter().map(|job| job["job"].as_u64().unwrap()).collect();
     assert_eq!(numbers, (1..=10_000).collect::<Vec<_>>());
@@ -132,7 +132,7 @@ fn concurrent_jobs_reach_but_never_exceed_worker_count() {
     let script = "mkdir run.$1; case $1 in 1) echo > b; echo > a;; 2) read _ < a; echo > c;; \
                   3) read _ < b; read _ < c;; esac; ls -d run.* | wc -l; rmdir run.$1";
     let arguments = ["-j3", "--timeout", "20s", "--", "sh", "-c", script, "sh"];
-    let ended = pool_in(dir.path(), seq(60), &arguments).expect(0);
+    let ended = run_pool_in(dir.path(), seq(60), &arguments).expect(0);
     let most = ended.stdout.lines().map(|count| count.trim().parse::<u32>().unwrap()).max();
     assert!(most <= Some(3), "{most:?} at once");
 }
@@ -162,16 +162,16 @@ fn full_queue_pauses_reading_of_input() {
     for child in fs::read_to_string(children).unwrap().split_whitespace() {
         signal(child.parse().unwrap(), "HUP"); // stops the producer, and worker-pool with its jobs
     }
-    process.ended();
+    process.wait_for_exit();
 }
 
 #[test]
 fn dry_run_prints_the_commands_and_runs_none() {
     let dir = tempfile::tempdir().unwrap();
-    let ended = pool_in(dir.path(), "a b\nit's\nt\tb\n", &["--dry-run", "--", "touch", "{}"]).expect(0);
+    let ended = run_pool_in(dir.path(), "a b\nit's\nt\tb\n", &["--dry-run", "--", "touch", "{}"]).expect(0);
     assert_eq!(ended.stdout, "touch 'a b'\ntouch 'it'\\''s'\ntouch $'t\\tb'\n");
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
-    let ended = pool_of("a\n", &["--dry-run", "--json", "--", "echo"]).expect(0);
+    let ended = run_pool("a\n", &["--dry-run", "--json", "--", "echo"]).expect(0);
     let plan = events(&ended);
     assert_eq!((&plan[0]["event"], &plan[0]["command"]), (&"plan".into(), &"echo a".into()));
     assert_eq!((&plan[1]["event"], &plan[1]["jobs"], plan.len()), (&"summary".into(), &1.into(), 2));
@@ -179,13 +179,13 @@ fn dry_run_prints_the_commands_and_runs_none() {
 
 #[test]
 fn empty_or_unreadable_stdin_runs_no_job() {
-    assert_eq!(pool_of("", &["--", "false"]).expect(0).stdout, "");
+    assert_eq!(run_pool("", &["--", "false"]).expect(0).stdout, "");
     let mut closed = Command::new("sh");
     closed.args(["-c", "exec \"$0\" -- false <&-", env!("CARGO_BIN_EXE_worker-pool")]);
-    run(closed).expect(0).says(&["stdin is closed"]);
+    run(closed).expect(0).expect_stderr(&["stdin is closed"]);
     let mut directory = Command::new("sh");
     directory.args(["-c", "exec \"$0\" -- false < /", env!("CARGO_BIN_EXE_worker-pool")]);
-    run(directory).expect(6).says(&["cannot read jobs from stdin", "directory"]);
+    run(directory).expect(6).expect_stderr(&["cannot read jobs from stdin", "directory"]);
 }
 
 #[test]
@@ -223,7 +223,7 @@ fn tries_option_counts_first_attempt_but_retries_does_not() {
     {
         let dir = tempfile::tempdir().unwrap();
         let script = "echo >> tries; [ $(wc -l < tries) = 6 ] # {}";
-        let ended = pool_in(dir.path(), "a", &[option, number, "--backoff", "0s", "--json", "--shell", script]);
+        let ended = run_pool_in(dir.path(), "a", &[option, number, "--backoff", "0s", "--json", "--shell", script]);
         assert_eq!(jobs_and_summary(&ended).0[0]["attempts"], attempts, "{option} {number}");
     }
 }
@@ -232,8 +232,8 @@ fn tries_option_counts_first_attempt_but_retries_does_not() {
 fn workdir_applies_to_jobs_and_not_to_the_job_log() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["--workdir", "sub", "--joblog", "log", "touch"];
-    pool_in(dir.path(), "a", &arguments).expect(6).says(&["--workdir sub", "No such file"]);
+    run_pool_in(dir.path(), "a", &arguments).expect(6).expect_stderr(&["--workdir sub", "No such file"]);
     fs::create_dir(dir.path().join("sub")).unwrap();
-    pool_in(dir.path(), "a", &arguments).expect(0);
+    run_pool_in(dir.path(), "a", &arguments).expect(0);
     assert!(dir.path().join("sub/a").exists() && dir.path().join("log").exists());
 }

@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use super::*;
-use crate::common::{Process, Reader, signal};
+use crate::common::{Process, ReadMode, signal};
 
 /// A script that records its own process id and that of a child. The child survives unless the whole process group is killed.
 const FAMILY: &str = "sleep 1000 & echo $$ $! >> pids; wait";
@@ -11,7 +11,7 @@ const FAMILY: &str = "sleep 1000 & echo $$ $! >> pids; wait";
 #[test]
 fn timeout_kills_job_and_its_children() {
     let dir = tempfile::tempdir().unwrap();
-    let ended = pool_in(dir.path(), "a\nb\n", &["--timeout", "3s", "--json", "--", "sh", "-c", FAMILY]).expect(1);
+    let ended = run_pool_in(dir.path(), "a\nb\n", &["--timeout", "3s", "--json", "--", "sh", "-c", FAMILY]).expect(1);
     let (jobs, summary) = jobs_and_summary(&ended);
     assert!(jobs.iter().all(|job| job["status"] == "timeout" && job["signal"] == 15), "{jobs:?}");
     assert_eq!(summary["timeout"], 2);
@@ -29,7 +29,7 @@ fn timeout_kills_children_that_left_process_group() {
     let deaf = "(setsid sh -c 'trap : TERM; echo $$ >> pids; while :; do sleep 1000; done' >/dev/null 2>&1 &)";
     let script = format!("{apart}; {daemon}; {deaf}; echo $$ >> pids; wait; sleep 1000");
     let arguments = ["--timeout", "3s", "--grace", "300ms", "--json", "--", "sh", "-c", &script];
-    let (jobs, _) = jobs_and_summary(&pool_in(dir.path(), "a\n", &arguments).expect(1));
+    let (jobs, _) = jobs_and_summary(&run_pool_in(dir.path(), "a\n", &arguments).expect(1));
     assert_eq!(jobs[0]["status"], "timeout", "{}", jobs[0]);
     let pids = pids(&dir.path().join("pids"), 4);
     assert!(pids.iter().all(|pid| !is_alive(pid)), "all are gone when worker-pool is: {pids:?}");
@@ -44,7 +44,7 @@ fn timeout_kills_jobs_of_nested_pool() {
     );
     let script = format!("echo x | {{ {inner}; }}");
     let arguments = ["--timeout", "3s", "--grace", "300ms", "--", "sh", "-c", &script];
-    pool_in(dir.path(), "a\n", &arguments).expect(1).says(&["timed out after 3s"]);
+    run_pool_in(dir.path(), "a\n", &arguments).expect(1).expect_stderr(&["timed out after 3s"]);
     let pids = pids(&dir.path().join("pids"), 1);
     assert!(!is_alive(&pids[0]), "{pids:?}");
 }
@@ -55,7 +55,9 @@ fn timeout_spares_processes_of_other_jobs() {
     // Job 1 times out. Job 2 succeeds and leaves a background process, which is allowed.
     let script = "case $1 in 1) exec sleep 1000;; 2) setsid sleep 1000 >/dev/null 2>&1 & echo $! >> pids;; esac";
     let arguments = ["-j2", "--timeout", "2s", "--", "sh", "-c", script, "sh"];
-    pool_in(dir.path(), seq(2), &arguments).expect(1).says(&["job 1 (1): timed out", "1 of 2 jobs succeeded"]);
+    run_pool_in(dir.path(), seq(2), &arguments)
+        .expect(1)
+        .expect_stderr(&["job 1 (1): timed out", "1 of 2 jobs succeeded"]);
     let pids = pids(&dir.path().join("pids"), 1);
     assert!(is_alive(&pids[0]));
     signal(pids[0].parse().unwrap(), "KILL");
@@ -66,7 +68,7 @@ fn job_ignoring_sigterm_is_killed_after_grace_period() {
     let dir = tempfile::tempdir().unwrap();
     let deaf = "trap '' TERM; sleep 1000 & echo $$ $! >> pids; wait";
     let arguments = ["--timeout", "3s", "--grace", "100ms", "--json", "--", "sh", "-c", deaf];
-    let (jobs, _) = jobs_and_summary(&pool_in(dir.path(), "a\n", &arguments).expect(1));
+    let (jobs, _) = jobs_and_summary(&run_pool_in(dir.path(), "a\n", &arguments).expect(1));
     assert_eq!((&jobs[0]["status"], &jobs[0]["signal"]), (&"timeout".into(), &9.into()), "{}", jobs[0]);
     assert!(pids(&dir.path().join("pids"), 2).iter().all(|pid| !is_alive(pid)));
 }
@@ -77,7 +79,7 @@ fn child_ignoring_sigterm_is_killed_after_parent_exits() {
     // The child has closed its output, so the pool can find the child only in the process table.
     let script = "(trap '' TERM; echo ready > up; exec sleep 1000 >/dev/null 2>&1) & echo $$ $! >> pids; wait";
     let arguments = ["--timeout", "3s", "--grace", "100ms", "--", "sh", "-c", script];
-    pool_in(dir.path(), "a\n", &arguments).expect(1).says(&["timed out after 3s"]);
+    run_pool_in(dir.path(), "a\n", &arguments).expect(1).expect_stderr(&["timed out after 3s"]);
     assert!(pids(&dir.path().join("pids"), 2).iter().all(|pid| !is_alive(pid)));
 }
 
@@ -85,7 +87,7 @@ fn child_ignoring_sigterm_is_killed_after_parent_exits() {
 fn job_can_clean_up_during_grace_period() {
     let script = "trap 'echo cleaned up; exit 0' TERM; sleep 1000 & wait";
     let arguments = ["--timeout", "3s", "--grace", "20s", "--json", "--", "sh", "-c", script];
-    let (jobs, _) = jobs_and_summary(&pool_of("a\n", &arguments).expect(1));
+    let (jobs, _) = jobs_and_summary(&run_pool("a\n", &arguments).expect(1));
     assert_eq!((&jobs[0]["status"], &jobs[0]["stdout"]), (&"timeout".into(), &"cleaned up\n".into()), "{}", jobs[0]);
 }
 
@@ -94,7 +96,7 @@ fn job_completes_while_its_background_process_keeps_running() {
     let dir = tempfile::tempdir().unwrap();
     let script = "sleep 1000 & echo $! > pids; echo done";
     let arguments = ["--grace", "200ms", "--", "sh", "-c", script];
-    let ended = pool_in(dir.path(), "a\n", &arguments).expect(0).says(&["left processes behind"]);
+    let ended = run_pool_in(dir.path(), "a\n", &arguments).expect(0).expect_stderr(&["left processes behind"]);
     assert_eq!(ended.stdout, "done\n");
     let pids = pids(&dir.path().join("pids"), 1);
     assert!(is_alive(&pids[0]), "as with xargs, it lives on");
@@ -102,7 +104,7 @@ fn job_completes_while_its_background_process_keeps_running() {
 
     // If the background process does not keep the output open, the pool does not wait at all.
     let script = "sleep 1000 >/dev/null 2>&1 & echo $! > pids; echo done";
-    let ended = pool_in(dir.path(), "a\n", &["--grace", "1000s", "--", "sh", "-c", script]).expect(0);
+    let ended = run_pool_in(dir.path(), "a\n", &["--grace", "1000s", "--", "sh", "-c", script]).expect(0);
     assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("done\n", ""));
     signal(super::pids(&dir.path().join("pids"), 1)[0].parse().unwrap(), "KILL");
 }
@@ -113,7 +115,7 @@ fn exited_job_does_not_time_out_while_child_holds_output() {
     let script = "sleep 1000 & echo $! >> pids; echo done; exit $1";
     let arguments = ["--timeout", "2s", "--grace", "1000s", "--retries", "1", "--backoff", "1ms", "--joblog", "log"];
     let arguments = [&arguments[..], &["--json", "-j2", "--", "sh", "-c", script, "sh"]].concat();
-    let (jobs, _) = jobs_and_summary(&pool_in(dir.path(), "0\n3\n", &arguments).expect(1));
+    let (jobs, _) = jobs_and_summary(&run_pool_in(dir.path(), "0\n3\n", &arguments).expect(1));
     let log = fs::read_to_string(dir.path().join("log")).unwrap();
     for (job, (status, exit, attempts)) in jobs.iter().zip([("ok", 0, 1), ("failed", 3, 2)]) {
         assert_eq!((&job["status"], &job["exit"]), (&status.into(), &exit.into()), "{job}");
@@ -134,12 +136,12 @@ fn child_output_after_job_exit_is_collected() {
     let script = "(read _ < gate; echo late) & echo early; echo $$ > pids";
     let mut command = pool(&["--grace", "1000s", "--", "sh", "-c", script]);
     command.current_dir(dir.path());
-    let (mut process, mut stdin) = Process::start_fed(command);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
     stdin.write_all(b"a\n").unwrap();
     drop(stdin);
-    all_are_gone(&pids(&dir.path().join("pids"), 1));
+    wait_until_all_exit(&pids(&dir.path().join("pids"), 1));
     open_gate(&dir.path().join("gate"));
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
     assert_eq!(process.out.text(), "early\nlate\n");
 }
 
@@ -148,7 +150,7 @@ fn job_is_retried_until_it_succeeds() {
     let dir = tempfile::tempdir().unwrap();
     let script = "echo x >> tries; [ $(wc -l < tries) -ge 3 ] && echo at last";
     let arguments = ["--retries", "5", "--backoff", "1ms", "--json", "--", "sh", "-c", script];
-    let (jobs, _) = jobs_and_summary(&pool_in(dir.path(), "a\n", &arguments).expect(0));
+    let (jobs, _) = jobs_and_summary(&run_pool_in(dir.path(), "a\n", &arguments).expect(0));
     assert_eq!((&jobs[0]["attempts"], &jobs[0]["stdout"]), (&3.into(), &"at last\n".into()), "{}", jobs[0]);
     assert_eq!(fs::read_to_string(dir.path().join("tries")).unwrap().lines().count(), 3);
 }
@@ -156,18 +158,18 @@ fn job_is_retried_until_it_succeeds() {
 #[test]
 fn backoff_doubles_after_each_attempt() {
     let arguments = ["--retries", "3", "--backoff", "40ms", "--json", "--", "false"];
-    let (jobs, _) = jobs_and_summary(&pool_of("a\n", &arguments).expect(1));
+    let (jobs, _) = jobs_and_summary(&run_pool("a\n", &arguments).expect(1));
     assert_eq!(jobs[0]["attempts"], 4);
     assert!(jobs[0]["ms"].as_u64() >= Some(40 + 80 + 160), "{}", jobs[0]);
-    pool_of("a\n", &["--retries", "1", "--backoff", "1ms", "--", "false"])
+    run_pool("a\n", &["--retries", "1", "--backoff", "1ms", "--", "false"])
         .expect(1)
-        .says(&["exit code 1 (2 attempts)"]);
+        .expect_stderr(&["exit code 1 (2 attempts)"]);
 }
 
 #[test]
 fn each_attempt_has_its_own_timeout() {
     let arguments = ["--retries", "2", "--backoff", "1ms", "--timeout", "100ms", "--json", "--", "sleep"];
-    let (jobs, _) = jobs_and_summary(&pool_of("1000\n", &arguments).expect(1));
+    let (jobs, _) = jobs_and_summary(&run_pool("1000\n", &arguments).expect(1));
     assert_eq!((&jobs[0]["attempts"], &jobs[0]["status"]), (&3.into(), &"timeout".into()), "{}", jobs[0]);
 }
 
@@ -178,7 +180,7 @@ fn halt_soon_finishes_running_jobs_and_starts_no_more() {
     // Job 1 fails only after job 2 has started.
     let script = "case $1 in 1) read _ < gate; exit 1;; 2) echo > gate; echo second;; *) echo more;; esac";
     let arguments = ["-j2", "--halt", "soon", "--json", "--", "sh", "-c", script, "sh"];
-    let ended = pool_in(dir.path(), seq(1000), &arguments).expect(1);
+    let ended = run_pool_in(dir.path(), seq(1000), &arguments).expect(1);
     let (jobs, summary) = jobs_and_summary(&ended);
     assert_eq!((&jobs[0]["status"], &jobs[1]["status"]), (&"failed".into(), &"ok".into()));
     assert_eq!((&summary["halted"], &summary["cancelled"]), (&true.into(), &0.into()), "{summary}");
@@ -191,7 +193,7 @@ fn halt_now_kills_running_jobs() {
     fifo(&dir.path().join("gate"));
     let script = "case $1 in 1) read _ < gate; exit 1;; *) sleep 1000 & echo $$ $! >> pids; echo > gate; wait;; esac";
     let arguments = ["-j2", "--halt", "now", "--json", "--", "sh", "-c", script, "sh"];
-    let (jobs, summary) = jobs_and_summary(&pool_in(dir.path(), seq(9), &arguments).expect(1));
+    let (jobs, summary) = jobs_and_summary(&run_pool_in(dir.path(), seq(9), &arguments).expect(1));
     assert_eq!((&jobs[0]["status"], &jobs[1]["status"]), (&"failed".into(), &"cancelled".into()), "{jobs:?}");
     assert_eq!((&summary["jobs"], &summary["halted"]), (&2.into(), &true.into()), "{summary}");
     assert!(pids(&dir.path().join("pids"), 2).iter().all(|pid| !is_alive(pid)));
@@ -214,7 +216,7 @@ fn halt_triggers_at_failure_count_or_percentage() {
 
 #[test]
 fn failures_do_not_halt_pool_by_default() {
-    let (jobs, summary) = jobs_and_summary(&pool_of(seq(50), &["--json", "--", "false"]).expect(1));
+    let (jobs, summary) = jobs_and_summary(&run_pool(seq(50), &["--json", "--", "false"]).expect(1));
     assert_eq!((jobs.len(), &summary["failed"], &summary["halted"]), (50, &50.into(), &false.into()));
 }
 
@@ -225,7 +227,7 @@ fn first_option_prints_first_success_and_kills_other_jobs() {
     let script = "case $1 in 1) echo slow; sleep 1000 & echo $$ $! >> pids; echo > gate; wait;; 2) echo bad; exit 1;; \
                   3) read _ < gate; echo quick;; esac";
     let arguments = ["-j3", "--first", "--", "sh", "-c", script, "sh"];
-    let ended = pool_in(dir.path(), seq(3), &arguments).expect(0);
+    let ended = run_pool_in(dir.path(), seq(3), &arguments).expect(0);
     assert_eq!(ended.stdout, "quick\n");
     assert!(!ended.stderr.contains("cancelled"), "nothing is wrong: {}", ended.stderr);
     assert!(pids(&dir.path().join("pids"), 2).iter().all(|pid| !is_alive(pid)));
@@ -233,10 +235,10 @@ fn first_option_prints_first_success_and_kills_other_jobs() {
 
 #[test]
 fn first_option_fails_if_no_job_succeeds() {
-    pool_of(seq(3), &["--first", "--", "false"]).expect(1).says(&["no job succeeded"]);
-    let (jobs, summary) = jobs_and_summary(&pool_of("", &["--first", "--json", "--", "true"]).expect(1));
+    run_pool(seq(3), &["--first", "--", "false"]).expect(1).expect_stderr(&["no job succeeded"]);
+    let (jobs, summary) = jobs_and_summary(&run_pool("", &["--first", "--json", "--", "true"]).expect(1));
     assert_eq!((jobs.len(), &summary["ok"]), (0, &0.into()));
-    let (jobs, _) = jobs_and_summary(&pool_of(seq(100), &["--first", "--json", "--", "true"]).expect(0));
+    let (jobs, _) = jobs_and_summary(&run_pool(seq(100), &["--first", "--json", "--", "true"]).expect(0));
     assert_eq!(jobs.iter().filter(|job| job["status"] == "ok").count(), 1, "one wins, however quick the others are");
 }
 
@@ -253,8 +255,8 @@ fn closed_stdout_stops_all_jobs_quietly() {
         let arguments = [arguments, &["-j2", "--", "sh", "-c", script, "sh"]].concat();
         command.args(["-c", "exec \"$0\" \"$@\" < jobs", env!("CARGO_BIN_EXE_worker-pool")]).args(arguments);
         command.current_dir(dir.path());
-        let mut process = Process::start_read_by(command, Reader::OneLine);
-        let status = process.ended();
+        let mut process = Process::start_with_read_mode(command, ReadMode::OneLine);
+        let status = process.wait_for_exit();
         assert_eq!((status.code(), process.err.text().as_str()), (Some(0), ""));
         let pids = pids(&dir.path().join("pids"), 2);
         assert!(pids.iter().all(|pid| !is_alive(pid)), "{pids:?}");

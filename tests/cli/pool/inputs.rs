@@ -7,7 +7,7 @@ use super::*;
 use crate::common::run;
 
 /// Runs `worker-pool -k`, which prints the results in input order.
-fn ordered(arguments: &[&str]) -> Ended {
+fn ordered(arguments: &[&str]) -> ProcessResult {
     run(pool(&[&["-k"], arguments].concat()))
 }
 
@@ -23,7 +23,7 @@ fn several_sources_give_every_combination() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("numbers"), "1\n2\n").unwrap();
     let run = |arguments: &[&str], stdin: &str| {
-        pool_in(dir.path(), stdin, &[&["-k"], arguments].concat()).expect(0).stdout.replace('\n', ", ")
+        run_pool_in(dir.path(), stdin, &[&["-k"], arguments].concat()).expect(0).stdout.replace('\n', ", ")
     };
     assert_eq!(run(&["echo", ":::", "a", "b", ":::", "1", "2"], ""), "a 1, a 2, b 1, b 2, ");
     assert_eq!(run(&["-a", "numbers", "echo", "{2}-{1}", ":::", "a", "b"], ""), "a-1, b-1, a-2, b-2, ");
@@ -31,7 +31,7 @@ fn several_sources_give_every_combination() {
         run(&["echo", ":::", "a", "::::", "numbers", "-", ":::", "z"], "x\ny\n"),
         "a 1 x z, a 1 y z, a 2 x z, a 2 y z, "
     );
-    let ended = pool_in(dir.path(), "", &["-k", "--json", "echo", ":::", "a b", ":::", "1"]).expect(0);
+    let ended = run_pool_in(dir.path(), "", &["-k", "--json", "echo", ":::", "a b", ":::", "1"]).expect(0);
     let (jobs, _) = jobs_and_summary(&ended);
     assert_eq!((&jobs[0]["input"], &jobs[0]["inputs"]), (&"a b 1".into(), &serde_json::json!(["a b", "1"])));
 }
@@ -42,72 +42,75 @@ fn jobs_can_be_read_from_file() {
     fs::write(dir.path().join("jobs"), "a\nb c\n").unwrap();
     fs::write(dir.path().join("nuls"), "a\nb\0c").unwrap();
     fs::write(dir.path().join("empty"), "").unwrap();
-    let run = |arguments: &[&str]| pool_in(dir.path(), "from stdin\n", &[&["-k"], arguments].concat());
+    let run = |arguments: &[&str]| run_pool_in(dir.path(), "from stdin\n", &[&["-k"], arguments].concat());
     assert_eq!(run(&["-a", "jobs", "--", "echo"]).expect(0).stdout, "a\nb c\n");
     assert_eq!(run(&["--arg-file=nuls", "-0", "printf", "<%s>"]).expect(0).stdout, "<a\nb><c>");
     assert_eq!(run(&["-a", "-", "echo"]).expect(0).stdout, "from stdin\n");
     let ended = run(&["-a", "empty", "echo"]).expect(0);
     assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("", ""));
-    let ended = run(&["-a", "missing", "echo"]).expect(6).says(&["cannot read jobs from missing", "No such file"]);
+    let ended =
+        run(&["-a", "missing", "echo"]).expect(6).expect_stderr(&["cannot read jobs from missing", "No such file"]);
     assert_eq!(ended.stdout, "");
-    run(&["-a", ".", "echo"]).expect(6).says(&["cannot read jobs from .:", "directory"]);
-    run(&["-a", "jobs", "-a", "missing", "echo"]).expect(6).says(&["cannot read jobs from missing"]);
+    run(&["-a", ".", "echo"]).expect(6).expect_stderr(&["cannot read jobs from .:", "directory"]);
+    run(&["-a", "jobs", "-a", "missing", "echo"]).expect(6).expect_stderr(&["cannot read jobs from missing"]);
 }
 
 #[test]
 fn separator_without_inputs_runs_no_job() {
     for arguments in [&["echo", ":::"][..], &["echo", ":::", "a", ":::"]] {
-        let ended = ordered(arguments).expect(0).says(&["there are no jobs", "nothing follows :::"]);
+        let ended = ordered(arguments).expect(0).expect_stderr(&["there are no jobs", "nothing follows :::"]);
         assert_eq!(ended.stdout, "");
     }
-    ordered(&["echo", ":::", "a", ":::+", "b"]).expect(2).says(&[":::+ is not supported", "--colsep"]);
-    ordered(&["echo", "::::"]).expect(2).says(&["no file follows ::::"]);
-    ordered(&[":::", "a"]).expect(2).says(&["there is no command"]);
+    ordered(&["echo", ":::", "a", ":::+", "b"]).expect(2).expect_stderr(&[":::+ is not supported", "--colsep"]);
+    ordered(&["echo", "::::"]).expect(2).expect_stderr(&["no file follows ::::"]);
+    ordered(&[":::", "a"]).expect(2).expect_stderr(&["there is no command"]);
 }
 
 #[test]
 fn separator_after_double_dash_is_passed_to_command() {
-    assert_eq!(pool_of("a\n", &["--", "echo", ":::", "b"]).expect(0).stdout, "::: b a\n");
+    assert_eq!(run_pool("a\n", &["--", "echo", ":::", "b"]).expect(0).stdout, "::: b a\n");
     assert_eq!(ordered(&["echo", "--", ":::", "a"]).expect(0).stdout, "-- a\n", "these dashes are the command's own");
-    pool_of("", &["--", "echo", ":::", "b"]).expect(0).says(&["::: belongs to the command", "worker-pool CMD :::"]);
+    run_pool("", &["--", "echo", ":::", "b"])
+        .expect(0)
+        .expect_stderr(&["::: belongs to the command", "worker-pool CMD :::"]);
 }
 
 #[test]
 fn max_args_passes_several_lines_to_one_command() {
     for option in ["-n2", "-L2", "-N2", "--max-args=2", "--max-lines=2"] {
-        let ended = pool_of("a b\nc\nd\n", &["-j1", option, "printf", "<%s>", "{}", "end\n"]).expect(0);
+        let ended = run_pool("a b\nc\nd\n", &["-j1", option, "printf", "<%s>", "{}", "end\n"]).expect(0);
         assert_eq!(ended.stdout, "<a b><c><end\n><d><end\n>", "{option}");
     }
-    let ended = pool_of("a\nb\nc\n", &["-k", "-n2", "--json", "echo", "{2}:{1}", "--x={}"]).expect(0);
+    let ended = run_pool("a\nb\nc\n", &["-k", "-n2", "--json", "echo", "{2}:{1}", "--x={}"]).expect(0);
     let (jobs, summary) = jobs_and_summary(&ended);
     assert_eq!((&jobs[0]["input"], &jobs[0]["inputs"]), (&"a b".into(), &serde_json::json!(["a", "b"])));
     assert_eq!((&jobs[1]["input"], &jobs[1]["inputs"]), (&"c".into(), &serde_json::json!(["c"])));
     assert_eq!((&jobs[0]["stdout"], &jobs[1]["stdout"]), (&"b:a --x=a --x=b\n".into(), &":c --x=c\n".into()));
     assert_eq!(summary["jobs"], 2);
-    assert_eq!(pool_of("a\nb\n", &["-n0", "echo", "hi"]).expect(0).stdout, "hi\nhi\n");
+    assert_eq!(run_pool("a\nb\n", &["-n0", "echo", "hi"]).expect(0).stdout, "hi\nhi\n");
 }
 
 #[test]
 fn oversized_batch_is_split_across_commands() {
-    let ended = pool_of(seq(100_000), &["-j1", "-n", "1000000", "--json", "--", "echo"]).expect(0);
+    let ended = run_pool(seq(100_000), &["-j1", "-n", "1000000", "--json", "--", "echo"]).expect(0);
     let (jobs, _) = jobs_and_summary(&ended);
     assert!((2..100).contains(&jobs.len()), "{} commands", jobs.len());
     let all: String = jobs.iter().map(|job| job["stdout"].as_str().unwrap()).collect();
     assert!(all.split_whitespace().eq(seq(100_000).lines()), "each line once, and in order");
-    let ended = pool_of(seq(100_000), &["-n", "1000000", "--shell", "echo {} | wc -w"]).expect(0);
+    let ended = run_pool(seq(100_000), &["-n", "1000000", "--shell", "echo {} | wc -w"]).expect(0);
     assert_eq!(ended.stdout.lines().map(|words| words.trim().parse::<u32>().unwrap()).sum::<u32>(), 100_000);
 }
 
 #[test]
 fn colsep_splits_line_into_columns() {
     let table = "a b , c\nd,e,f\n";
-    let of = |command: &[&str]| pool_of(table, &[&["-k", "--colsep", ","], command].concat()).expect(0).stdout;
+    let of = |command: &[&str]| run_pool(table, &[&["-k", "--colsep", ","], command].concat()).expect(0).stdout;
     assert_eq!(of(&["printf", "<%s>", "{2}", "{1}"]), "<c><a b><e><d>");
     assert_eq!(of(&["printf", "<%s>"]), "<a b><c><d><e><f>");
     assert_eq!(of(&["--shell", "echo {3}. {1} | tr a-z A-Z"]), ". A B\nF. D\n");
-    let (jobs, _) = jobs_and_summary(&pool_of("a\t b\n", &["--colsep", "\\t", "--json", "true"]).expect(0));
+    let (jobs, _) = jobs_and_summary(&run_pool("a\t b\n", &["--colsep", "\\t", "--json", "true"]).expect(0));
     assert_eq!((&jobs[0]["input"], &jobs[0]["inputs"]), (&"a b".into(), &serde_json::json!(["a", "b"])));
-    pool_of(table, &["--colsep", "(", "echo"]).expect(2).says(&["--colsep", "unclosed group"]);
+    run_pool(table, &["--colsep", "(", "echo"]).expect(2).expect_stderr(&["--colsep", "unclosed group"]);
 }
 
 #[test]
@@ -126,20 +129,20 @@ fn numbered_placeholder_is_literal_with_single_input() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("a"), "no 12 but 345\n").unwrap();
     let grep = ["grep", "-oE", "[0-9]{3}"];
-    assert_eq!(pool_in(dir.path(), "a\n", &grep).expect(0).stdout, "345\n");
-    assert_eq!(pool_in(dir.path(), "", &[&grep[..], &[":::", "a"]].concat()).expect(0).stdout, "345\n");
-    assert_eq!(pool_of("a\n", &["echo", "{1}"]).expect(0).stdout, "{1} a\n");
+    assert_eq!(run_pool_in(dir.path(), "a\n", &grep).expect(0).stdout, "345\n");
+    assert_eq!(run_pool_in(dir.path(), "", &[&grep[..], &[":::", "a"]].concat()).expect(0).stdout, "345\n");
+    assert_eq!(run_pool("a\n", &["echo", "{1}"]).expect(0).stdout, "{1} a\n");
 }
 
 #[test]
 fn custom_placeholder_replaces_braces() {
     for option in [&["-I", ",,"][..], &["-I,,"]] {
-        let ended = pool_of("a b\n", &[option, &["printf", "<%s>", ",,.bak", "{}"]].concat()).expect(0);
+        let ended = run_pool("a b\n", &[option, &["printf", "<%s>", ",,.bak", "{}"]].concat()).expect(0);
         assert_eq!(ended.stdout, "<a b.bak><{}>");
     }
-    let ended = pool_of("a b\n", &["-I", "FILE", "--shell", "echo FILE {} | rev"]).expect(0);
+    let ended = run_pool("a b\n", &["-I", "FILE", "--shell", "echo FILE {} | rev"]).expect(0);
     assert_eq!(ended.stdout, "}{ b a\n");
-    pool_of("a\n", &["-I", "", "echo"]).expect(2).says(&["-I", "empty"]);
+    run_pool("a\n", &["-I", "", "echo"]).expect(2).expect_stderr(&["-I", "empty"]);
 }
 
 #[test]

@@ -20,7 +20,7 @@ fn run_logged(dir: &Path, jobs: &str, arguments: &[&str], code: i32) -> String {
     let script = "echo ran $1 >> ran; exit ${2-0}";
     let arguments = [&["-j1", "--joblog", "log"], arguments, &["--", "sh", "-c", script, "sh"]].concat();
     let _ = fs::remove_file(dir.join("ran"));
-    pool_in(dir, jobs, &arguments).expect(code);
+    run_pool_in(dir, jobs, &arguments).expect(code);
     fs::read_to_string(dir.join("ran")).unwrap_or_default().replace("ran ", "").replace('\n', " ").trim_end().to_owned()
 }
 
@@ -29,7 +29,7 @@ fn the_log_has_the_columns_of_gnu_parallel() {
     let dir = tempfile::tempdir().unwrap();
     let jobs = "echo 'a b'\nexit 3\nkill -9 $$\nsleep 1000\nprintf 'x\ty'\n";
     let arguments = ["-j1", "--timeout", "2s", "--joblog", "log", "--shell"];
-    pool_in(dir.path(), jobs, &arguments).expect(1);
+    run_pool_in(dir.path(), jobs, &arguments).expect(1);
     let lines = lines(&dir.path().join("log"));
     let column = |number: usize| lines.iter().map(|line| line[number].as_str()).collect::<Vec<_>>();
     assert!(lines.iter().all(|line| line.len() == 9), "{lines:?}");
@@ -60,7 +60,7 @@ fn resume_with_changed_input_matches_jobs_by_command() {
     assert_eq!(run_logged(dir.path(), "new\nb\na\na\n", &["--resume"], 0), "new a", "the second a has no line yet");
     assert_eq!(run_logged(dir.path(), "a\na\na\nnew\n", &["--resume"], 0), "a");
     // The same input with a different command is a new job.
-    let ended = pool_in(dir.path(), "a\n", &["--joblog", "log", "--resume", "--", "echo", "other"]).expect(0);
+    let ended = run_pool_in(dir.path(), "a\n", &["--joblog", "log", "--resume", "--", "echo", "other"]).expect(0);
     assert_eq!(ended.stdout, "other a\n");
 }
 
@@ -70,7 +70,7 @@ fn failed_jobs_are_rerun_only_with_resume_failed() {
     let arguments = ["--joblog", "log", "--", "sh", "-c", "[ -e fixed ] || exit $1", "sh"];
     let go = |option: &str, code| {
         let (first, rest) = arguments.split_at(2);
-        let ended = pool_in(dir.path(), "0\n7\n", &[first, &[option, "--json"], rest].concat()).expect(code);
+        let ended = run_pool_in(dir.path(), "0\n7\n", &[first, &[option, "--json"], rest].concat()).expect(code);
         let (jobs, summary) = jobs_and_summary(&ended);
         (jobs.iter().map(|job| job["job"].as_u64().unwrap()).collect::<Vec<_>>(), summary["skipped"].as_u64().unwrap())
     };
@@ -86,20 +86,20 @@ fn failed_jobs_are_rerun_only_with_resume_failed() {
 fn resume_reports_skipped_jobs() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["--joblog", "log", "--resume", "--", "sh", "-c", "exit $1", "sh"];
-    pool_in(dir.path(), "0\n7\n", &arguments).expect(1);
-    let ended = pool_in(dir.path(), "0\n7\n", &arguments).expect(0);
-    ended.says(&["skipped 2 jobs", "1 of them had failed", "--resume-failed"]);
-    let ended = pool_in(dir.path(), "0\n", &arguments).expect(0).says(&["skipped 1 job that"]);
+    run_pool_in(dir.path(), "0\n7\n", &arguments).expect(1);
+    let ended = run_pool_in(dir.path(), "0\n7\n", &arguments).expect(0);
+    ended.expect_stderr(&["skipped 2 jobs", "1 of them had failed", "--resume-failed"]);
+    let ended = run_pool_in(dir.path(), "0\n", &arguments).expect(0).expect_stderr(&["skipped 1 job that"]);
     assert!(!ended.stderr.contains("failed"), "{}", ended.stderr);
-    assert_eq!(pool_in(dir.path(), "0\n7\n", &[&["-q"], &arguments[..]].concat()).expect(0).stderr, "");
+    assert_eq!(run_pool_in(dir.path(), "0\n7\n", &[&["-q"], &arguments[..]].concat()).expect(0).stderr, "");
 }
 
 #[test]
 fn resume_ignores_worker_number_in_command() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["-j4", "--joblog", "log", "--resume", "--", "echo", "{%}", "{}"];
-    assert_eq!(pool_in(dir.path(), seq(20), &arguments).expect(0).stdout.lines().count(), 20);
-    assert_eq!(pool_in(dir.path(), seq(20), &arguments).expect(0).stdout, "");
+    assert_eq!(run_pool_in(dir.path(), seq(20), &arguments).expect(0).stdout.lines().count(), 20);
+    assert_eq!(run_pool_in(dir.path(), seq(20), &arguments).expect(0).stdout, "");
     assert!(lines(&dir.path().join("log")).iter().any(|line| line[8] == "echo '{%}' 1"));
 }
 
@@ -111,7 +111,7 @@ fn resume_continues_after_pool_is_killed() {
     let arguments = ["-j1", "--joblog", "log", "--resume", "--", "sh", "-c", script, "sh"];
     let mut command = pool(&arguments);
     command.current_dir(dir.path());
-    let (mut process, mut stdin) = Process::start_fed(command);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
     stdin.write_all(seq(5).as_bytes()).unwrap();
     let (log, begun) = (dir.path().join("log"), dir.path().join("begun"));
     eventually("two lines in the log, and the third job", || match fs::read_to_string(&log).unwrap_or_default() {
@@ -129,7 +129,7 @@ fn resume_continues_after_pool_is_killed() {
     let mut torn = fs::OpenOptions::new().append(true).open(&log).unwrap();
     torn.write_all(b"3\t:\t17000000").unwrap();
     fs::write(dir.path().join("resumed"), "").unwrap();
-    pool_in(dir.path(), seq(5), &arguments).expect(0);
+    run_pool_in(dir.path(), seq(5), &arguments).expect(0);
     assert_eq!(fs::read_to_string(dir.path().join("ran")).unwrap(), "1\n2\n3\n3\n4\n5\n");
     assert_eq!(lines(&log).iter().map(|line| line[0].as_str()).collect::<Vec<_>>(), ["1", "2", "3", "4", "5"]);
 }
@@ -139,7 +139,7 @@ fn a_job_that_was_cancelled_is_not_in_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let script = "case $1 in 1) until [ -e two ]; do :; done; exit 1;; *) : > two; sleep 1000;; esac";
     let arguments = ["-j2", "--halt", "now", "--joblog", "log", "--", "sh", "-c", script, "sh"];
-    pool_in(dir.path(), seq(2), &arguments).expect(1);
+    run_pool_in(dir.path(), seq(2), &arguments).expect(1);
     assert_eq!(lines(&dir.path().join("log")).len(), 1);
 }
 
@@ -148,14 +148,14 @@ fn existing_log_file_is_never_overwritten() {
     let dir = tempfile::tempdir().unwrap();
     run_logged(dir.path(), "a\n", &[], 0);
     let before = fs::read(dir.path().join("log")).unwrap();
-    pool_in(dir.path(), "b\n", &["--joblog", "log", "--", "echo"]).expect(2).says(&["log", "--resume"]);
+    run_pool_in(dir.path(), "b\n", &["--joblog", "log", "--", "echo"]).expect(2).expect_stderr(&["log", "--resume"]);
     assert_eq!(fs::read(dir.path().join("log")).unwrap(), before);
 
     let diary = dir.path().join("diary");
     for (text, line) in [("dear diary\n", "line 1"), (&format!("{HEADER}\n1\t:\tnoon\t0\t0\t0\t0\t0\tx\n"), "line 2")] {
         fs::write(&diary, text).unwrap();
-        let ended = pool_in(dir.path(), "b\n", &["--joblog", "diary", "--resume", "--", "echo"]).expect(6);
-        assert_eq!(ended.says(&["diary", line, "the file is unchanged"]).stdout, "");
+        let ended = run_pool_in(dir.path(), "b\n", &["--joblog", "diary", "--resume", "--", "echo"]).expect(6);
+        assert_eq!(ended.expect_stderr(&["diary", line, "the file is unchanged"]).stdout, "");
         assert_eq!(fs::read_to_string(&diary).unwrap(), text);
     }
 }
@@ -164,12 +164,12 @@ fn existing_log_file_is_never_overwritten() {
 fn unwritable_log_is_reported_before_any_job_runs() {
     let dir = tempfile::tempdir().unwrap();
     for log in [".", "no/such/dir/log"] {
-        let ended = pool_in(dir.path(), "a\n", &["--joblog", log, "--", "touch"]).expect(6);
-        ended.says(&["--joblog", log]);
+        let ended = run_pool_in(dir.path(), "a\n", &["--joblog", log, "--", "touch"]).expect(6);
+        ended.expect_stderr(&["--joblog", log]);
     }
     assert!(!dir.path().join("a").exists());
-    let full = pool_in(dir.path(), "a\n", &["--joblog", "/dev/full", "--", "true"]).expect(6);
-    full.says(&["/dev/full", "No space left"]);
+    let full = run_pool_in(dir.path(), "a\n", &["--joblog", "/dev/full", "--", "true"]).expect(6);
+    full.expect_stderr(&["/dev/full", "No space left"]);
 }
 
 #[test]
@@ -178,14 +178,14 @@ fn second_pool_cannot_use_locked_log() {
     fifo(&dir.path().join("gate"));
     let mut command = pool(&["--joblog", "log", "--", "sh", "-c", "echo $$ >> pids; read _ < gate"]);
     command.current_dir(dir.path());
-    let (mut process, mut stdin) = Process::start_fed(command);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
     stdin.write_all(b"a\n").unwrap();
     drop(stdin);
     pids(&dir.path().join("pids"), 1); // wait for the job, because the log file exists before the pool locks it
-    let second = pool_in(dir.path(), "a\n", &["--joblog", "log", "--resume", "--", "true"]).expect(6);
-    second.says(&["in use by another worker-pool"]);
+    let second = run_pool_in(dir.path(), "a\n", &["--joblog", "log", "--resume", "--", "true"]).expect(6);
+    second.expect_stderr(&["in use by another worker-pool"]);
     open_gate(&dir.path().join("gate"));
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn dry_run_with_resume_lists_new_jobs_and_writes_no_log() {
     let ended = run_with(command, "a\nb\n").expect(0);
     assert!(ended.stdout.ends_with(" sh b\n") && ended.stdout.lines().count() == 1, "{}", ended.stdout);
     assert_eq!(fs::read(dir.path().join("log")).unwrap(), before);
-    pool_in(dir.path(), "a\n", &["--dry-run", "--joblog", "none", "--", "echo"]).expect(0);
+    run_pool_in(dir.path(), "a\n", &["--dry-run", "--joblog", "none", "--", "echo"]).expect(0);
     assert!(!dir.path().join("none").exists());
 }
 
@@ -219,11 +219,11 @@ fn job_log_is_interchangeable_with_gnu_parallel() {
     let with = |numbers: &[&'static str]| [&command[..], numbers].concat();
     assert_eq!(run(parallel(&with(&["1"]))).expect(0).stdout, "did 1 a b\ndid 1 c\n");
     let ours = [&["-j1", "--joblog", "log", "--resume"], &with(&["1", "2"])[..]].concat();
-    assert_eq!(pool_in(dir.path(), "", &ours).expect(0).stdout, "did 2 a b\ndid 2 c\n");
+    assert_eq!(run_pool_in(dir.path(), "", &ours).expect(0).stdout, "did 2 a b\ndid 2 c\n");
     // GNU parallel identifies finished jobs only by their sequence numbers.
     fs::remove_file(dir.path().join("log")).unwrap();
     let ours = [&["-j1", "--joblog", "log"], &with(&["1"])[..]].concat();
-    pool_in(dir.path(), "", &ours).expect(0);
+    run_pool_in(dir.path(), "", &ours).expect(0);
     let theirs = run(parallel(&["--resume", "echo", "did", ":::", "a b", "c", "d"])).expect(0);
     assert_eq!(theirs.stdout, "did d\n");
     assert_eq!(lines(&dir.path().join("log")).len(), 3);
@@ -241,10 +241,14 @@ fn job_log_is_interchangeable_with_gnu_parallel() {
     {
         run_with(parallel(&[&["-0"], command].concat()), jobs).expect(0);
         let ours = [&["-0", "-j1", "--joblog", "log", "--resume"], shell.as_slice(), command].concat();
-        assert_eq!(pool_in(dir.path(), jobs, &ours).expect(0).says(&["skipped 7 jobs"]).stdout, "", "{command:?}");
+        assert_eq!(
+            run_pool_in(dir.path(), jobs, &ours).expect(0).expect_stderr(&["skipped 7 jobs"]).stdout,
+            "",
+            "{command:?}"
+        );
         let theirs = commands();
         if command == ["echo"] {
-            pool_in(dir.path(), jobs, &ours).expect(0);
+            run_pool_in(dir.path(), jobs, &ours).expect(0);
             assert_eq!(commands(), theirs);
         }
     }
@@ -257,5 +261,5 @@ fn log_of_release_7e886a0_can_be_resumed() {
     let lines = commands.map(|command| format!("1\t:\t1700000000.125\t     0.001\t0\t2\t0\t0\t{command}\n"));
     fs::write(dir.path().join("log"), format!("{HEADER}\n{}", lines.concat())).unwrap();
     let jobs = b"http://h/a%20b\nit's\nnew\na\tb\xe9'\n";
-    assert_eq!(pool_in(dir.path(), jobs, &["--joblog", "log", "--resume", "echo"]).expect(0).stdout, "new\n");
+    assert_eq!(run_pool_in(dir.path(), jobs, &["--joblog", "log", "--resume", "echo"]).expect(0).stdout, "new\n");
 }

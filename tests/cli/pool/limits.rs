@@ -9,7 +9,7 @@ use super::*;
 use crate::common::{Process, copy_program, run};
 
 /// Runs `jobs` jobs of `seconds` each under the `ulimit` command `limits`. Asserts that each job succeeds and is logged once.
-fn all_run(limits: &str, jobs: u32, workers: &str, seconds: f32) -> Ended {
+fn assert_all_jobs_run(limits: &str, jobs: u32, workers: &str, seconds: f32) -> ProcessResult {
     let dir = tempfile::tempdir().unwrap();
     let script =
         format!("{limits}; exec \"$0\" -j {workers} --joblog log --json -- sh -c 'echo $1; exec sleep {seconds}' sh");
@@ -27,20 +27,24 @@ fn all_run(limits: &str, jobs: u32, workers: &str, seconds: f32) -> Ended {
 #[test]
 fn jobs_beyond_file_limit_wait_and_all_run() {
     assert_eq!(
-        all_run("ulimit -n 256", 150, "150", 0.3).says(&["at most", "of 150 jobs", "ulimit -n"]).stderr.lines().count(),
+        assert_all_jobs_run("ulimit -n 256", 150, "150", 0.3)
+            .expect_stderr(&["at most", "of 150 jobs", "ulimit -n"])
+            .stderr
+            .lines()
+            .count(),
         1
     );
-    all_run("ulimit -n 64", 60, "50", 0.1);
+    assert_all_jobs_run("ulimit -n 64", 60, "50", 0.1);
 }
 
 #[test]
 fn file_limit_of_1024_is_enough_for_150_workers() {
-    assert_eq!(all_run("ulimit -n 1024", 150, "150", 2.0).stderr, "", "150 run at a time");
+    assert_eq!(assert_all_jobs_run("ulimit -n 1024", 150, "150", 2.0).stderr, "", "150 run at a time");
 }
 
 #[test]
 fn pool_runs_all_jobs_or_fails_to_start_at_any_file_limit() {
-    let mut well = 0;
+    let mut successes = 0;
     for files in (5..64).step_by(3).chain([16]) {
         let mut command = Command::new("bash");
         let script = format!("ulimit -n {files}; exec \"$0\" -j4 -- echo");
@@ -48,13 +52,13 @@ fn pool_runs_all_jobs_or_fails_to_start_at_any_file_limit() {
         let ended = run_with(command, seq(9));
         if ended.code == Some(0) {
             assert_eq!(sorted(&ended.stdout), sorted(&seq(9)), "{files} files");
-            well += 1;
+            successes += 1;
         } else {
-            let ended = ended.expect(6).says(&["worker-pool: cannot start", "ulimit -n"]);
+            let ended = ended.expect(6).expect_stderr(&["worker-pool: cannot start", "ulimit -n"]);
             assert_eq!(ended.stdout, "", "{files} files");
         }
     }
-    assert!(well >= 8, "most of these are enough: {well}");
+    assert!(successes >= 8, "most of these are enough: {successes}");
 }
 
 #[test]
@@ -116,20 +120,20 @@ fn limited_to(processes: u32, user: u32, dir: &Path, tool: &str) -> Option<Comma
 #[test]
 fn pool_runs_all_jobs_or_fails_to_start_at_any_process_limit() {
     let dir = tempfile::tempdir().unwrap();
-    let mut well = 0;
+    let mut successes = 0;
     for processes in 1..=14 {
         let Some(mut command) = limited_to(processes, idle_user(), dir.path(), "worker-pool") else { return };
         command.args(["-j6", "--", "sh", "-c", "echo $1; exec sleep 0.1", "sh"]);
         let ended = run_with(command, seq(9));
         if ended.code == Some(0) {
             assert_eq!(sorted(&ended.stdout), sorted(&seq(9)), "{processes} processes");
-            well += 1;
+            successes += 1;
         } else {
-            let ended = ended.expect(6).says(&["worker-pool: cannot", "ulimit -u"]);
+            let ended = ended.expect(6).expect_stderr(&["worker-pool: cannot", "ulimit -u"]);
             assert_eq!(ended.stdout, "", "{processes} processes");
         }
     }
-    assert!(well >= 6, "most of these are enough: {well}");
+    assert!(successes >= 6, "most of these are enough: {successes}");
 }
 
 #[test]
@@ -150,9 +154,9 @@ fn unstarted_job_is_not_logged_and_runs_on_resume() {
     let Some(mut command) = limited_to(5, user, dir.path(), "worker-pool") else { return };
     // While stdin is open, the pool's own threads use up the process limit, so no job can start.
     command.args(logged);
-    let (mut process, mut stdin) = Process::start_fed(command);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
     std::io::Write::write_all(&mut stdin, seq(3).as_bytes()).unwrap();
-    assert_eq!(process.ended().code(), Some(6));
+    assert_eq!(process.wait_for_exit().code(), Some(6));
     let said = process.err.text();
     assert!(
         ["cannot run echo", "no other job was running", "3 not started"].iter().all(|what| said.contains(what)),
@@ -170,12 +174,12 @@ fn signal_cancels_jobs_waiting_at_process_limit() {
     let dir = tempfile::tempdir().unwrap();
     let Some(mut command) = limited_to(6, idle_user(), dir.path(), "worker-pool") else { return };
     command.args(["-j4", "--", "sh", "-c", "echo $$ >> pids; exec sleep 1000", "sh"]);
-    let (mut process, mut stdin) = Process::start_fed(command);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
     std::io::Write::write_all(&mut stdin, seq(4).as_bytes()).unwrap();
     process.err.line_with("jobs wait until others have ended");
     pids(&dir.path().join("pids"), 1);
     process.signal("HUP");
-    assert_eq!(process.ended().code(), Some(129));
+    assert_eq!(process.wait_for_exit().code(), Some(129));
     process.err.line_with("0 of 1 jobs succeeded, 1 cancelled, 3 not started");
 }
 
@@ -197,7 +201,7 @@ fn no_tool_panics_when_threads_cannot_be_created() {
             let Some(mut command) = limited_to(processes, idle_user(), dir.path(), arguments[0]) else { return };
             command.args(&arguments[1..]);
             let ended = if arguments[0] == "udp-listen" || arguments.contains(&"serve") {
-                serves_or_ends(command)
+                start_and_stop_server(command)
             } else {
                 run(command)
             };
@@ -213,15 +217,15 @@ fn no_tool_panics_when_threads_cannot_be_created() {
 }
 
 /// Starts a server and waits until it exits. Sends SIGTERM if the server becomes ready.
-fn serves_or_ends(command: Command) -> Ended {
+fn start_and_stop_server(command: Command) -> ProcessResult {
     let mut process = Process::start(command);
     let serves = eventually("a server that serves or ends", || {
         let serves = process.out.text().contains("ready on");
-        if serves || process.has_ended() { Ok(serves) } else { Err(process.err.text()) }
+        if serves || process.has_exited() { Ok(serves) } else { Err(process.err.text()) }
     });
     if serves {
         process.signal("TERM");
     }
-    let code = process.ended().code();
-    Ended { code, stdout: process.out.text(), stderr: process.err.text() }
+    let code = process.wait_for_exit().code();
+    ProcessResult { code, stdout: process.out.text(), stderr: process.err.text() }
 }

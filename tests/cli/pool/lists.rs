@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn printed(jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> Ended {
-    pool_of(jobs, &[&["-k"], arguments, &["printf", "<%s>"]].concat())
+fn printed(jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> ProcessResult {
+    run_pool(jobs, &[&["-k"], arguments, &["printf", "<%s>"]].concat())
 }
 
 #[test]
@@ -13,7 +13,7 @@ fn blank_lines_are_skipped_by_default() {
     assert_eq!(printed(list, &["--keep-blank"]).expect(0).stdout, "<><a>< \t\r><b><>");
     assert_eq!(printed(list, &["-n", "0"]).expect(0).stdout, "<>".repeat(5));
     assert_eq!(printed("a\0\0", &["-0"]).expect(0).stdout, "<a><>");
-    assert_eq!(pool_of("", &["printf", "<%s>", ":::", ""]).expect(0).stdout, "<>");
+    assert_eq!(run_pool("", &["printf", "<%s>", ":::", ""]).expect(0).stdout, "<>");
 }
 
 #[test]
@@ -21,7 +21,7 @@ fn halt_percentage_ignores_blank_lines_and_header() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("jobs"), "code\n1\n\n\n\n0\n").unwrap();
     let arguments = ["-j1", "-a", "jobs", "--header", "--halt", "soon,fail=50%", "--json", "--shell", "exit {code}"];
-    assert_eq!(jobs_and_summary(&pool_in(dir.path(), "", &arguments).expect(1)).1["halted"], true);
+    assert_eq!(jobs_and_summary(&run_pool_in(dir.path(), "", &arguments).expect(1)).1["halted"], true);
 }
 
 #[test]
@@ -35,15 +35,15 @@ fn utf16_input_is_rejected_before_any_job_runs() {
         [("\u{feff}", u16::to_le_bytes as fn(_) -> _), ("\u{feff}", u16::to_be_bytes), ("", u16::to_le_bytes)]
     {
         let list: Vec<_> = format!("{mark}one\r\ntwo\r\n").encode_utf16().flat_map(bytes).collect();
-        let ended = printed(list, &[]).expect(6).says(&["the text is UTF-16", "iconv -f UTF-16"]);
+        let ended = printed(list, &[]).expect(6).expect_stderr(&["the text is UTF-16", "iconv -f UTF-16"]);
         assert!(ended.stdout.is_empty() && !ended.stderr.contains("-0"), "{ended:?}");
     }
-    printed("a\0b\0", &[]).expect(1).says(&["use -0"]);
+    printed("a\0b\0", &[]).expect(1).expect_stderr(&["use -0"]);
 }
 
 #[test]
 fn carriage_returns_get_one_warning() {
-    let ended = printed("a\r\nb\r\n", &[]).expect(0).says(&["job 1 ends with a carriage return", "tr -d"]);
+    let ended = printed("a\r\nb\r\n", &[]).expect(0).expect_stderr(&["job 1 ends with a carriage return", "tr -d"]);
     assert_eq!((ended.stdout.as_str(), ended.stderr.lines().count()), ("<a\r><b\r>", 1));
     for arguments in [&["--csv"][..], &["--colsep", ","], &["--quiet"]] {
         assert_eq!(printed("a\r\n", arguments).expect(0).stderr, "", "{arguments:?}");
@@ -55,23 +55,25 @@ fn csv_fields_keep_delimiters_quotes_and_newlines() {
     let list = "\u{feff}\"1 big, 2 small\",\"2\"\"x4\"\"\", 3\r\n\r\n\"a\n\nb\",\r\n";
     assert_eq!(printed(list, &["--csv"]).expect(0).stdout, "<1 big, 2 small><2\"x4\">< 3><a\n\nb><>");
     assert_eq!(printed("1,5;\"a;b\"", &["--csv", "--colsep", ";"]).expect(0).stdout, "<1,5><a;b>");
-    printed("a\n\"b\nc\n", &["--csv"]).expect(6).says(&["the record in line 2 has no closing quote"]);
-    printed("", &["--csv", "--colsep", " +"]).expect(2).says(&["one character"]);
+    printed("a\n\"b\nc\n", &["--csv"]).expect(6).expect_stderr(&["the record in line 2 has no closing quote"]);
+    printed("", &["--csv", "--colsep", " +"]).expect(2).expect_stderr(&["one character"]);
 }
 
 #[test]
 fn header_names_the_columns() {
     let echo =
-        |list: &str, arguments: &[&str]| pool_of(list, &[arguments, &["-k", "echo", "{size}", "{file/.}"]].concat());
+        |list: &str, arguments: &[&str]| run_pool(list, &[arguments, &["-k", "echo", "{size}", "{file/.}"]].concat());
     assert_eq!(echo("file,size\nx/a.png,1\nb,2\n", &["--csv", "--header"]).expect(0).stdout, "1 a\n2 b\n");
     assert_eq!(echo("file\tsize\na\t1\n", &["--header", ":"]).expect(0).stdout, "1 a\n");
-    let short =
-        echo("file,size\na,1\nb\n", &["--csv", "--header"]).expect(6).says(&["1 in line 3, but 2 in the header"]);
+    let short = echo("file,size\na,1\nb\n", &["--csv", "--header"])
+        .expect(6)
+        .expect_stderr(&["1 in line 3, but 2 in the header"]);
     assert_eq!(short.stdout, "1 a\n");
-    let wrong =
-        echo("file;size\na;1\n", &["--csv", "--header"]).expect(2).says(&["no column {size}, only {file;size}"]);
+    let wrong = echo("file;size\na;1\n", &["--csv", "--header"])
+        .expect(2)
+        .expect_stderr(&["no column {size}, only {file;size}"]);
     assert_eq!(wrong.stdout, "");
     let sources = ["-k", "--header", ":", "echo", "{b}-{a}", "--header", ":", ":::", "a", "1", "2", ":::", "b", "x"];
-    assert_eq!(pool_of("", &sources).expect(0).stdout, "x-1 --header :\nx-2 --header :\n");
-    assert_eq!(pool_of("a\n", &["echo", "--header", ":"]).expect(0).stdout, "--header : a\n");
+    assert_eq!(run_pool("", &sources).expect(0).stdout, "x-1 --header :\nx-2 --header :\n");
+    assert_eq!(run_pool("a\n", &["echo", "--header", ":"]).expect(0).stdout, "--header : a\n");
 }

@@ -9,7 +9,7 @@ use std::process::Command;
 use rustix::fs::OFlags;
 use serde_json::Value;
 
-use crate::common::{Ended, eventually, run_with, worker_pool};
+use crate::common::{ProcessResult, eventually, run_with, worker_pool};
 
 mod basics;
 mod ending;
@@ -33,12 +33,12 @@ fn pool(arguments: &[&str]) -> Command {
 }
 
 /// Runs `worker-pool` with `jobs` on stdin, and waits for it to exit.
-fn pool_of(jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> Ended {
+fn run_pool(jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> ProcessResult {
     run_with(pool(arguments), jobs)
 }
 
 /// Runs `worker-pool` in `dir` with `jobs` on stdin, and waits for it to exit.
-fn pool_in(dir: &Path, jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> Ended {
+fn run_pool_in(dir: &Path, jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> ProcessResult {
     let mut command = pool(arguments);
     command.current_dir(dir);
     run_with(command, jobs)
@@ -46,13 +46,13 @@ fn pool_in(dir: &Path, jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> Ended {
 
 /// Parses each line of stdout as JSON.
 #[track_caller]
-fn events(ended: &Ended) -> Vec<Value> {
+fn events(ended: &ProcessResult) -> Vec<Value> {
     ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line:?}"))).collect()
 }
 
 /// Returns the job events, sorted by job number, and the summary. Asserts that the only summary is the last event.
 #[track_caller]
-fn jobs_and_summary(ended: &Ended) -> (Vec<Value>, Value) {
+fn jobs_and_summary(ended: &ProcessResult) -> (Vec<Value>, Value) {
     let mut events = events(ended);
     let summary = events.pop().unwrap_or_default();
     assert_eq!(summary["event"], "summary", "{}", ended.stdout);
@@ -101,7 +101,7 @@ fn pids(file: &Path, count: usize) -> Vec<String> {
 }
 
 #[track_caller]
-pub(crate) fn all_are_gone(pids: &[String]) {
+pub(crate) fn wait_until_all_exit(pids: &[String]) {
     for pid in pids {
         eventually("the end of a job's process", || if is_alive(pid) { Err(format!("{pid} lives")) } else { Ok(()) });
     }

@@ -12,12 +12,12 @@ fn results_are_printed_in_completion_order_by_default() {
     let script = "[ $1 = 2 ] || read _ < gate; echo job $1";
     let mut command = pool(&["-j2", "--", "sh", "-c", script, "sh"]);
     command.current_dir(dir.path());
-    let (mut process, mut stdin) = Process::start_fed(command);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
     stdin.write_all(b"1\n2\n").unwrap();
     drop(stdin);
     process.out.line_with("job 2");
     open_gate(&dir.path().join("gate"));
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
     assert_eq!(process.out.text(), "job 2\njob 1\n");
 }
 
@@ -31,7 +31,7 @@ fn keep_order_holds_when_jobs_finish_in_reverse() {
         }
         let json = arguments.contains(&"--json");
         let arguments = [arguments, &["-j3", "--", "sh", "-c", script, "sh"]].concat();
-        let ended = pool_in(dir.path(), seq(3), &arguments).expect(0);
+        let ended = run_pool_in(dir.path(), seq(3), &arguments).expect(0);
         if json {
             let order: Vec<_> = events(&ended).iter().filter_map(|event| event["job"].as_u64()).collect();
             assert_eq!(order, [1, 2, 3]);
@@ -43,7 +43,7 @@ fn keep_order_holds_when_jobs_finish_in_reverse() {
 
 #[test]
 fn a_thousand_jobs_keep_their_order() {
-    let ended = pool_of(seq(1000), &["-k", "-j8", "--", "echo"]).expect(0);
+    let ended = run_pool(seq(1000), &["-k", "-j8", "--", "echo"]).expect(0);
     assert_eq!(ended.stdout, seq(1000));
 }
 
@@ -56,6 +56,6 @@ fn no_job_starts_while_window_is_full() {
     let script = "echo $1 >> begun; \
                   case $1 in 1) read _ < gate2; read _ < gate3; cat begun | wc -l;; 2|3) echo > gate$1;; esac";
     let arguments = ["-k", "--window", "3", "-j4", "--", "sh", "-c", script, "sh"];
-    let ended = pool_in(dir.path(), seq(9), &arguments).expect(0);
+    let ended = run_pool_in(dir.path(), seq(9), &arguments).expect(0);
     assert_eq!(ended.stdout.trim(), "3");
 }

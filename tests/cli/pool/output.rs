@@ -15,7 +15,7 @@ fn two_mebibytes() -> String {
 #[test]
 fn output_of_jobs_is_not_interleaved() {
     let script = "for i in 1 2 3 4 5 6 7 8 9; do echo $1; done";
-    let ended = pool_of(seq(100), &["-j8", "--", "sh", "-c", script, "sh"]).expect(0);
+    let ended = run_pool(seq(100), &["-j8", "--", "sh", "-c", script, "sh"]).expect(0);
     let lines: Vec<_> = ended.stdout.lines().collect();
     assert_eq!(lines.len(), 900);
     assert!(lines.chunks(9).all(|block| block.iter().all(|line| *line == block[0])));
@@ -23,13 +23,13 @@ fn output_of_jobs_is_not_interleaved() {
 
 #[test]
 fn job_stderr_goes_to_pool_stderr() {
-    let ended = pool_of("a\n", &["--", "sh", "-c", "echo out; echo err >&2"]).expect(0);
+    let ended = run_pool("a\n", &["--", "sh", "-c", "echo out; echo err >&2"]).expect(0);
     assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("out\n", "err\n"));
 }
 
 #[test]
 fn long_output_is_printed_completely() {
-    let ended = pool_of("1\n", &["--", "sh", "-c", &format!("{PRINT}; {PRINT} >&2")]).expect(0);
+    let ended = run_pool("1\n", &["--", "sh", "-c", &format!("{PRINT}; {PRINT} >&2")]).expect(0);
     assert!(ended.stdout == two_mebibytes() && ended.stderr == two_mebibytes(), "{} bytes", ended.stdout.len());
 }
 
@@ -37,7 +37,7 @@ fn long_output_is_printed_completely() {
 fn output_at_size_limit_stays_in_memory() {
     let at_bound = |bytes: usize| {
         let script = format!("head -c {bytes} /dev/zero | tr '\\0' x");
-        let (jobs, _) = jobs_and_summary(&pool_of("1\n", &["--json", "--", "sh", "-c", &script]).expect(0));
+        let (jobs, _) = jobs_and_summary(&run_pool("1\n", &["--json", "--", "sh", "-c", &script]).expect(0));
         jobs.into_iter().next().unwrap()
     };
     let whole = at_bound(1 << 20);
@@ -71,7 +71,7 @@ fn spill_file_is_removed_if_its_event_cannot_be_written() {
     // Writes to /dev/full fail. A closed pipe would not work for this test, because the pool would stop the job too early.
     command.args(["-c", "exec \"$0\" --json -- sh -c \"$1\" > /dev/full", env!("CARGO_BIN_EXE_worker-pool"), PRINT]);
     command.env("TMPDIR", dir.path());
-    run_with(command, "1\n").expect(6).says(&["cannot write to stdout"]);
+    run_with(command, "1\n").expect(6).expect_stderr(&["cannot write to stdout"]);
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
 }
 
@@ -94,7 +94,7 @@ fn failure_to_create_spill_file_exits_6() {
         let mut command = pool(&arguments);
         command.env("TMPDIR", "/no/such/directory");
         let ended = run_with(command, seq(100)).expect(6);
-        ended.says(&["job 1", "/no/such/directory", "TMPDIR"]);
+        ended.expect_stderr(&["job 1", "/no/such/directory", "TMPDIR"]);
     }
 }
 
@@ -110,11 +110,11 @@ fn text_mode_removes_spill_files() {
 #[test]
 fn tag_option_prefixes_each_line_with_job_input() {
     let script = "printf \"$1 1\\n$1 2\"; echo $1 err >&2";
-    let ended = pool_of("a b\nc\n", &["-k", "--tag", "--", "sh", "-c", script, "sh"]).expect(0);
+    let ended = run_pool("a b\nc\n", &["-k", "--tag", "--", "sh", "-c", script, "sh"]).expect(0);
     assert_eq!(ended.stdout, "a b\ta b 1\na b\ta b 2\nc\tc 1\nc\tc 2\n", "an unfinished line is finished");
     assert_eq!(ended.stderr, "a b\ta b err\nc\tc err\n");
     assert_eq!(run(pool(&["--tag", "-n2", "echo", ":::", "a", "b"])).expect(0).stdout, "a b\ta b\n");
-    let ended = pool_of("1\n", &["--tag", "--", "sh", "-c", PRINT]).expect(0);
+    let ended = run_pool("1\n", &["--tag", "--", "sh", "-c", PRINT]).expect(0);
     let wanted: String = two_mebibytes().lines().map(|line| format!("1\t{line}\n")).collect();
     assert!(ended.stdout == wanted, "what went through a file, too: {} bytes", ended.stdout.len());
 }
@@ -136,7 +136,7 @@ fn line_buffer_prints_lines_while_jobs_run() {
     for gate in ["gate1", "gate2"] {
         open_gate(&dir.path().join(gate));
     }
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
     let wanted = ["1\tbegins", "1\thalf a line", "1\tno end", "2\tbegins", "2\thalf a line", "2\tno end"];
     assert_eq!(sorted(&process.out.text()), wanted);
 }

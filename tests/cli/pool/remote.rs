@@ -72,7 +72,7 @@ impl Farm {
         self.net.on(1, &command)
     }
 
-    fn run(&self, arguments: &[&str]) -> Ended {
+    fn run(&self, arguments: &[&str]) -> ProcessResult {
         run(self.pool(arguments))
     }
 
@@ -101,8 +101,8 @@ impl Farm {
 const HANG: &str =
     "if mkdir first.{}; then echo $PPID > agent.$WHERE; setsid sleep 1000 & echo $$ $! $PPID >> pids; wait; fi 2>&-";
 
-fn end_of(mut process: Process) -> Ended {
-    Ended { code: process.ended().code(), stdout: process.out.text(), stderr: process.err.text() }
+fn wait_for_exit(mut process: Process) -> ProcessResult {
+    ProcessResult { code: process.wait_for_exit().code(), stdout: process.out.text(), stderr: process.err.text() }
 }
 
 #[test]
@@ -117,12 +117,12 @@ fn each_job_is_logged_once_despite_lost_connections() {
     signal(farm.session("a"), "KILL");
     let cut_off = farm.session("b");
     farm.net.cut(3);
-    let ended = end_of(process).expect(0).says(&[
+    let ended = wait_for_exit(process).expect(0).expect_stderr(&[
         "lost the connection to a",
         "connected to a again",
         "lost the connection to b",
     ]);
-    all_are_gone(&hanging);
+    wait_until_all_exit(&hanging);
     signal(cut_off, "KILL"); // this sshd would otherwise run until its TCP connection times out
     let (done, summary) = jobs_and_summary(&ended);
     assert!(done.iter().all(|job| job["stdout"] == format!("{}\n", job["job"])));
@@ -142,10 +142,10 @@ fn jobs_of_lost_host_are_reported_and_can_be_resumed() {
     let process = Process::start(farm.pool(&with("--resume")));
     let hanging = pids(&farm.path("pids"), 6);
     signal(farm.session("a"), "KILL");
-    end_of(process)
+    wait_for_exit(process)
         .expect(1)
-        .says(&["job 2 (y) on a: lost", "0 of 2 jobs succeeded, 2 lost; lost jobs: 1, 2; lost hosts: a"]);
-    all_are_gone(&hanging);
+        .expect_stderr(&["job 2 (y) on a: lost", "0 of 2 jobs succeeded, 2 lost; lost jobs: 1, 2; lost hosts: a"]);
+    wait_until_all_exit(&hanging);
     assert_eq!(farm.log(), [1, 2].map(|number| (number, "a".to_owned(), "255".to_owned())));
     farm.run(&with("--resume-failed")).expect(0);
     assert_eq!(farm.log().len(), 4);
@@ -158,7 +158,7 @@ fn run_ends_with_exit_1_when_no_host_is_left() {
     pids(&farm.path("pids"), 3);
     fs::remove_file(farm.path("a/worker-pool")).unwrap();
     signal(farm.session("a"), "KILL");
-    let (jobs, summary) = jobs_and_summary(&end_of(process).expect(1));
+    let (jobs, summary) = jobs_and_summary(&wait_for_exit(process).expect(1));
     assert_eq!(
         (&jobs[0]["status"], &summary["lost_jobs"], &summary["not_started"]),
         (&"lost".into(), &json!([1]), &1.into())
@@ -221,16 +221,16 @@ fn host_without_matching_binary_requires_bring_option() {
     let Some(farm) = Farm::start("") else { return };
     let echo = |options: &[&str]| farm.run(&[options, &["--joblog", "log", "--resume", "echo", ":::", "x"]].concat());
     fs::remove_file(farm.path("a/worker-pool")).unwrap();
-    echo(&["-S", "a,b"]).expect(5).says(&["a has no worker-pool", "--bring"]);
+    echo(&["-S", "a,b"]).expect(5).expect_stderr(&["a has no worker-pool", "--bring"]);
     for other in ["exit 2", r#"echo '{"event":"ready","version":"9.9","processors":1}'"#] {
         write_script(&farm.path("a/worker-pool"), &format!("#!/bin/sh\n{other}\n"));
-        echo(&["-S", "a"]).expect(5).says(&["worker-pool on a is", "--bring"]);
+        echo(&["-S", "a"]).expect(5).expect_stderr(&["worker-pool on a is", "--bring"]);
     }
-    echo(&["-S", "pool"]).expect(3).says(&["cannot connect to pool", "Connection refused"]);
-    echo(&["-S", "-oProxyCommand=x"]).expect(2).says(&["cannot begin with -"]);
+    echo(&["-S", "pool"]).expect(3).expect_stderr(&["cannot connect to pool", "Connection refused"]);
+    echo(&["-S", "-oProxyCommand=x"]).expect(2).expect_stderr(&["cannot begin with -"]);
     assert!(!farm.path("log").exists());
     assert_eq!(
-        echo(&["-S", "a,pool", "--bring"]).expect(0).says(&["cannot connect to pool", "is not used"]).stdout,
+        echo(&["-S", "a,pool", "--bring"]).expect(0).expect_stderr(&["cannot connect to pool", "is not used"]).stdout,
         "x\n"
     );
     let copies: Vec<_> =
@@ -252,19 +252,20 @@ fn remote_jobs_finish_after_ctrl_c_but_stop_after_sigkill() {
     rustix::process::kill_process_group(group, rustix::process::Signal::INT).unwrap();
     process.err.line_with("no new jobs start");
     open_gate(&farm.path("gate"));
-    assert_eq!(end_of(process).expect(130).stdout, "x\n");
+    assert_eq!(wait_for_exit(process).expect(130).stdout, "x\n");
 
     let mut process = Process::start(farm.pool(&["-S", "a", "--shell", HANG, ":::", "x"]));
     let hanging = pids(&farm.path("pids"), 3);
     process.kill();
-    all_are_gone(&hanging);
+    wait_until_all_exit(&hanging);
 }
 
 #[test]
 fn slow_login_to_one_host_does_not_disconnect_other_host() {
     let Some(farm) = Farm::start("ServerAliveInterval 2\nServerAliveCountMax 2") else { return };
     fs::write(farm.path("b/.bashrc"), "sleep 7").unwrap();
-    let ended = farm.run(&["-S", "a/1,b/1", "--json", "echo", ":::", "x", "y"]).expect(0).says(&["waiting for "]);
+    let ended =
+        farm.run(&["-S", "a/1,b/1", "--json", "echo", ":::", "x", "y"]).expect(0).expect_stderr(&["waiting for "]);
     assert_eq!(jobs_and_summary(&ended).1["lost_hosts"], json!([]));
 }
 
@@ -276,5 +277,5 @@ fn delayed_job_is_not_lost_when_host_disconnects() {
         Process::start(farm.pool(&["-S", "a/2", "--delay", "4s", "--json", "--shell", &script, ":::", "x", "y"]));
     pids(&farm.path("pids"), 3);
     signal(farm.session("a"), "KILL");
-    assert_eq!(jobs_and_summary(&end_of(process).expect(1)).1["lost_jobs"], json!([1]));
+    assert_eq!(jobs_and_summary(&wait_for_exit(process).expect(1)).1["lost_jobs"], json!([1]));
 }

@@ -5,18 +5,18 @@ use crate::common::run;
 
 #[test]
 fn shell_runs_pipeline_with_input_as_one_word() {
-    let ended = pool_of("a  b\n", &["--shell", "--", "printf '%s' {} | tr a-z A-Z"]).expect(0);
+    let ended = run_pool("a  b\n", &["--shell", "--", "printf '%s' {} | tr a-z A-Z"]).expect(0);
     assert_eq!(ended.stdout, "A  B");
     assert_eq!(
-        pool_of("a  b\n", &["-j", "1", "--shell", "echo", "{}.gz", "{#}{%}", "|", "rev"]).expect(0).stdout,
+        run_pool("a  b\n", &["-j", "1", "--shell", "echo", "{}.gz", "{#}{%}", "|", "rev"]).expect(0).stdout,
         "11 zg.b  a\n"
     );
-    assert_eq!(pool_of("a  b\n", &["--shell", "printf %s,"]).expect(0).stdout, "a  b,");
+    assert_eq!(run_pool("a  b\n", &["--shell", "printf %s,"]).expect(0).stdout, "a  b,");
 }
 
 #[test]
 fn shell_without_command_runs_each_line_as_command() {
-    let ended = pool_of("echo a | tr a b\nexit 3\n\n", &["--shell", "--json", "--keep-blank"]).expect(1);
+    let ended = run_pool("echo a | tr a b\nexit 3\n\n", &["--shell", "--json", "--keep-blank"]).expect(1);
     let (jobs, _) = jobs_and_summary(&ended);
     let exits: Vec<_> = jobs.iter().map(|job| job["exit"].as_i64()).collect();
     assert_eq!((exits, &jobs[0]["stdout"]), (vec![Some(0), Some(3), Some(0)], &"b\n".into()));
@@ -24,8 +24,8 @@ fn shell_without_command_runs_each_line_as_command() {
 
 #[test]
 fn shell_syntax_without_shell_option_gets_hint() {
-    pool_of("a\n", &["echo {} | rev"]).expect(1).says(&["cannot run echo a | rev", "use --shell"]);
-    assert!(!pool_of("a\n", &["no-such-command"]).expect(1).stderr.contains("--shell"));
+    run_pool("a\n", &["echo {} | rev"]).expect(1).expect_stderr(&["cannot run echo a | rev", "use --shell"]);
+    assert!(!run_pool("a\n", &["no-such-command"]).expect(1).stderr.contains("--shell"));
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn job_input_cannot_inject_shell_code() {
     ];
     let jobs: String = attempts.iter().map(|attempt| format!("{attempt}\n")).collect();
     for template in ["printf '<%s>\\n' {}", "printf '<%s>\\n' \"{}\"", "printf \"<%s>\\n\" \"$(printf %s \"{}\")\""] {
-        let ended = pool_in(dir.path(), jobs.as_str(), &["-k", "--shell", "--", template]).expect(0);
+        let ended = run_pool_in(dir.path(), jobs.as_str(), &["-k", "--shell", "--", template]).expect(0);
         let wanted: String = attempts.iter().map(|attempt| format!("<{attempt}>\n")).collect();
         assert_eq!(ended.stdout, wanted, "{template}");
         assert!(!dir.path().join("pwned").exists(), "{template}");
@@ -59,7 +59,7 @@ fn job_input_cannot_inject_shell_code() {
 
 #[test]
 fn dry_run_output_can_be_pasted_into_shell() {
-    let ended = pool_of("it's\n", &["--shell", "--dry-run", "--", "echo {} | rev"]).expect(0);
+    let ended = run_pool("it's\n", &["--shell", "--dry-run", "--", "echo {} | rev"]).expect(0);
     let mut pasted = Command::new("sh");
     pasted.args(["-c", &ended.stdout]);
     assert_eq!(run(pasted).expect(0).stdout, "s'ti\n", "{}", ended.stdout);
@@ -73,10 +73,10 @@ fn placeholder_works_in_arithmetic_case_and_here_documents() {
         ("case 'a b' in {}) echo pattern;; *) echo text;; esac", "a*", "text\n"),
         ("cat <<END\nit's {} $(printf '<%s>' {})\nEND\nprintf '<%s>' {}", "$a  b", "it's $a  b <$a  b>\n<$a  b>"),
     ] {
-        assert_eq!(pool_of(job, &["--shell", script]).expect(0).stdout, wanted, "{script}");
+        assert_eq!(run_pool(job, &["--shell", script]).expect(0).stdout, wanted, "{script}");
     }
-    pool_of("a[$(touch pwned)]", &["--shell", "echo $(({}))"]).expect(1).says(&["not a whole number"]);
-    pool_of("a", &["--shell", "cat <<'END'\n{}\nEND"]).expect(2).says(&["quoted delimiter"]);
+    run_pool("a[$(touch pwned)]", &["--shell", "echo $(({}))"]).expect(1).expect_stderr(&["not a whole number"]);
+    run_pool("a", &["--shell", "cat <<'END'\n{}\nEND"]).expect(2).expect_stderr(&["quoted delimiter"]);
 }
 
 #[test]

@@ -6,13 +6,13 @@ use super::*;
 use crate::common::Process;
 
 /// Starts a pool with one running job and two queued jobs. The running job waits for a line on the named pipe `gate`.
-fn one_that_runs(dir: &Path, arguments: &[&str]) -> (Process, std::process::ChildStdin) {
+fn start_with_blocked_job(dir: &Path, arguments: &[&str]) -> (Process, std::process::ChildStdin) {
     fifo(&dir.join("gate"));
     let script = "sleep 1000 & echo $$ $! >> pids; read _ < gate; kill $!; echo finished $1";
     let arguments = [arguments, &["-j1", "--", "sh", "-c", script, "sh"]].concat();
     let mut command = pool(&arguments);
     command.current_dir(dir);
-    let (process, mut stdin) = Process::start_fed(command);
+    let (process, mut stdin) = Process::start_with_stdin(command);
     stdin.write_all(b"1\n2\n3\n").unwrap();
     pids(&dir.join("pids"), 2);
     (process, stdin)
@@ -22,25 +22,25 @@ fn one_that_runs(dir: &Path, arguments: &[&str]) -> (Process, std::process::Chil
 fn first_signal_finishes_running_job_and_starts_no_more() {
     for (name, code) in [("INT", 130), ("TERM", 143)] {
         let dir = tempfile::tempdir().unwrap();
-        let (mut process, _stdin) = one_that_runs(dir.path(), &[]);
+        let (mut process, _stdin) = start_with_blocked_job(dir.path(), &[]);
         process.signal(name);
         process.err.line_with("no new jobs start");
         open_gate(&dir.path().join("gate"));
-        assert_eq!(process.ended().code(), Some(code));
+        assert_eq!(process.wait_for_exit().code(), Some(code));
         assert_eq!(process.out.text(), "finished 1\n");
         process.err.line_with("interrupted: 1 of 1 jobs succeeded, 2 not started");
-        all_are_gone(&pids(&dir.path().join("pids"), 2));
+        wait_until_all_exit(&pids(&dir.path().join("pids"), 2));
     }
 }
 
 #[test]
 fn summary_is_marked_interrupted_after_signal() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut process, _stdin) = one_that_runs(dir.path(), &["--json", "-vv"]);
+    let (mut process, _stdin) = start_with_blocked_job(dir.path(), &["--json", "-vv"]);
     process.signal("INT");
     process.err.line_with("no new jobs start");
     open_gate(&dir.path().join("gate"));
-    assert_eq!(process.ended().code(), Some(130));
+    assert_eq!(process.wait_for_exit().code(), Some(130));
     let events = process.out.events();
     let summary = events.last().unwrap();
     assert_eq!((&summary["event"], &summary["interrupted"]), (&"summary".into(), &true.into()), "{summary}");
@@ -50,11 +50,11 @@ fn summary_is_marked_interrupted_after_signal() {
 #[test]
 fn second_signal_kills_running_job_and_its_children() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut process, _stdin) = one_that_runs(dir.path(), &["--json", "-vv"]);
+    let (mut process, _stdin) = start_with_blocked_job(dir.path(), &["--json", "-vv"]);
     process.signal("INT");
     process.err.line_with("no new jobs start"); // without this wait, the kernel may merge the two signals
     process.signal("INT");
-    assert_eq!(process.ended().code(), Some(130));
+    assert_eq!(process.wait_for_exit().code(), Some(130));
     let events = process.out.events();
     let statuses: Vec<_> = events.iter().filter(|event| event["event"] == "job").map(|job| &job["status"]).collect();
     assert_eq!(statuses, ["cancelled"]);
@@ -72,7 +72,7 @@ fn signals_are_handled_while_stdout_is_blocked() {
     let script = "exec \"$0\" -j1 --grace 1ms -- head -c 1000000 > stalled";
     let mut command = Command::new("sh");
     command.args(["-c", script, env!("CARGO_BIN_EXE_worker-pool")]).current_dir(dir.path());
-    let (mut process, mut stdin) = Process::start_fed(command);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
     stdin.write_all(b"/dev/zero\n").unwrap();
     let mut before = 0;
     eventually("a pipe that is full", || {
@@ -83,7 +83,7 @@ fn signals_are_handled_while_stdout_is_blocked() {
     process.signal("INT");
     process.err.line_with("no new jobs start");
     process.signal("INT");
-    assert_eq!(process.ended().code(), Some(130));
+    assert_eq!(process.wait_for_exit().code(), Some(130));
     process.err.line_with("the reader of stdout is too slow");
 }
 
@@ -91,9 +91,9 @@ fn signals_are_handled_while_stdout_is_blocked() {
 fn sighup_and_sigquit_kill_jobs_immediately() {
     for (name, code) in [("HUP", 129), ("QUIT", 131)] {
         let dir = tempfile::tempdir().unwrap();
-        let (mut process, _stdin) = one_that_runs(dir.path(), &[]);
+        let (mut process, _stdin) = start_with_blocked_job(dir.path(), &[]);
         process.signal(name);
-        assert_eq!(process.ended().code(), Some(code));
+        assert_eq!(process.wait_for_exit().code(), Some(code));
         assert!(pids(&dir.path().join("pids"), 2).iter().all(|pid| !is_alive(pid)));
     }
 }
@@ -105,7 +105,7 @@ fn nohup_is_honoured() {
     let script = "trap '' HUP; exec \"$0\" --json -- sh -c 'echo $$ >> pids; read _ < gate'";
     let mut command = Command::new("sh");
     command.args(["-c", script, env!("CARGO_BIN_EXE_worker-pool")]).current_dir(dir.path());
-    let (mut process, mut stdin) = Process::start_fed(command);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
     stdin.write_all(b"1\n").unwrap();
     drop(stdin);
     pids(&dir.path().join("pids"), 1);
@@ -113,26 +113,26 @@ fn nohup_is_honoured() {
     process.signal("USR1");
     process.out.event("interval");
     open_gate(&dir.path().join("gate"));
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
 }
 
 #[test]
 fn sigusr1_prints_progress() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut process, _stdin) = one_that_runs(dir.path(), &["--json"]);
+    let (mut process, _stdin) = start_with_blocked_job(dir.path(), &["--json"]);
     process.signal("USR1");
     let interval = process.out.event("interval");
     assert_eq!((&interval["jobs"], &interval["running"]), (&0.into(), &1.into()), "{interval}");
     process.signal("HUP");
-    process.ended();
+    process.wait_for_exit();
 
     let dir = tempfile::tempdir().unwrap();
-    let (mut process, _stdin) = one_that_runs(dir.path(), &[]);
+    let (mut process, _stdin) = start_with_blocked_job(dir.path(), &[]);
     process.signal("USR1");
     process.err.line_with("0 of 0 jobs succeeded in");
     assert_eq!(process.out.text(), "", "stdout belongs to the jobs");
     process.signal("HUP");
-    process.ended();
+    process.wait_for_exit();
 }
 
 #[test]
@@ -141,10 +141,10 @@ fn sigint_cancels_pending_retry() {
     let script = "echo $$ >> pids; exit 1";
     let mut command = pool(&["--retries", "9", "--backoff", "1000s", "--json", "-vv", "--", "sh", "-c", script, "sh"]);
     command.current_dir(dir.path());
-    let (mut process, mut stdin) = Process::start_fed(command);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
     stdin.write_all(b"1\n").unwrap();
     pids(&dir.path().join("pids"), 1);
     process.signal("INT");
-    assert_eq!(process.ended().code(), Some(130));
+    assert_eq!(process.wait_for_exit().code(), Some(130));
     assert_eq!(process.out.event("job")["attempts"], 1);
 }

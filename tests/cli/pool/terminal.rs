@@ -14,7 +14,7 @@ use crate::common::children;
 pub(crate) struct Terminal {
     pty: Arc<Pty>,
     shell: Child,
-    shown: Arc<Mutex<String>>,
+    output: Arc<Mutex<String>>,
 }
 
 impl Terminal {
@@ -26,8 +26,8 @@ impl Terminal {
         let shell = shell.env("PATH", format!("{path}:{}", std::env::var("PATH").unwrap())).env("PS1", "ready> ");
         let shell = shell.env("TERM", "xterm").env_remove("NO_COLOR");
         let shell = shell.env(children::MARK, children::mark()).spawn(inside).expect("there is bash");
-        let (pty, shown) = (Arc::new(pty), Arc::new(Mutex::new(String::new())));
-        let (from, to) = (Arc::clone(&pty), Arc::clone(&shown));
+        let (pty, output) = (Arc::new(pty), Arc::new(Mutex::new(String::new())));
+        let (from, to) = (Arc::clone(&pty), Arc::clone(&output));
         std::thread::spawn(move || {
             let mut chunk = [0; 4096];
             while let Ok(length @ 1..) = (&*from).read(&mut chunk) {
@@ -35,12 +35,12 @@ impl Terminal {
                 to.lock().unwrap_or_else(PoisonError::into_inner).push_str(&text);
             }
         });
-        let terminal = Self { pty, shell, shown };
-        terminal.shows("ready> ");
+        let terminal = Self { pty, shell, output };
+        terminal.wait_for("ready> ");
         terminal
     }
 
-    pub(crate) fn types(&self, keys: &str) {
+    pub(crate) fn send_keys(&self, keys: &str) {
         (&*self.pty).write_all(keys.as_bytes()).unwrap();
     }
 
@@ -49,14 +49,14 @@ impl Terminal {
     }
 
     fn text(&self) -> String {
-        self.shown.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.output.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Waits until the terminal shows the text `what`. Removes and returns all output up to and including that text.
     #[track_caller]
-    pub(crate) fn shows(&self, what: &str) -> String {
+    pub(crate) fn wait_for(&self, what: &str) -> String {
         eventually(&format!("{what:?} on the terminal"), || {
-            let mut shown = self.shown.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut shown = self.output.lock().unwrap_or_else(PoisonError::into_inner);
             let Some(at) = shown.find(what) else { return Err(shown.clone()) };
             let rest = shown.split_off(at + what.len());
             Ok(std::mem::replace(&mut *shown, rest))
@@ -82,7 +82,7 @@ fn state(pid: &str) -> String {
 }
 
 #[track_caller]
-fn all_in_state(pids: &[String], wanted: impl Fn(&str) -> bool) {
+fn wait_for_state(pids: &[String], wanted: impl Fn(&str) -> bool) {
     eventually("the state of the jobs", || {
         let states: Vec<_> = pids.iter().map(|pid| state(pid)).collect();
         if states.iter().all(|state| wanted(state)) { Ok(()) } else { Err(states.join(" ")) }
@@ -98,24 +98,24 @@ fn ctrl_z_stops_the_pool_and_its_jobs_and_fg_continues_both() {
     fs::write(dir.path().join("job"), "sleep 1000 & echo $$ $! >> pids; read _ < gate$1; kill $!; echo job $1 done\n")
         .unwrap();
     let terminal = Terminal::open(dir.path());
-    terminal.types("seq 2 | worker-pool -j2 -- sh job; echo code $?\n");
+    terminal.send_keys("seq 2 | worker-pool -j2 -- sh job; echo code $?\n");
     let jobs = pids(&dir.path().join("pids"), 4);
-    all_in_state(&jobs, |state| state == "S");
+    wait_for_state(&jobs, |state| state == "S");
     for round in 1..=2 {
-        terminal.types("\x1a");
-        terminal.shows("Stopped");
-        all_in_state(&jobs, |state| state == "T");
-        terminal.types(&format!("echo prompt {round}$((round))\n"));
-        terminal.shows(&format!("prompt {round}0"));
-        terminal.types("fg\n");
-        all_in_state(&jobs, |state| state == "S");
+        terminal.send_keys("\x1a");
+        terminal.wait_for("Stopped");
+        wait_for_state(&jobs, |state| state == "T");
+        terminal.send_keys(&format!("echo prompt {round}$((round))\n"));
+        terminal.wait_for(&format!("prompt {round}0"));
+        terminal.send_keys("fg\n");
+        wait_for_state(&jobs, |state| state == "S");
     }
     for job in 1..=2 {
         open_gate(&dir.path().join(format!("gate{job}")));
-        terminal.shows(&format!("job {job} done"));
+        terminal.wait_for(&format!("job {job} done"));
     }
-    terminal.shows("ready> ");
-    all_are_gone(&jobs);
+    terminal.wait_for("ready> ");
+    wait_until_all_exit(&jobs);
 }
 
 #[test]
@@ -125,21 +125,21 @@ fn suspended_time_does_not_count_towards_timeout() {
     fs::write(dir.path().join("job"), "echo $$ >> pids; read _ < gate; echo job done in time\n").unwrap();
     let terminal = Terminal::open(dir.path());
     let begun = fs::metadata(dir.path().join("job")).unwrap().modified().unwrap();
-    terminal.types("echo 1 | worker-pool --timeout 4s -- sh job; echo code $?\n");
+    terminal.send_keys("echo 1 | worker-pool --timeout 4s -- sh job; echo code $?\n");
     let jobs = pids(&dir.path().join("pids"), 1);
-    terminal.types("\x1a");
-    terminal.shows("Stopped");
-    all_in_state(&jobs, |state| state == "T");
+    terminal.send_keys("\x1a");
+    terminal.wait_for("Stopped");
+    wait_for_state(&jobs, |state| state == "T");
     // Keep the pool suspended for longer than the job's timeout.
     eventually("six seconds", || match begun.elapsed() {
         Ok(age) if age.as_secs() >= 6 => Ok(()),
         age => Err(format!("{age:?}")),
     });
-    terminal.types("fg\n");
-    all_in_state(&jobs, |state| state == "S");
+    terminal.send_keys("fg\n");
+    wait_for_state(&jobs, |state| state == "S");
     open_gate(&dir.path().join("gate"));
-    terminal.shows("job done in time");
-    terminal.shows("ready> ");
+    terminal.wait_for("job done in time");
+    terminal.wait_for("ready> ");
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn sigtstp_is_ignored_without_job_control_shell() {
     let mut command = Command::new("setsid");
     command.args(["-w", env!("CARGO_BIN_EXE_worker-pool"), "--json", "--", "sh", "-c"]).current_dir(dir.path());
     command.arg("echo $PPID $$ >> pids; read _ < gate; echo done");
-    let (mut process, mut stdin) = crate::common::Process::start_fed(command);
+    let (mut process, mut stdin) = crate::common::Process::start_with_stdin(command);
     stdin.write_all(b"1\n").unwrap();
     drop(stdin);
     let pids = pids(&dir.path().join("pids"), 2);
@@ -158,7 +158,7 @@ fn sigtstp_is_ignored_without_job_control_shell() {
     crate::common::signal(pids[0].parse().unwrap(), "USR1");
     process.out.event("interval"); // proves that the pool is still running
     open_gate(&dir.path().join("gate"));
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
 }
 
 /// A process that enters a container from outside has session id 0 and group id 0 in the container. These ids must not cause a panic.
@@ -173,12 +173,12 @@ fn sigtstp_is_ignored_if_session_is_outside_container() {
     let mut command = Command::new("unshare");
     command.args(container).args(["sh", "-c", "\"$0\" --json -- \"$@\"; exit $?", env!("CARGO_BIN_EXE_worker-pool")]);
     command.args(["sh", "-c", "kill -TSTP $PPID; kill -USR1 $PPID; read _ < gate; echo done"]).current_dir(dir.path());
-    let (mut process, mut stdin) = crate::common::Process::start_fed(command);
+    let (mut process, mut stdin) = crate::common::Process::start_with_stdin(command);
     stdin.write_all(b"1\n").unwrap();
     drop(stdin);
     process.out.event("interval"); // proves that the pool is still running
     open_gate(&dir.path().join("gate"));
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
 }
 
 #[test]
@@ -188,10 +188,10 @@ fn job_that_uses_terminal_is_killed_and_reported() {
     let wants = ["read x < /dev/tty", "sh -c 'read x < /dev/tty; :'; :", "stty -echo < /dev/tty"];
     for (number, wants) in (1..).zip(wants) {
         fs::write(dir.path().join("job"), format!("echo $$ >> pids{number}; {wants}\n")).unwrap();
-        terminal.types("echo asks | worker-pool -- sh job; echo code $?\n");
-        terminal.shows("job 1 (asks): it tried to use the terminal");
-        terminal.shows("code 1");
-        all_are_gone(&pids(&dir.path().join(format!("pids{number}")), 1));
+        terminal.send_keys("echo asks | worker-pool -- sh job; echo code $?\n");
+        terminal.wait_for("job 1 (asks): it tried to use the terminal");
+        terminal.wait_for("code 1");
+        wait_until_all_exit(&pids(&dir.path().join(format!("pids{number}")), 1));
     }
 }
 
@@ -200,16 +200,16 @@ fn tty_option_gives_job_the_terminal() {
     let dir = tempfile::tempdir().unwrap();
     let terminal = Terminal::open(dir.path());
     fs::write(dir.path().join("job"), "printf \"$1? \"; read x; [ -t 1 ] && echo \"$1 is <$x>\"\n").unwrap();
-    terminal.types("worker-pool --tty sh job ::: name colour; echo code $?\n");
+    terminal.send_keys("worker-pool --tty sh job ::: name colour; echo code $?\n");
     for (asked, answer) in [("name", "ada"), ("colour", "blue")] {
-        terminal.shows(&format!("{asked}? "));
-        terminal.types(&format!("{answer}\n"));
-        terminal.shows(&format!("{asked} is <{answer}>"));
+        terminal.wait_for(&format!("{asked}? "));
+        terminal.send_keys(&format!("{answer}\n"));
+        terminal.wait_for(&format!("{asked} is <{answer}>"));
     }
-    terminal.shows("code 0");
-    terminal.types("worker-pool --tty sh job; echo code $?\n");
-    terminal.shows("--tty is not possible while jobs are read from the terminal");
-    terminal.shows("code 2");
+    terminal.wait_for("code 0");
+    terminal.send_keys("worker-pool --tty sh job; echo code $?\n");
+    terminal.wait_for("--tty is not possible while jobs are read from the terminal");
+    terminal.wait_for("code 2");
 }
 
 #[test]
@@ -217,28 +217,28 @@ fn tty_job_obeys_ctrl_z_fg_ctrl_c_and_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let terminal = Terminal::open(dir.path());
     fs::write(dir.path().join("job"), "sh -c 'echo $$ $PPID > $0; exec sleep 1000' $1; :\n").unwrap();
-    terminal.types("worker-pool --tty sh job ::: one two; echo code $?\n");
+    terminal.send_keys("worker-pool --tty sh job ::: one two; echo code $?\n");
     let jobs = pids(&dir.path().join("one"), 2);
-    terminal.types("\x1a");
-    terminal.shows("Stopped");
-    all_in_state(&jobs, |state| state == "T");
-    terminal.types("fg; echo code $?\n");
-    all_in_state(&jobs, |state| state == "S");
-    terminal.types("\x03");
-    terminal.shows("code 130");
-    all_are_gone(&jobs);
+    terminal.send_keys("\x1a");
+    terminal.wait_for("Stopped");
+    wait_for_state(&jobs, |state| state == "T");
+    terminal.send_keys("fg; echo code $?\n");
+    wait_for_state(&jobs, |state| state == "S");
+    terminal.send_keys("\x03");
+    terminal.wait_for("code 130");
+    wait_until_all_exit(&jobs);
     assert!(!dir.path().join("two").exists(), "no more jobs are started");
-    terminal.types("worker-pool --tty --timeout 1s --grace 1s sh job ::: three; echo code $?\n");
-    terminal.shows("timed out after 1s");
-    terminal.shows("code 1");
-    all_are_gone(&pids(&dir.path().join("three"), 2));
+    terminal.send_keys("worker-pool --tty --timeout 1s --grace 1s sh job ::: three; echo code $?\n");
+    terminal.wait_for("timed out after 1s");
+    terminal.wait_for("code 1");
+    wait_until_all_exit(&pids(&dir.path().join("three"), 2));
 }
 
 #[test]
 fn tty_option_fails_without_terminal() {
     let mut command = Command::new("setsid");
     command.args(["-w", env!("CARGO_BIN_EXE_worker-pool"), "--tty", "echo", ":::", "a"]);
-    let ended = crate::common::run(command).expect(6).says(&["--tty: there is no terminal"]);
+    let ended = crate::common::run(command).expect(6).expect_stderr(&["--tty: there is no terminal"]);
     assert_eq!(ended.stdout, "");
 }
 
@@ -248,11 +248,11 @@ fn job_stopped_by_sigstop_is_not_killed() {
     fs::write(dir.path().join("job"), "echo $$ >> pids; kill -STOP $$; echo went on\n").unwrap();
     let mut command = pool(&["--", "sh", "job"]);
     command.current_dir(dir.path());
-    let (mut process, mut stdin) = crate::common::Process::start_fed(command);
+    let (mut process, mut stdin) = crate::common::Process::start_with_stdin(command);
     stdin.write_all(b"1\n").unwrap();
     drop(stdin);
     let jobs = pids(&dir.path().join("pids"), 1);
-    all_in_state(&jobs, |state| state == "T");
+    wait_for_state(&jobs, |state| state == "T");
     let seen = fs::metadata(dir.path().join("pids")).unwrap().modified().unwrap();
     eventually("two looks at it", || match seen.elapsed() {
         Ok(age) if age.as_millis() >= 2500 => Ok(()),
@@ -260,7 +260,7 @@ fn job_stopped_by_sigstop_is_not_killed() {
     });
     assert_eq!(state(&jobs[0]), "T");
     crate::common::signal(jobs[0].parse().unwrap(), "CONT");
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
     assert_eq!(process.out.text(), "went on\n");
 }
 
@@ -272,18 +272,18 @@ fn progress_bar_shows_time_left_only_after_first_job_ends() {
     }
     fs::write(dir.path().join("job"), "read _ < gate$1\n").unwrap();
     let terminal = Terminal::open(dir.path());
-    terminal.types("{ seq 3; read _ < more; } | worker-pool -j1 -- sh job; echo code $?\n");
-    terminal.shows("0 of 3 so far");
+    terminal.send_keys("{ seq 3; read _ < more; } | worker-pool -j1 -- sh job; echo code $?\n");
+    terminal.wait_for("0 of 3 so far");
     open_gate(&dir.path().join("more"));
-    let before = terminal.shows("] 0/3, ");
+    let before = terminal.wait_for("] 0/3, ");
     assert!(!before.contains("left"), "nothing is known yet: {before:?}");
-    let before = terminal.shows("] 0/3, "); // wait for the next redraw
+    let before = terminal.wait_for("] 0/3, "); // wait for the next redraw
     assert!(!before.contains("left"), "nothing is known yet: {before:?}");
     open_gate(&dir.path().join("gate1"));
-    terminal.shows("] 1/3, ");
-    terminal.shows("s left");
+    terminal.wait_for("] 1/3, ");
+    terminal.wait_for("s left");
     for gate in ["gate2", "gate3"] {
         open_gate(&dir.path().join(gate));
     }
-    terminal.shows("code 0");
+    terminal.wait_for("code 0");
 }

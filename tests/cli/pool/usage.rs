@@ -5,35 +5,35 @@ use crate::common::run;
 
 #[test]
 fn invalid_arguments_are_rejected_with_hint() {
-    pool_of("a", &[]).expect(2).says(&["there is no command", "worker-pool -- wc -l"]);
+    run_pool("a", &[]).expect(2).expect_stderr(&["there is no command", "worker-pool -- wc -l"]);
     for bad in ["0", "0%", "many", "5000"] {
-        pool_of("a", &["--workers", bad, "--", "echo"]).expect(2).says(&["--workers"]);
+        run_pool("a", &["--workers", bad, "--", "echo"]).expect(2).expect_stderr(&["--workers"]);
     }
-    pool_of("a", &["-j0", "--", "echo"]).expect(2).says(&["--workers", "from 1 to 4096"]);
-    pool_of("a", &["--queue", "0", "--", "echo"]).expect(2).says(&["--queue"]);
-    pool_of("a", &["--timeout", "0s", "--", "echo"]).expect(2).says(&["--timeout", "above zero"]);
-    pool_of("a", &["--timeout", "5", "--", "echo"]).expect(2).says(&["--timeout", "5s"]);
+    run_pool("a", &["-j0", "--", "echo"]).expect(2).expect_stderr(&["--workers", "from 1 to 4096"]);
+    run_pool("a", &["--queue", "0", "--", "echo"]).expect(2).expect_stderr(&["--queue"]);
+    run_pool("a", &["--timeout", "0s", "--", "echo"]).expect(2).expect_stderr(&["--timeout", "above zero"]);
+    run_pool("a", &["--timeout", "5", "--", "echo"]).expect(2).expect_stderr(&["--timeout", "5s"]);
     for wrong in [["--grace", "nope"], ["--backoff", "nope"], ["--timeout", "nope"]] {
-        pool_of("a", &[&wrong[..], &["--", "echo"]].concat())
+        run_pool("a", &[&wrong[..], &["--", "echo"]].concat())
             .expect(2)
-            .says(&[wrong[0], "'nope' is not a duration such as"]);
+            .expect_stderr(&[wrong[0], "'nope' is not a duration such as"]);
     }
-    run(pool(&["demo", "--job-time", "5"])).expect(2).says(&["--job-time", "'5' is not a duration such as"]);
-    pool_of("a", &["--halt", "maybe", "--", "echo"]).expect(2).says(&["--halt", "soon"]);
-    pool_of("a", &["--halt", "now,success=1", "--", "echo"]).expect(2).says(&["--halt", "--first"]);
-    pool_of("a", &["--delay", "0.5", "--", "echo"]).expect(2).says(&["--delay", "500ms"]);
-    pool_of("a", &["-n", "x", "--", "echo"]).expect(2).says(&["--max-args", "'x' is not a number"]);
+    run(pool(&["demo", "--job-time", "5"])).expect(2).expect_stderr(&["--job-time", "'5' is not a duration such as"]);
+    run_pool("a", &["--halt", "maybe", "--", "echo"]).expect(2).expect_stderr(&["--halt", "soon"]);
+    run_pool("a", &["--halt", "now,success=1", "--", "echo"]).expect(2).expect_stderr(&["--halt", "--first"]);
+    run_pool("a", &["--delay", "0.5", "--", "echo"]).expect(2).expect_stderr(&["--delay", "500ms"]);
+    run_pool("a", &["-n", "x", "--", "echo"]).expect(2).expect_stderr(&["--max-args", "'x' is not a number"]);
     for text in [["--tag", "--json"], ["--line-buffer", "--json"], ["--line-buffer", "-k"], ["--tty", "--tag"]] {
-        pool_of("a", &[&text[..], &["echo"]].concat()).expect(2).says(&[text[0], "cannot be used with"]);
+        run_pool("a", &[&text[..], &["echo"]].concat()).expect(2).expect_stderr(&[text[0], "cannot be used with"]);
     }
-    pool_of("a", &["--halt", "now", "--first", "--", "echo"]).expect(2).says(&["--first", "--halt"]);
-    pool_of("a", &["--window", "4", "--", "echo"]).expect(2).says(&["--keep-order"]);
-    pool_of("a", &["--resume", "--", "echo"]).expect(2).says(&["--joblog"]);
-    pool_of("a", &["--resume-failed", "--", "echo"]).expect(2).says(&["--joblog"]);
-    pool_of("a", &["--shell", "--", "echo '{}'"]).expect(2).says(&["single quotes"]);
-    pool_of("a", &["--frob", "--", "echo"]).expect(2).says(&["--frob", "--help"]);
-    run(pool(&["--keep-order", "demo"])).expect(2).says(&["demo --help"]);
-    run(pool(&["demo", "--workers", "0"])).expect(2).says(&["--workers"]);
+    run_pool("a", &["--halt", "now", "--first", "--", "echo"]).expect(2).expect_stderr(&["--first", "--halt"]);
+    run_pool("a", &["--window", "4", "--", "echo"]).expect(2).expect_stderr(&["--keep-order"]);
+    run_pool("a", &["--resume", "--", "echo"]).expect(2).expect_stderr(&["--joblog"]);
+    run_pool("a", &["--resume-failed", "--", "echo"]).expect(2).expect_stderr(&["--joblog"]);
+    run_pool("a", &["--shell", "--", "echo '{}'"]).expect(2).expect_stderr(&["single quotes"]);
+    run_pool("a", &["--frob", "--", "echo"]).expect(2).expect_stderr(&["--frob", "--help"]);
+    run(pool(&["--keep-order", "demo"])).expect(2).expect_stderr(&["demo --help"]);
+    run(pool(&["demo", "--workers", "0"])).expect(2).expect_stderr(&["--workers"]);
 }
 
 #[test]
@@ -52,14 +52,14 @@ fn unsupported_xargs_and_parallel_options_get_hints() {
         (&["--bar"], "progress bar"),
         (&["-x"], "options of the command follow its name"),
     ] {
-        let ended = pool_of("a", &[options, &["echo", "{}"]].concat()).expect(2).says(&[answer]);
+        let ended = run_pool("a", &[options, &["echo", "{}"]].concat()).expect(2).expect_stderr(&[answer]);
         assert!(!ended.stderr.contains("as a value"), "{}", ended.stderr);
     }
 }
 
 #[test]
 fn usage_error_is_printed_as_json_event() {
-    let event = pool_of("a", &["--json"]).expect(2).json();
+    let event = run_pool("a", &["--json"]).expect(2).json();
     assert_eq!((&event["event"], &event["kind"]), (&"error".into(), &"usage".into()), "{event}");
 }
 
@@ -79,9 +79,9 @@ fn help_has_examples_and_exit_codes() {
 fn huge_durations_are_treated_as_unlimited() {
     let age = "500000000000years";
     let arguments = ["--timeout", age, "--grace", age, "--backoff", age, "--retries", "1", "--", "echo"];
-    assert_eq!(pool_of("a", &arguments).expect(0).stdout, "a\n");
+    assert_eq!(run_pool("a", &arguments).expect(0).stdout, "a\n");
     assert_eq!(
-        pool_of("a", &["--grace", age, "--timeout", "200ms", "--", "sh", "-c", "sleep 1000"]).expect(1).stdout,
+        run_pool("a", &["--grace", age, "--timeout", "200ms", "--", "sh", "-c", "sleep 1000"]).expect(1).stdout,
         ""
     );
 }

@@ -11,7 +11,7 @@ fn worker_count_can_be_percentage_of_processors() {
     let script = "echo $1 >> begun; until [ $(wc -l < begun) -ge $0 ]; do :; done";
     let all = (2 * processors).to_string();
     let arguments = ["-j200%", "--timeout", "20s", "--", "sh", "-c", script, &all];
-    pool_in(dir.path(), seq(2 * processors as u32), &arguments).expect(0);
+    run_pool_in(dir.path(), seq(2 * processors as u32), &arguments).expect(0);
 }
 
 #[test]
@@ -24,7 +24,7 @@ fn worker_count_follows_changes_to_file() {
     let script = "mkdir run.$1; case $1 in 1) echo 2 > workers;; 2) read _ < gate;; 3) echo > gate; echo 1 > workers;; esac; \
                   ls -d run.* | wc -l; rmdir run.$1";
     let arguments = ["-j", "workers", "--timeout", "20s", "--json", "--", "sh", "-c", script, "sh"];
-    let (jobs, summary) = jobs_and_summary(&pool_in(dir.path(), seq(40), &arguments).expect(0));
+    let (jobs, summary) = jobs_and_summary(&run_pool_in(dir.path(), seq(40), &arguments).expect(0));
     assert_eq!(summary["ok"], 40);
     assert!(jobs.iter().all(|job| job["worker"].as_u64() <= Some(2)), "{jobs:?}");
     // Skip the first five jobs, because a worker may have received its next job before the count was lowered.
@@ -39,9 +39,14 @@ fn invalid_worker_file_fails_at_start_but_only_warns_later() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("workers"), "some\n").unwrap();
     let arguments = ["-j", "workers", "--", "sh", "-c", "echo none > workers; echo $1", "sh"];
-    pool_in(dir.path(), seq(3), &arguments).expect(2).says(&["--workers", "the value in workers is invalid", "200%"]);
+    run_pool_in(dir.path(), seq(3), &arguments).expect(2).expect_stderr(&[
+        "--workers",
+        "the value in workers is invalid",
+        "200%",
+    ]);
     fs::write(dir.path().join("workers"), "1\n").unwrap();
-    let ended = pool_in(dir.path(), seq(3), &arguments).expect(0).says(&["ignored the new value in workers"]);
+    let ended =
+        run_pool_in(dir.path(), seq(3), &arguments).expect(0).expect_stderr(&["ignored the new value in workers"]);
     assert_eq!((ended.stdout.as_str(), ended.stderr.lines().count()), ("1\n2\n3\n", 1));
 }
 

@@ -4,11 +4,11 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::{alone, put};
+use super::{put, single_node};
 use crate::common::replicas::Replicas;
-use crate::common::{Ended, replica_node, run};
+use crate::common::{ProcessResult, replica_node, run};
 
-fn replica(arguments: &[&str]) -> Ended {
+fn replica(arguments: &[&str]) -> ProcessResult {
     let mut command = replica_node();
     command.args(arguments);
     run(command)
@@ -16,7 +16,7 @@ fn replica(arguments: &[&str]) -> Ended {
 
 #[test]
 fn dump_and_restore_preserve_data() {
-    let (first, dir) = alone();
+    let (first, dir) = single_node();
     put(&first, "/key/a/b%20%25", "{\"x\":\n1.0}").expect(200);
     put(&first, "/key/nothing", "null").expect(200);
     put(&first, "/key/user/%C3%A9", "\"\\u00e9\"").expect(200);
@@ -30,7 +30,7 @@ fn dump_and_restore_preserve_data() {
     assert_eq!(dump, lines.concat());
     assert_eq!(replica(&["dump", &addr, "--prefix", "user/é"]).expect(0).stdout, lines[2]);
 
-    let (second, _dir) = alone();
+    let (second, _dir) = single_node();
     put(&second, "/key/nothing", "7").expect(200);
     put(&second, "/key/own", "1").expect(200);
     let (addr, file) = (second.addr.to_string(), dir.path().join("dump"));
@@ -47,7 +47,7 @@ fn dump_and_restore_preserve_data() {
 
 #[test]
 fn rolled_back_writes_can_be_restored() {
-    let (node, dir) = alone();
+    let (node, dir) = single_node();
     let (addr, file) = (node.addr.to_string(), dir.path().join("1-2.jsonl"));
     put(&node, "/key/gone", "1").expect(200);
     let lines = [
@@ -58,14 +58,14 @@ fn rolled_back_writes_can_be_restored() {
     ];
     fs::write(&file, lines.join("\n")).unwrap();
     let restore = ["restore", &addr, file.to_str().unwrap()];
-    let ended = replica(&restore).expect(0).says(&["1-2.jsonl is not complete"]);
+    let ended = replica(&restore).expect(0).expect_stderr(&["1-2.jsonl is not complete"]);
     assert_eq!(ended.stdout, "1 key written, 1 kept (--force replaces existing keys)\n");
     assert_eq!(replica(&[&restore[..], &["--force"]].concat()).expect(0).stdout, "1 key written, 1 deleted\n");
     assert_eq!(replica(&["dump", &addr]).expect(0).stdout, "{\"key\":\"a\",\"value\":2}\n");
     // If any line is invalid, nothing is written.
     for bad in [r#"{"key":"b"}"#, r#"{"key":"b","value":}"#, r#"{"kei":"b","value":1}"#, "[1]"] {
         fs::write(&file, format!("{{\"key\":\"c\",\"value\":1}}\n{bad}\n")).unwrap();
-        replica(&restore).expect(1).says(&["1-2.jsonl, line 2"]);
+        replica(&restore).expect(1).expect_stderr(&["1-2.jsonl, line 2"]);
     }
     assert_eq!(super::get(&node, "/key/c").status, 404);
 }
@@ -87,7 +87,7 @@ fn dump_finds_leader_and_status_lists_every_node() {
     assert_eq!((rows[1][0], rows[1][2], rows[1][4], rows[1][5]), (id.as_str(), "follower", leader_id.as_str(), "1"));
     assert_eq!((rows[2][1], rows[2][2]), (down.as_str(), "unreachable"));
     assert!(table.contains("cannot connect to"), "{table}");
-    replica(&["status", &down]).expect(3).says(&["no node answers"]);
-    replica(&["dump", &down]).expect(3).says(&["cannot connect to"]);
-    replica(&["restore", &down, "/dev/null"]).expect(3).says(&["cannot connect to"]);
+    replica(&["status", &down]).expect(3).expect_stderr(&["no node answers"]);
+    replica(&["dump", &down]).expect(3).expect_stderr(&["cannot connect to"]);
+    replica(&["restore", &down, "/dev/null"]).expect(3).expect_stderr(&["cannot connect to"]);
 }

@@ -21,7 +21,8 @@ fn node_on_full_disk_halts_with_reason_and_recovers() {
     let mut acknowledged = 0;
     let refused = loop {
         let path = format!("/key/{acknowledged}");
-        let answer = connection.ask("PUT", &path, &[], value.as_bytes()).expect("a full disk is no reason to hang up");
+        let answer =
+            connection.request("PUT", &path, &[], value.as_bytes()).expect("a full disk is no reason to hang up");
         if answer.status != 200 {
             break answer;
         }
@@ -68,7 +69,7 @@ fn node_on_full_disk_uses_reserve_to_compact_log() {
     let mut connection = Http::connect(node.addr).unwrap();
     let mut write = |number: usize| {
         let body = format!("\"{number} {value}\"");
-        connection.ask("PUT", &format!("/key/{}", number % 3), &[], body.as_bytes()).unwrap().expect(200);
+        connection.request("PUT", &format!("/key/{}", number % 3), &[], body.as_bytes()).unwrap().expect(200);
     };
     // Write nearly twice the capacity of the disk.
     (0..400).for_each(&mut write);

@@ -2,14 +2,14 @@
 
 use serde_json::json as object;
 
-use super::{alone, ask, get, json, put, without_leader};
+use super::{ask, get, json, put, single_node, without_leader};
 use crate::common::http::Http;
 
 const MIB: usize = 1 << 20;
 
 #[test]
 fn any_json_value_is_returned_verbatim() {
-    let (node, _dir) = alone();
+    let (node, _dir) = single_node();
     let values =
         ["1.0", "1e400", r#"{"b":1,"a":[2,{"c":null}],"b":3}"#, "null", "false", r#""é\u00e9\ud800""#, "-0", "\"\""];
     for value in values {
@@ -35,7 +35,7 @@ fn any_json_value_is_returned_verbatim() {
 
 #[test]
 fn keys_may_contain_special_characters() {
-    let (node, _dir) = alone();
+    let (node, _dir) = single_node();
     for (path, key) in [
         ("a/b", "a/b"),
         ("a%2Fc", "a/c"),
@@ -71,7 +71,7 @@ fn keys_may_contain_special_characters() {
 
 #[test]
 fn invalid_json_and_oversized_values_are_rejected() {
-    let (node, _dir) = alone();
+    let (node, _dir) = single_node();
     put(&node, "/key/k", "1").expect(200);
     for none in ["", "{", "1 2", "nul", "'a'", "{\"a\":1,}", "\u{feff}1", "NaN"] {
         let refused = put(&node, "/key/k", none).expect(400).json();
@@ -79,7 +79,10 @@ fn invalid_json_and_oversized_values_are_rejected() {
         assert!(refused["detail"].is_string());
     }
     let mut connection = Http::connect(node.addr).unwrap();
-    assert_eq!(connection.ask("PUT", "/key/k", &[], b"\"\xff\"").unwrap().expect(400).json()["error"], "Invalid JSON");
+    assert_eq!(
+        connection.request("PUT", "/key/k", &[], b"\"\xff\"").unwrap().expect(400).json()["error"],
+        "Invalid JSON"
+    );
     let largest = format!("\"{}\"", "x".repeat(MIB - 2));
     put(&node, "/key/large", &largest).expect(200);
     assert!(get(&node, "/key/large").expect(200).text().contains(&largest));
@@ -88,13 +91,13 @@ fn invalid_json_and_oversized_values_are_rejected() {
     // A request whose `content-length` exceeds the body limit is rejected before the body is read.
     let mut connection = Http::connect(node.addr).unwrap();
     connection.send("PUT /key/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 99999999\r\n\r\n").unwrap();
-    connection.answer(false).unwrap().expect(413);
+    connection.read_response(false).unwrap().expect(413);
     assert_eq!(json(get(&node, "/key/k"))["value"], 1);
 }
 
 #[test]
 fn unknown_keys_paths_methods_and_parameters_return_errors() {
-    let (node, _dir) = alone();
+    let (node, _dir) = single_node();
     assert_eq!(get(&node, "/key/no/such").expect(404).json(), object!({ "error": "Key not found", "key": "no/such" }));
     let deleted = ask(&node, "DELETE", "/key/no", &[], "").expect(404).json();
     assert_eq!(deleted, object!({ "error": "Key not found", "key": "no" }));
@@ -125,12 +128,12 @@ fn unknown_keys_paths_methods_and_parameters_return_errors() {
     put(&node, "/key/k", "1").expect(200);
     let mut connection = Http::connect(node.addr).unwrap();
     connection.send("HEAD /key/k HTTP/1.1\r\nhost: localhost\r\n\r\n").unwrap();
-    assert_eq!(connection.answer(true).unwrap().expect(200).body, b"");
+    assert_eq!(connection.read_response(true).unwrap().expect(200).body, b"");
 }
 
 #[test]
 fn write_with_wrong_term_is_rejected() {
-    let (node, _dir) = alone();
+    let (node, _dir) = single_node();
     let term = json(put(&node, "/key/k", "1"))["term"].as_u64().unwrap();
     put(&node, &format!("/key/k?term={term}"), "2").expect(200);
     for other in [term + 1, term - 1] {
@@ -158,7 +161,7 @@ fn node_without_leader_rejects_writes_but_serves_reads() {
 
 #[test]
 fn conditional_write_changes_only_the_expected_version() {
-    let (node, _dir) = alone();
+    let (node, _dir) = single_node();
     let write = |method, headers: &[&str], value| ask(&node, method, "/key/k", headers, value);
     let written = write("PUT", &["if-none-match: *"], "1").expect(200);
     let tag = written.header("etag").unwrap().to_owned();

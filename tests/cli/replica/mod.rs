@@ -1,9 +1,9 @@
 //! Tests of the command line of `replica-node`, and of the HTTP API of a single node.
 
 mod commands;
+mod cors;
 mod disk;
 mod keys;
-mod pages;
 mod reports;
 mod usage;
 
@@ -13,7 +13,7 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::http::{Answer, Http};
+use crate::common::http::{Http, Response};
 use crate::common::replicas::TIMES;
 use crate::common::{Server, eventually, replica_node};
 
@@ -25,15 +25,15 @@ fn command_in(dir: &Path, flags: &[&str]) -> Command {
 }
 
 /// Starts a single node with `flags` and waits until it is the leader.
-fn alone_with(flags: &[&str]) -> (Server, TempDir) {
+fn single_node_with(flags: &[&str]) -> (Server, TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let node = Server::start(command_in(dir.path(), flags));
     wait_leader(&node);
     (node, dir)
 }
 
-fn alone() -> (Server, TempDir) {
-    alone_with(&[])
+fn single_node() -> (Server, TempDir) {
+    single_node_with(&[])
 }
 
 /// Starts a node that cannot elect a leader, because its only peer is not running.
@@ -52,24 +52,24 @@ fn wait_leader(node: &Server) {
 
 /// Sends a request on a new connection.
 #[track_caller]
-fn ask(node: &Server, method: &str, path: &str, headers: &[&str], body: &str) -> Answer {
+fn ask(node: &Server, method: &str, path: &str, headers: &[&str], body: &str) -> Response {
     let mut connection = Http::connect(node.addr).expect("it listens");
-    let answer = connection.ask(method, path, headers, body.as_bytes());
+    let answer = connection.request(method, path, headers, body.as_bytes());
     answer.unwrap_or_else(|error| panic!("{method} {path}: {error}; stderr:\n{}", node.process.err.text()))
 }
 
 #[track_caller]
-fn get(node: &Server, path: &str) -> Answer {
+fn get(node: &Server, path: &str) -> Response {
     ask(node, "GET", path, &[], "")
 }
 
 #[track_caller]
-fn put(node: &Server, path: &str, body: &str) -> Answer {
+fn put(node: &Server, path: &str, body: &str) -> Response {
     ask(node, "PUT", path, &[], body)
 }
 
 #[track_caller]
-fn json(answer: Answer) -> Value {
+fn json(answer: Response) -> Value {
     answer.expect(200).json()
 }
 

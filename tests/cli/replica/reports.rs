@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json as object};
 
-use super::{alone, ask, get, json, put, without_leader};
+use super::{ask, get, json, put, single_node, without_leader};
 use crate::common::Server;
 
 #[test]
 fn status_reports_role_keys_and_durability_guarantee() {
-    let (node, _dir) = alone();
+    let (node, _dir) = single_node();
     let written = json(put(&node, "/key/a", "1"));
     let status = json(get(&node, "/status"));
     for (field, value) in [
@@ -37,7 +37,7 @@ fn status_reports_role_keys_and_durability_guarantee() {
 
 #[test]
 fn health_endpoints_report_node_state_by_status_code() {
-    let (node, _dir) = alone();
+    let (node, _dir) = single_node();
     assert_eq!(json(get(&node, "/health")), object!({ "status": "ok" }));
     for path in ["/readyz", "/livez"] {
         get(&node, path).expect(200);
@@ -68,7 +68,7 @@ fn health_endpoints_report_node_state_by_status_code() {
 
 #[test]
 fn admin_endpoints_reject_invalid_bodies_and_methods() {
-    let (node, _dir) = alone();
+    let (node, _dir) = single_node();
     for (path, body) in
         [("/promote", "{\"forec\":true}"), ("/promote", "[true]"), ("/step-down", "{\"to\":7}"), ("/promote", "{")]
     {
@@ -92,7 +92,7 @@ fn metric(node: &Server, name: &str) -> f64 {
 
 #[test]
 fn metrics_count_reads_and_writes() {
-    let (node, _dir) = alone();
+    let (node, _dir) = single_node();
     let before = metric(&node, "writes_total");
     put(&node, "/key/a", "1").expect(200);
     get(&node, "/key/a").expect(200);
@@ -103,7 +103,7 @@ fn metrics_count_reads_and_writes() {
 
 #[test]
 fn stdout_has_one_json_event_per_line() {
-    let (mut node, _dir) = alone();
+    let (mut node, _dir) = single_node();
     let role = node.process.out.event("role");
     let fields: Vec<_> = role.as_object().unwrap().keys().collect();
     assert_eq!(fields, ["event", "role", "term", "leader", "reason"]);

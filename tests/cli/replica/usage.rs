@@ -2,11 +2,11 @@
 
 use std::fs;
 
-use super::{alone, alone_with, command_in, wait_leader, without_leader};
+use super::{command_in, single_node, single_node_with, wait_leader, without_leader};
 use crate::common::replicas::TIMES;
-use crate::common::{Ended, Server, replica_node, run};
+use crate::common::{ProcessResult, Server, replica_node, run};
 
-fn replica(arguments: &[&str]) -> Ended {
+fn replica(arguments: &[&str]) -> ProcessResult {
     let mut command = replica_node();
     command.args(arguments);
     run(command)
@@ -15,31 +15,34 @@ fn replica(arguments: &[&str]) -> Ended {
 #[test]
 fn invalid_options_are_rejected_with_advice() {
     for bad in ["", "a b", "a=b", "a/b", "a,b"] {
-        replica(&["--id", bad]).expect(2).says(&["--id", "cannot name a node", "printable ASCII"]);
+        replica(&["--id", bad]).expect(2).expect_stderr(&["--id", "cannot name a node", "printable ASCII"]);
     }
-    replica(&[]).expect(2).says(&["--id"]);
+    replica(&[]).expect(2).expect_stderr(&["--id"]);
     let with = |flags: &[&str]| replica(&[&["--id", "node-1", "--listen", "127.0.0.1:0"], flags].concat()).expect(2);
-    with(&["--rule", "tallest"]).says(&["'tallest' is not a rule: use lowest, highest or vote"]);
-    with(&["--replication", "maybe"]).says(&["'maybe' is not a replication mode: use async, semi-sync or sync"]);
-    with(&["--peer", "node-2=nowhere"]).says(&["HOST:PORT"]);
-    with(&["--peer", "no de=127.0.0.1:1"]).says(&["cannot name a node"]);
-    with(&["--peer", "node-2=a:1", "--peer", "node-2=b:2"]).says(&["names node-2 twice, at a:1 and b:2"]);
-    with(&["--peer", "http://a:1", "--peer", "a:1"]).says(&["names a:1 twice"]);
-    with(&["--replication", "semi-sync"]).says(&["--min-replicas 1 needs as many peers, but there is none"]);
+    with(&["--rule", "tallest"]).expect_stderr(&["'tallest' is not a rule: use lowest, highest or vote"]);
+    with(&["--replication", "maybe"])
+        .expect_stderr(&["'maybe' is not a replication mode: use async, semi-sync or sync"]);
+    with(&["--peer", "node-2=nowhere"]).expect_stderr(&["HOST:PORT"]);
+    with(&["--peer", "no de=127.0.0.1:1"]).expect_stderr(&["cannot name a node"]);
+    with(&["--peer", "node-2=a:1", "--peer", "node-2=b:2"]).expect_stderr(&["names node-2 twice, at a:1 and b:2"]);
+    with(&["--peer", "http://a:1", "--peer", "a:1"]).expect_stderr(&["names a:1 twice"]);
+    with(&["--replication", "semi-sync"]).expect_stderr(&["--min-replicas 1 needs as many peers, but there is none"]);
     with(&["--replication", "semi-sync", "--min-replicas", "0", "--peer", "b:1"])
-        .says(&["does not wait for any follower"]);
-    with(&["--heartbeat", "6s"]).says(&["must be longer than the heartbeat", "raise --election-timeout"]);
-    with(&["--election-timeout", "soon"]).says(&["--election-timeout"]);
-    with(&["--election-timeout", "9s..8s"]).says(&["--election-timeout"]);
-    with(&["--change-settings", "--replication", "sync", "--peer", "b:1"]).says(&["stop all nodes"]);
-    with(&["--backlog", "1"]).says(&["--backlog", "at least"]);
-    with(&["--hash-every", "x"]).says(&["--hash-every"]);
-    with(&["--allow-origin", "*"]).says(&["'*' is not an origin"]);
+        .expect_stderr(&["does not wait for any follower"]);
+    with(&["--heartbeat", "6s"]).expect_stderr(&["must be longer than the heartbeat", "raise --election-timeout"]);
+    with(&["--election-timeout", "soon"]).expect_stderr(&["--election-timeout"]);
+    with(&["--election-timeout", "9s..8s"]).expect_stderr(&["--election-timeout"]);
+    with(&["--change-settings", "--replication", "sync", "--peer", "b:1"]).expect_stderr(&["stop all nodes"]);
+    with(&["--backlog", "1"]).expect_stderr(&["--backlog", "at least"]);
+    with(&["--hash-every", "x"]).expect_stderr(&["--hash-every"]);
+    with(&["--allow-origin", "*"]).expect_stderr(&["'*' is not an origin"]);
     let exposed = ["--id", "node-1", "--listen", "0.0.0.0:0"];
-    replica(&exposed).expect(2).says(&["0.0.0.0:0", "--insecure", "network that you trust"]);
-    replica(&[&exposed[..], &["--insecure", "--cut"]].concat()).expect(2).says(&["--cut", "127.0.0.1"]);
+    replica(&exposed).expect(2).expect_stderr(&["0.0.0.0:0", "--insecure", "network that you trust"]);
+    replica(&[&exposed[..], &["--insecure", "--cut"]].concat()).expect(2).expect_stderr(&["--cut", "127.0.0.1"]);
     let dir = tempfile::tempdir().unwrap();
-    replica(&["rejected", dir.path().to_str().unwrap()]).expect(6).says(&["is not a data directory of netbelt"]);
+    replica(&["rejected", dir.path().to_str().unwrap()])
+        .expect(6)
+        .expect_stderr(&["is not a data directory of netbelt"]);
 }
 
 #[test]
@@ -60,7 +63,7 @@ fn options_are_read_from_environment_variables() {
     assert!(node.stop().success());
     let mut command = replica_node();
     command.env("NODE_ID", "node-1").env("PEERS", "http://a").args(["--listen", "127.0.0.1:0"]);
-    run(command).expect(2).says(&["PEERS", "HOST:PORT"]);
+    run(command).expect(2).expect_stderr(&["PEERS", "HOST:PORT"]);
 }
 
 #[test]
@@ -82,21 +85,21 @@ fn peer_list_with_only_own_url_gives_single_node_cluster() {
     let mut command = replica_node();
     command.args(["--id", "node-1", "--listen", &format!("127.0.0.1:{port}"), "--replication", "semi-sync"]);
     command.args(["--peer", &format!("http://127.0.0.1:{port}")]).arg("--data-dir").arg(dir.path().join("semi"));
-    run(command).expect(2).says(&["--min-replicas 1 needs as many peers, but there is none"]);
+    run(command).expect(2).expect_stderr(&["--min-replicas 1 needs as many peers, but there is none"]);
 }
 
 #[test]
 fn locked_foreign_copied_or_damaged_directory_is_rejected() {
-    let (node, dir) = alone_with(&[]);
-    run(command_in(dir.path(), &[])).expect(6).says(&["another process uses"]);
+    let (node, dir) = single_node_with(&[]);
+    run(command_in(dir.path(), &[])).expect(6).expect_stderr(&["another process uses"]);
     drop(node);
     let mut other = replica_node();
     other.args(["--id", "node-2", "--listen", "127.0.0.1:0", "--data-dir", "node-1.replica"]).current_dir(dir.path());
-    run(other).expect(6).says(&["belongs to replica-node node-1"]);
+    run(other).expect(6).expect_stderr(&["belongs to replica-node node-1"]);
     let (original, copy) = (dir.path().join("node-1.replica"), dir.path().join("copy"));
     let copied = std::process::Command::new("cp").arg("-r").arg(&original).arg(&copy).status().unwrap();
     assert!(copied.success());
-    run(command_in(dir.path(), &["--data-dir", "copy"])).expect(6).says(&["is a copy", "--moved"]);
+    run(command_in(dir.path(), &["--data-dir", "copy"])).expect(6).expect_stderr(&["is a copy", "--moved"]);
     let mut moved = Server::start(command_in(dir.path(), &["--data-dir", "copy", "--moved"]));
     wait_leader(&moved);
     assert!(moved.stop().success());
@@ -105,7 +108,7 @@ fn locked_foreign_copied_or_damaged_directory_is_rejected() {
     bytes[20] ^= 1;
     fs::write(&log, bytes).unwrap();
     let damaged = run(command_in(dir.path(), &[]));
-    damaged.expect(6).says(&[log.file_name().unwrap().to_str().unwrap()]);
+    damaged.expect(6).expect_stderr(&[log.file_name().unwrap().to_str().unwrap()]);
 }
 
 #[test]
@@ -137,7 +140,7 @@ fn ineffective_options_log_warning() {
 
 #[test]
 fn rejected_command_succeeds_if_nothing_was_rolled_back() {
-    let (node, dir) = alone_with(&[]);
+    let (node, dir) = single_node_with(&[]);
     for json in [&["--json"][..], &[]] {
         let mut command = replica_node();
         command.args(["rejected", "node-1.replica"]).args(json).current_dir(dir.path());
@@ -149,10 +152,10 @@ fn rejected_command_succeeds_if_nothing_was_rolled_back() {
 #[test]
 fn health_command_exits_0_only_for_a_healthy_node() {
     let health = |addr: &str| replica(&["health", addr]);
-    let (node, _dir) = alone();
+    let (node, _dir) = single_node();
     assert_eq!(health(&node.addr.to_string()).expect(0).stdout, "ok\n");
     let (waiting, _dir) = without_leader();
     let ended = health(&waiting.addr.to_string()).expect(1);
     assert!(ended.stdout.contains("leader"), "{ended:?}");
-    health("127.0.0.1:9").expect(3).says(&["127.0.0.1:9"]);
+    health("127.0.0.1:9").expect(3).expect_stderr(&["127.0.0.1:9"]);
 }

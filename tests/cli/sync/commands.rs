@@ -7,14 +7,14 @@ use crate::common::{Server, eventually};
 
 impl Folder {
     /// Returns the arguments that run subcommand `what` on the directory of peer 0.
-    fn about<'a>(&'a self, what: &'a str, rest: &[&'a str]) -> Vec<String> {
+    fn subcommand_args<'a>(&'a self, what: &'a str, rest: &[&'a str]) -> Vec<String> {
         let dir = self.dir(0).display().to_string();
         [what.to_owned(), dir].into_iter().chain(rest.iter().map(|word| (*word).to_owned())).collect()
     }
 
     #[track_caller]
-    fn ask(&self, what: &str, rest: &[&str], code: i32) -> String {
-        let words = self.about(what, rest);
+    fn run_subcommand(&self, what: &str, rest: &[&str], code: i32) -> String {
+        let words = self.subcommand_args(what, rest);
         let ended = sync(&words.iter().map(String::as_str).collect::<Vec<_>>()).expect(code);
         if code == 0 { ended.stdout } else { ended.stderr }
     }
@@ -28,26 +28,30 @@ fn restore_fetches_old_versions_from_peer() {
     fs::create_dir(a.join("d")).unwrap();
     fs::write(a.join("d/large"), &large).unwrap();
     fs::write(a.join("d/small"), "first").unwrap();
-    let (mut first, _second) = folder.pair();
-    assert!(folder.ask("wait", &[], 0).contains("in sync with 1 peer"));
+    let (mut first, _second) = folder.start_two();
+    assert!(folder.run_subcommand("wait", &[], 0).contains("in sync with 1 peer"));
     assert_eq!(fs::read(folder.dir(1).join("d/large")).unwrap(), large);
 
     // When a file is overwritten locally, only the other peer keeps the old version.
     fs::write(a.join("d/small"), "second").unwrap();
-    folder.ask("wait", &[], 0);
-    assert_eq!(folder.ask("restore", &["d/small"], 0), "d/small\n");
+    folder.run_subcommand("wait", &[], 0);
+    assert_eq!(folder.run_subcommand("restore", &["d/small"], 0), "d/small\n");
     assert_eq!(fs::read_to_string(a.join("d/small")).unwrap(), "first");
     fs::remove_dir_all(a.join("d")).unwrap();
-    folder.ask("wait", &[], 0);
+    folder.run_subcommand("wait", &[], 0);
     assert!(!folder.dir(1).join("d").exists());
-    assert_eq!(folder.ask("restore", &["d/"], 0).lines().count(), 3);
-    folder.ask("wait", &["--reachable"], 0);
+    assert_eq!(folder.run_subcommand("restore", &["d/"], 0).lines().count(), 3);
+    folder.run_subcommand("wait", &["--reachable"], 0);
     assert_eq!(fs::read(folder.dir(1).join("d/large")).unwrap(), large);
-    assert!(folder.ask("verify", &[], 0).contains("2 files"));
+    assert!(folder.run_subcommand("verify", &[], 0).contains("2 files"));
 
-    assert!(folder.ask("restore", &["nothing"], 1).contains("the log has no path 'nothing'"));
-    assert!(folder.ask("restore", &["d/small", "--at", "1h"], 1).contains("'d/small' did not exist at this time"));
-    assert!(folder.ask("restore", &["d/small", "--at", "xyz"], 1).contains("'xyz' is not a time"));
+    assert!(folder.run_subcommand("restore", &["nothing"], 1).contains("the log has no path 'nothing'"));
+    assert!(
+        folder
+            .run_subcommand("restore", &["d/small", "--at", "1h"], 1)
+            .contains("'d/small' did not exist at this time")
+    );
+    assert!(folder.run_subcommand("restore", &["d/small", "--at", "xyz"], 1).contains("'xyz' is not a time"));
     assert!(first.stop().success(), "it ends in order");
 }
 
@@ -56,24 +60,24 @@ fn restore_verify_and_gc_work_without_running_peer() {
     let folder = Folder::of(2);
     let b = folder.dir(0);
     fs::write(folder.dir(1).join("a"), "first").unwrap();
-    let (first, second) = folder.pair();
+    let (first, second) = folder.start_two();
     folder.agree_on(&[("a", "first")]);
     fs::write(folder.dir(1).join("a"), "second").unwrap();
     folder.agree_on(&[("a", "second")]);
     [first, second].iter_mut().for_each(|server| assert!(server.stop().success()));
 
-    assert!(folder.ask("wait", &[], 3).contains("sync-peer run is not running for"));
-    assert_eq!(folder.ask("restore", &["a"], 0), "a\n");
+    assert!(folder.run_subcommand("wait", &[], 3).contains("sync-peer run is not running for"));
+    assert_eq!(folder.run_subcommand("restore", &["a"], 0), "a\n");
     assert_eq!(fs::read_to_string(b.join("a")).unwrap(), "first");
-    folder.ask("verify", &[], 0);
+    folder.run_subcommand("verify", &[], 0);
     fs::write(b.join("a"), "FIRST").unwrap();
-    assert!(folder.ask("verify", &["--json"], 1).contains("does not match its log"));
+    assert!(folder.run_subcommand("verify", &["--json"], 1).contains("does not match its log"));
 
-    let would = folder.ask("gc", &["--keep", "0s", "--dry-run"], 0);
+    let would = folder.run_subcommand("gc", &["--keep", "0s", "--dry-run"], 0);
     assert!(would.starts_with("would remove 2 history files, 11 bytes"), "{would}");
-    let done = folder.ask("gc", &["--keep", "0s"], 0);
+    let done = folder.run_subcommand("gc", &["--keep", "0s"], 0);
     assert!(done.starts_with("removed 2 history files, 11 bytes; 0 bytes of history remain"), "{done}");
-    let why = folder.ask("restore", &["a"], 1);
+    let why = folder.run_subcommand("restore", &["a"], 1);
     assert!(why.contains("this directory does not have that version, and no peer is connected"), "{why}");
 }
 
@@ -92,7 +96,7 @@ fn rate_limited_large_file_does_not_delay_small_file() {
     fs::write(folder.dir(0).join("large.new"), &large).unwrap();
     fs::rename(folder.dir(0).join("large.new"), folder.dir(0).join("huge")).unwrap();
     eventually("the large file is on its way", || {
-        let status = folder.ask("status", &["--json"], 0);
+        let status = folder.run_subcommand("status", &["--json"], 0);
         if status.contains("\"connected\":true") { Ok(()) } else { Err(status) }
     });
     fs::write(folder.dir(0).join("small"), "x").unwrap();

@@ -40,7 +40,7 @@ fn full_disk_is_reported_and_sync_resumes_when_space_is_freed() {
     let large: Vec<u8> = (0..5_000_000_u32).flat_map(u32::to_le_bytes).collect();
     fs::write(a.join("large"), &large).unwrap();
     save(&a, &[("small", "1")]);
-    let (first, mut second) = folder.pair();
+    let (first, mut second) = folder.start_two();
     second.process.out.line_with("no storage space");
     eventually("what fits", || fs::read(b.join("small")));
     save(&b, &[("here", "2")]);
@@ -78,7 +78,7 @@ fn change_of_case_keeps_the_file_on_exfat() {
     folder.move_to(1, &mount);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[("Thesis.txt", "1"), ("Photos/one", "2")]);
-    let (first, mut second) = folder.pair();
+    let (first, mut second) = folder.start_two();
     let has = |peer: usize, expected: &str| {
         eventually(&format!("peer {peer} has {expected}"), || {
             let names = texts(&tree(&folder.dir(peer))).into_keys().collect::<Vec<_>>().join(" ");
@@ -108,14 +108,14 @@ fn unmounting_subdirectory_deletes_nothing_on_peers() {
     };
     let Some(mounted) = mount(&[("1", "one"), ("2/3", "three")]) else { return };
     save(&folder.dir(0), &[("a", "1")]);
-    let (first, _second) = folder.pair();
+    let (first, _second) = folder.start_two();
     folder.agree_on(&[("a", "1"), ("photos/1", "one"), ("photos/2/3", "three")]);
     drop(mounted);
     // Files that a program or a peer writes to the empty mount point must not be mistaken for the full contents of the directory.
     save(&photos, &[("log", "of a program")]);
     first.process.out.line_with("on another file system than before");
     save(&folder.dir(1), &[("photos/4", "four")]);
-    sync(&["wait", folder.dir(0).to_str().unwrap()]).expect(1).says(&["on another file system than before"]);
+    sync(&["wait", folder.dir(0).to_str().unwrap()]).expect(1).expect_stderr(&["on another file system than before"]);
     save(&folder.dir(0), &[("a", "2")]);
     eventually("the others go on", || match fs::read_to_string(folder.dir(1).join("a")) {
         Ok(text) if text == "2" => Ok(()),
@@ -137,11 +137,11 @@ fn files_hidden_by_mount_are_not_deleted_on_peers() {
     let folder = Folder::of(2);
     let photos = folder.dir(0).join("photos");
     save(&folder.dir(0), &[("photos/1", "one"), ("photos/2", "two")]);
-    let (first, second) = folder.pair();
+    let (first, second) = folder.start_two();
     folder.agree("both have them", |tree| texts(tree).len() == 2);
     let Some(mounted) = Mount::tmpfs(&photos, "1m") else { return };
     save(&photos, &[("1", "another one")]);
-    sync(&["wait", folder.dir(0).to_str().unwrap()]).expect(1).says(&["on another file system than before"]);
+    sync(&["wait", folder.dir(0).to_str().unwrap()]).expect(1).expect_stderr(&["on another file system than before"]);
     assert_eq!(texts(&tree(&folder.dir(1))).len(), 2);
     drop(mounted);
     save(&folder.dir(0), &[("photos/3", "three")]);
@@ -159,11 +159,11 @@ fn unmounting_bind_mount_deletes_nothing_on_peers() {
     save(&elsewhere, &[("1", "one"), ("2", "two")]);
     fs::create_dir(&photos).unwrap();
     let Some(mounted) = Mount::bind(&elsewhere, &photos) else { return };
-    let (_first, _second) = folder.pair();
+    let (_first, _second) = folder.start_two();
     folder.agree_on(&[("a", "1"), ("photos/1", "one"), ("photos/2", "two")]);
     drop(mounted);
     save(&photos, &[("log", "of a program")]);
-    sync(&["wait", folder.dir(0).to_str().unwrap()]).expect(1).says(&["on another file system than before"]);
+    sync(&["wait", folder.dir(0).to_str().unwrap()]).expect(1).expect_stderr(&["on another file system than before"]);
     assert_eq!(texts(&tree(&folder.dir(1))).len(), 3);
 }
 
@@ -181,10 +181,10 @@ fn removing_root_directory_deletes_nothing_on_peers() {
     for end in ends {
         let folder = Folder::of(2);
         save(&folder.dir(0), &files);
-        let (mut first, _second) = folder.pair();
+        let (mut first, _second) = folder.start_two();
         folder.agree_on(&files);
         end(&folder);
-        assert_eq!(first.process.ended().code(), Some(6), "{}", first.process.err.text());
+        assert_eq!(first.process.wait_for_exit().code(), Some(6), "{}", first.process.err.text());
         assert_eq!(texts(&tree(&folder.dir(1))).len(), 2);
     }
 }
@@ -195,10 +195,10 @@ fn unmounting_root_directory_deletes_nothing_on_peers() {
     let Some(mount) = Mount::tmpfs(&folder.home.path().join("disk"), "4m") else { return };
     folder.move_to(0, &mount);
     save(&folder.dir(0), &[("a", "1")]);
-    let (mut first, _second) = folder.pair();
+    let (mut first, _second) = folder.start_two();
     folder.agree_on(&[("a", "1")]);
     drop(mount);
-    assert_eq!(first.process.ended().code(), Some(6), "{}", first.process.err.text());
+    assert_eq!(first.process.wait_for_exit().code(), Some(6), "{}", first.process.err.text());
     assert_eq!(texts(&tree(&folder.dir(1))).len(), 1);
 }
 
@@ -277,7 +277,7 @@ fn unreadable_files_are_reported_and_not_deleted_on_peers() {
 fn all_files_sync_after_inotify_queue_overflow() {
     let folder = Folder::in_memory(2);
     let a = folder.dir(0);
-    let (first, _second) = folder.pair();
+    let (first, _second) = folder.start_two();
     first.process.out.event("idle");
     first.process.signal("STOP");
     fs::create_dir_all(a.join("many")).unwrap();
@@ -313,7 +313,7 @@ fn init_can_be_retried_after_disk_was_full() {
     let Some(mount) = Mount::tmpfs(&home.path().join("disk"), "1m") else { return };
     let filler = fill(&mount);
     let dir = mount.0.to_str().unwrap();
-    sync(&["init", dir]).expect(6).says(&["cannot write", "No space left"]);
+    sync(&["init", dir]).expect(6).expect_stderr(&["cannot write", "No space left"]);
     assert!(mount.0.join(".sync").exists(), "it has begun");
     fs::remove_file(filler).unwrap();
     let id = sync(&["init", dir]).expect(0).stdout;

@@ -26,7 +26,7 @@ fn number_of(text: &[u8]) -> Option<usize> {
 }
 
 /// Sleeps to simulate a slow editor, so that the directory may be scanned between two steps of a save.
-fn takes(milliseconds: u64) {
+fn pause_ms(milliseconds: u64) {
     let (_open, nothing) = mpsc::channel::<()>();
     let _ = nothing.recv_timeout(Duration::from_millis(milliseconds));
 }
@@ -36,7 +36,7 @@ fn in_place(path: &Path, text: &[u8]) {
     let mut file = File::create(path).unwrap();
     let (first, second) = text.split_at(LENGTH / 2);
     file.write_all(first).unwrap();
-    takes(600);
+    pause_ms(600);
     file.write_all(second).unwrap();
 }
 
@@ -66,7 +66,7 @@ fn word(path: &Path, text: &[u8]) {
     let (new, old) = (path.with_file_name("~WRD0001.tmp"), path.with_file_name("~WRL0001.tmp"));
     fs::write(&new, text).unwrap();
     fs::rename(path, &old).unwrap();
-    takes(50);
+    pause_ms(50);
     fs::rename(new, path).unwrap();
     fs::remove_file(old).unwrap();
 }
@@ -76,7 +76,7 @@ fn sqlite(path: &Path, text: &[u8]) {
     fs::write(&journal, fs::read(path).unwrap()).unwrap();
     for (page, at) in text.chunks(LENGTH / 3).zip((0..).step_by(LENGTH / 3)) {
         file.write_all_at(page, at).unwrap();
-        takes(20);
+        pause_ms(20);
     }
     file.sync_all().unwrap();
     fs::remove_file(journal).unwrap();
@@ -100,7 +100,7 @@ fn editor_saves_sync_as_complete_versions_without_deletes() {
     ];
     let file = |name: &str| format!("{name}.txt");
     programs.iter().for_each(|(name, _)| fs::write(a.join(file(name)), version(0)).unwrap());
-    let (_first, mut second) = folder.pair();
+    let (_first, mut second) = folder.start_two();
     folder.agree("both have them", |tree| tree.len() == programs.len());
     std::thread::scope(|scope| {
         for (name, save) in programs {
@@ -108,7 +108,7 @@ fn editor_saves_sync_as_complete_versions_without_deletes() {
             scope.spawn(move || {
                 for number in 1..=LAST {
                     save(&path, &version(number));
-                    takes(150); // a save that starts before the previous close is reported could be read half-written
+                    pause_ms(150); // a save that starts before the previous close is reported could be read half-written
                 }
             });
         }
@@ -137,7 +137,7 @@ fn editor_saves_sync_as_complete_versions_without_deletes() {
 #[test]
 fn new_file_is_sent_only_after_writer_closes_it() {
     let folder = Folder::of(2);
-    let (_first, second) = folder.pair();
+    let (_first, second) = folder.start_two();
     second.process.out.event("idle");
     in_place(&folder.dir(0).join("new"), &version(1));
     let text = eventually("the file", || fs::read(folder.dir(1).join("new")));
@@ -152,7 +152,7 @@ fn write_to_open_file_replaced_by_peer_is_not_lost() {
         let folder = Folder::of(2);
         let (a, b) = (folder.dir(0).join("log"), folder.dir(1).join("log"));
         fs::write(&a, &begun).unwrap();
-        let (_first, _second) = folder.pair();
+        let (_first, _second) = folder.start_two();
         folder.agree("both have it", |tree| tree.len() == 1);
         let mut open = File::options().append(true).open(&b).unwrap();
         fs::write(&a, begun.clone() + "at one\n").unwrap();

@@ -23,12 +23,12 @@ use super::{Folder, save, sync, texts, tree};
 use crate::common::{Server, eventually};
 
 /// A malicious client, connected to a peer that trusts it.
-struct Villain {
+struct Attacker {
     runtime: Runtime,
     stream: TcpStream,
-    seals: Session,
-    opens: Session,
-    arrived: BytesMut,
+    send_session: Session,
+    receive_session: Session,
+    read_buffer: BytesMut,
 }
 
 /// Arbitrary bytes that are sent in place of a message.
@@ -59,8 +59,8 @@ fn folder(peers: usize) -> Folder {
     folder
 }
 
-impl Villain {
-    fn meets(server: &Server) -> Self {
+impl Attacker {
+    fn connect(server: &Server) -> Self {
         let runtime = Builder::new_current_thread().enable_all().build().unwrap();
         let (stream, state) = runtime.block_on(async {
             let mut stream = TcpStream::connect(server.addr).await.unwrap();
@@ -68,24 +68,25 @@ impl Villain {
             let state = shake_hands(&mut stream, End::Dials, &own, |_, _| Ok(())).await.unwrap().state;
             (stream, state)
         });
-        let (seals, opens) = (Session::noise(state.clone(), MAX_MESSAGE + 1), Session::noise(state, MAX_MESSAGE + 1));
-        Self { runtime, stream, seals, opens, arrived: BytesMut::new() }
+        let (send_session, receive_session) =
+            (Session::noise(state.clone(), MAX_MESSAGE + 1), Session::noise(state, MAX_MESSAGE + 1));
+        Self { runtime, stream, send_session, receive_session, read_buffer: BytesMut::new() }
     }
 
     /// Sends `message`. Ignores write errors, because the peer may already have disconnected.
-    fn says(&mut self, message: &impl Wire) {
+    fn send(&mut self, message: &impl Wire) {
         let mut frames = BytesMut::new();
-        self.seals.seal(&mut frames, message);
+        self.send_session.seal(&mut frames, message);
         let _ = self.runtime.block_on(self.stream.write_all(&frames));
     }
 
     /// Returns the next message, or `None` if the peer has disconnected.
-    fn hears(&mut self) -> Option<Message> {
+    fn receive(&mut self) -> Option<Message> {
         loop {
-            if let Some(bytes) = self.opens.open(&mut self.arrived).unwrap() {
+            if let Some(bytes) = self.receive_session.open(&mut self.read_buffer).unwrap() {
                 return Some(Message::decode(bytes).unwrap());
             }
-            let read = self.stream.read_buf(&mut self.arrived);
+            let read = self.stream.read_buf(&mut self.read_buffer);
             let read = async { tokio::time::timeout(Duration::from_secs(20), read).await };
             if self.runtime.block_on(read).expect("it says something, or hangs up").unwrap_or(0) == 0 {
                 return None;
@@ -93,8 +94,8 @@ impl Villain {
         }
     }
 
-    fn expect_hang_up(mut self) {
-        while self.hears().is_some() {}
+    fn expect_disconnect(mut self) {
+        while self.receive().is_some() {}
     }
 }
 
@@ -110,7 +111,7 @@ fn file(path: &str, content: ContentId, size: u64) -> String {
     line(&format!(r#""path":"{path}","content":"{content}","size":{size},"mode":"644","mtime":"2026-01-02T03:04:05Z""#))
 }
 
-fn next(line: &str, seq: u64, before: &str) -> String {
+fn chain_after(line: &str, seq: u64, before: &str) -> String {
     line.replace(r#""seq":1"#, &format!(r#""seq":{seq},"prev":"{}""#, blake3::hash(before.as_bytes())))
 }
 
@@ -130,7 +131,7 @@ fn content(text: &[u8]) -> ContentId {
 fn protocol_violations_of_trusted_peer_are_rejected_and_logged() {
     let folder = folder(2);
     save(&folder.dir(0), &[("a", "1")]);
-    let (first, _second) = folder.pair();
+    let (first, _second) = folder.start_two();
     folder.agree_on(&[("a", "1")]);
     let text = content(b"evil");
     let long = "x".repeat(256);
@@ -149,9 +150,9 @@ fn protocol_violations_of_trusted_peer_are_rejected_and_logged() {
     ]);
     let offences = || first.process.out.text().matches(r#""event":"offence""#).count();
     for (number, message) in evil.iter().enumerate() {
-        let mut villain = Villain::meets(&first);
-        villain.says(message);
-        villain.expect_hang_up();
+        let mut villain = Attacker::connect(&first);
+        villain.send(message);
+        villain.expect_disconnect();
         eventually(&format!("offence {number}, {message:?}"), || {
             if offences() > number { Ok(()) } else { Err(first.process.out.text()) }
         });
@@ -159,9 +160,9 @@ fn protocol_violations_of_trusted_peer_are_rejected_and_logged() {
     // Send bytes that do not decode as a message.
     let raw = [vec![99], vec![0; 20], [&[8; 73][..], &[255; 4]].concat(), vec![9; MAX_MESSAGE + 2]];
     for (number, bytes) in (1..).zip(raw) {
-        let mut villain = Villain::meets(&first);
-        villain.says(&Raw(bytes));
-        villain.expect_hang_up();
+        let mut villain = Attacker::connect(&first);
+        villain.send(&Raw(bytes));
+        villain.expect_disconnect();
         eventually(&format!("to say that message {number} is none"), || {
             let said = first.process.err.text();
             if said.matches("breaks the protocol").count() >= number { Ok(()) } else { Err(said) }
@@ -182,19 +183,19 @@ fn files_are_never_written_through_symlinks() {
     save(&outside, &[("x", "outside")]);
     let first = folder.start(0, &[]);
     first.process.out.event("idle");
-    let mut villain = Villain::meets(&first);
+    let mut villain = Attacker::connect(&first);
     // The attacker sends a symlink and a file below it. A second file targets a directory that the user has just replaced with a symlink.
     let link = line(&format!(r#""type":"symlink","path":"d","target":"{}""#, outside.display()));
-    let behind = next(&file("d/x", content(b"evil"), 4), 2, &link);
-    let mine = next(&file("mine/y", content(b"evil"), 4), 3, &behind);
+    let behind = chain_after(&file("d/x", content(b"evil"), 4), 2, &link);
+    let mine = chain_after(&file("mine/y", content(b"evil"), 4), 3, &behind);
     first.process.signal("STOP");
     fs::rename(a.join("mine"), a.join("moved")).unwrap();
     symlink(&outside, a.join("mine")).unwrap();
-    villain.says(&batch(&[&link]));
-    villain.says(&batch(&[&behind]));
-    villain.says(&batch(&[&mine]));
-    villain.says(&Message::Content("evil".into()));
-    villain.says(&Message::Followed);
+    villain.send(&batch(&[&link]));
+    villain.send(&batch(&[&behind]));
+    villain.send(&batch(&[&mine]));
+    villain.send(&Message::Content("evil".into()));
+    villain.send(&Message::Followed);
     first.process.signal("CONT");
     let there = || texts(&tree(&a)).into_values().filter(|text| text == "evil").count();
     eventually("both files, inside", || if there() == 2 { Ok(()) } else { Err(format!("{:#?}", tree(&a))) });
@@ -204,15 +205,16 @@ fn files_are_never_written_through_symlinks() {
 #[test]
 fn replayed_or_forked_logs_lose_no_files() {
     let folder = folder(2);
-    let (first, _second) = folder.pair();
-    let mut villain = Villain::meets(&first);
+    let (first, _second) = folder.start_two();
+    let mut villain = Attacker::connect(&first);
     let one = file("one", content(b"1"), 1);
-    let (two, other) = (next(&file("two", content(b"2"), 1), 2, &one), next(&file("other", content(b"3"), 1), 2, &one));
+    let (two, other) =
+        (chain_after(&file("two", content(b"2"), 1), 2, &one), chain_after(&file("other", content(b"3"), 1), 2, &one));
     for line in [&one, &one, &two, &one, &other, &two] {
-        villain.says(&batch(&[line]));
+        villain.send(&batch(&[line]));
     }
-    ["1", "2", "3"].iter().for_each(|text| villain.says(&Message::Content((*text).into())));
-    villain.says(&Message::Followed);
+    ["1", "2", "3"].iter().for_each(|text| villain.send(&Message::Content((*text).into())));
+    villain.send(&Message::Followed);
     folder.agree_on(&[("one", "1"), ("other", "3"), ("two", "2")]);
     first.process.out.event("forked");
 }
@@ -220,35 +222,35 @@ fn replayed_or_forked_logs_lose_no_files() {
 #[test]
 fn file_is_not_created_from_wrong_chunk_list() {
     let folder = folder(2);
-    let (first, _second) = folder.pair();
+    let (first, _second) = folder.start_two();
     let pieces = [vec![1; 70_000], vec![2; 80_000]];
     let ids = [0, 1].map(|piece: usize| ChunkId(blake3::hash(&pieces[piece]).into()));
     let manifest = |lengths: [u32; 2]| Manifest { chunks: ids.into_iter().zip(lengths).collect() };
     let genuine = manifest([70_000, 80_000]);
     // A file that would fill the disk, and whose content no peer has.
     let huge = file("huge", ContentId([7; 32]), u64::MAX);
-    let large = next(&file("large", genuine.content(), genuine.size()), 2, &huge);
+    let large = chain_after(&file("large", genuine.content(), genuine.size()), 2, &huge);
     // A file with a wrong size. It must not make the honest peers disconnect from each other.
-    let longer = next(&file("longer", genuine.content(), genuine.size() + 1), 3, &large);
-    let answer = |villain: &mut Villain, manifest: &Manifest| {
-        while !matches!(villain.hears().expect("it asks"), Message::GetManifest { content, .. } if content == genuine.content())
+    let longer = chain_after(&file("longer", genuine.content(), genuine.size() + 1), 3, &large);
+    let answer = |villain: &mut Attacker, manifest: &Manifest| {
+        while !matches!(villain.receive().expect("it asks"), Message::GetManifest { content, .. } if content == genuine.content())
         {
         }
         let difference = Difference { beginning: 0, end: 0, between: manifest.clone() };
-        villain.says(&Message::Manifest { content: genuine.content(), like: None, difference });
+        villain.send(&Message::Manifest { content: genuine.content(), like: None, difference });
     };
-    let send = |villain: &mut Villain| {
-        while !matches!(villain.hears().expect("it asks"), Message::GetChunk { .. }) {}
-        pieces.iter().for_each(|piece| villain.says(&Message::Chunk(piece.clone().into())));
+    let send = |villain: &mut Attacker| {
+        while !matches!(villain.receive().expect("it asks"), Message::GetChunk { .. }) {}
+        pieces.iter().for_each(|piece| villain.send(&Message::Chunk(piece.clone().into())));
     };
     // Send a manifest whose chunks do not match the content.
-    let mut villain = Villain::meets(&first);
-    villain.says(&batch(&[&huge, &large, &longer]));
-    villain.says(&Message::Followed);
+    let mut villain = Attacker::connect(&first);
+    villain.send(&batch(&[&huge, &large, &longer]));
+    villain.send(&Message::Followed);
     answer(&mut villain, &Manifest { chunks: vec![(ids[0], 150_000)] });
-    villain.expect_hang_up();
+    villain.expect_disconnect();
     // Send the right chunks with wrong lengths: first with the correct total, then with a wrong total.
-    let mut villain = Villain::meets(&first);
+    let mut villain = Attacker::connect(&first);
     for wrong in [[80_000, 70_000], [70_000, 70_000]] {
         answer(&mut villain, &manifest(wrong));
         send(&mut villain);

@@ -12,7 +12,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::{Folder, texts};
-use crate::common::{Server, eventually, sync_peer, until_something_is_printed, within};
+use crate::common::{Server, eventually, sync_peer, wait_for_output, within};
 
 /// Starts `peer` at its address in `addrs`, with the other addresses as its peers. Uses a free port if `addrs` is empty.
 fn start(folder: &Folder, peer: usize, addrs: &[SocketAddr]) -> Server {
@@ -65,7 +65,7 @@ fn repeated_kills_lose_no_saved_content() {
     let mut draw = |below: u64| rng.next_u64() % below;
     let (mut folder, mut count) = (Folder::in_memory(2), 0);
     // `alive` holds the saved texts that the test has not overwritten or deleted on either peer. All of them must survive.
-    let (mut alive, mut did) = (BTreeSet::new(), Vec::new());
+    let (mut alive, mut actions) = (BTreeSet::new(), Vec::new());
     let addrs = [0, 1].map(|peer| start(&folder, peer, &[]).addr);
     let mut peers = [0, 1].map(|peer| Some(start(&folder, peer, &addrs)));
     for _ in 0..rounds {
@@ -75,7 +75,7 @@ fn repeated_kills_lose_no_saved_content() {
             if draw(8) == 0 {
                 if fs::rename(root.join(&name), &temp).is_ok() {
                     let before = fs::read_to_string(&temp).unwrap();
-                    did.push(format!("{name}: peer {peer} deletes {}", short(&before)));
+                    actions.push(format!("{name}: peer {peer} deletes {}", short(&before)));
                     alive.remove(&before);
                 }
                 continue;
@@ -83,7 +83,7 @@ fn repeated_kills_lose_no_saved_content() {
             count += 1;
             let text = format!("text {count}{}", " and more".repeat(if draw(10) == 0 { 20_000 } else { 0 }));
             let before = replace(&root, &temp, &name, &text);
-            did.push(format!(
+            actions.push(format!(
                 "{name}: peer {peer} saves {} instead of {:?}",
                 short(&text),
                 before.as_deref().map(short)
@@ -91,12 +91,12 @@ fn repeated_kills_lose_no_saved_content() {
             before.map(|before| alive.remove(&before));
             alive.insert(text);
         }
-        (0..draw(20)).for_each(|_| until_something_is_printed(Duration::from_millis(10)));
+        (0..draw(20)).for_each(|_| wait_for_output(Duration::from_millis(10)));
         let peer = draw(2) as usize;
         match &mut peers[peer] {
             Some(server) => {
                 server.process.kill();
-                did.push(format!("peer {peer} is killed"));
+                actions.push(format!("peer {peer} is killed"));
                 assert!(!server.process.err.text().contains("panicked"), "{}", server.process.err.text());
                 // In one of four cases, the killed peer is not restarted in this round.
                 peers[peer] = (draw(4) > 0).then(|| start(&folder, peer, &addrs));
@@ -116,7 +116,7 @@ fn repeated_kills_lose_no_saved_content() {
             .collect();
         let lost: Vec<_> = alive.difference(&there).map(|text| short(text)).collect();
         let is_done = trees[0] == trees[1] && lost.is_empty();
-        if is_done { Ok(()) } else { Err(format!("{lost:?} are gone; {trees:#?}; {did:#?}")) }
+        if is_done { Ok(()) } else { Err(format!("{lost:?} are gone; {trees:#?}; {actions:#?}")) }
     });
     folder.home.disable_cleanup(false);
     eprintln!("{rounds} rounds, {count} saves, {} files in the end", texts(&super::tree(&folder.dir(0))).len());

@@ -21,7 +21,7 @@ fn torn_log_is_repaired_and_damaged_log_is_reported() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[("a", "1"), ("b", "1")]);
-    let (first, mut second) = folder.pair();
+    let (first, mut second) = folder.start_two();
     folder.agree_on(&[("a", "1"), ("b", "1")]);
     save(&b, &[("b", "2")]);
     folder.agree_on(&[("a", "1"), ("b", "2")]);
@@ -48,7 +48,7 @@ fn torn_log_is_repaired_and_damaged_log_is_reported() {
     let path = b.join(".sync/events.jsonl");
     let text = fs::read_to_string(&path).unwrap();
     fs::write(&path, text.replacen("\"seq\":", "\"sEq\":", 1)).unwrap();
-    run(folder.command(1, &[&first], "run")).expect(6).says(&["line 1 of the log", "is damaged"]);
+    run(folder.command(1, &[&first], "run")).expect(6).expect_stderr(&["line 1 of the log", "is damaged"]);
     assert_eq!(texts(&super::tree(&a)).len(), 2);
 }
 
@@ -59,7 +59,7 @@ fn restoring_old_backup_neither_revives_nor_deletes_files() {
         let folder = Folder::of(2);
         let (a, b, backup) = (folder.dir(0), folder.dir(1), folder.home.path().join("backup"));
         save(&a, &[("gone", "1"), ("changed", "1"), ("same", "1")]);
-        let (first, mut second) = folder.pair();
+        let (first, mut second) = folder.start_two();
         folder.agree_on(&[("changed", "1"), ("gone", "1"), ("same", "1")]);
         second.stop();
         copy(&b, &backup);
@@ -92,7 +92,7 @@ fn changes_in_copied_directory_and_original_both_sync() {
     let mut folder = Folder::of(2);
     let (a, b, clone) = (folder.dir(0), folder.dir(1), folder.dir(2));
     save(&a, &[("a", "1"), ("b", "1"), ("c", "1")]);
-    let (first, mut second) = folder.pair();
+    let (first, mut second) = folder.start_two();
     folder.agree_on(&[("a", "1"), ("b", "1"), ("c", "1")]);
     second.stop();
     copy(&b, &clone);

@@ -8,9 +8,9 @@ mod hostile;
 mod kills;
 mod logs;
 mod names;
+mod output;
 mod past;
 mod several;
-mod told;
 mod top;
 mod unusual;
 
@@ -23,7 +23,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use crate::common::net::Net;
-use crate::common::{Ended, Server, eventually, run, sync_peer};
+use crate::common::{ProcessResult, Server, eventually, run, sync_peer};
 
 /// A synchronised folder: one directory per peer. All peers trust each other.
 struct Folder {
@@ -31,7 +31,7 @@ struct Folder {
     ids: Vec<String>,
 }
 
-fn sync(arguments: &[&str]) -> Ended {
+fn sync(arguments: &[&str]) -> ProcessResult {
     let mut command = sync_peer();
     command.args(arguments);
     run(command)
@@ -40,18 +40,18 @@ fn sync(arguments: &[&str]) -> Ended {
 impl Folder {
     #[track_caller]
     fn of(count: usize) -> Self {
-        Self::in_place(count, &std::env::temp_dir())
+        Self::in_directory(count, &std::env::temp_dir())
     }
 
     /// Creates the directories in `/dev/shm` if it exists, because some disks are slow to remove many files.
     #[track_caller]
     fn in_memory(count: usize) -> Self {
         let memory = Path::new("/dev/shm");
-        if memory.is_dir() { Self::in_place(count, memory) } else { Self::of(count) }
+        if memory.is_dir() { Self::in_directory(count, memory) } else { Self::of(count) }
     }
 
     #[track_caller]
-    fn in_place(count: usize, place: &Path) -> Self {
+    fn in_directory(count: usize, place: &Path) -> Self {
         let mut folder = Self { home: tempfile::tempdir_in(place).unwrap(), ids: Vec::new() };
         for peer in 0..count {
             let ended = sync(&["init", folder.dir(peer).to_str().unwrap(), "--folder", "notes"]).expect(0);
@@ -83,7 +83,7 @@ impl Folder {
     }
 
     /// Starts peers 0 and 1 and connects them.
-    fn pair(&self) -> (Server, Server) {
+    fn start_two(&self) -> (Server, Server) {
         let first = self.start(0, &[]);
         let second = self.start(1, &[&first]);
         (first, second)
@@ -98,11 +98,11 @@ impl Folder {
 
     /// Waits until all directories have the same tree and that tree satisfies the predicate. Returns the tree.
     #[track_caller]
-    fn agree(&self, what: &str, is_so: impl Fn(&BTreeMap<String, String>) -> bool) -> BTreeMap<String, String> {
+    fn agree(&self, what: &str, predicate: impl Fn(&BTreeMap<String, String>) -> bool) -> BTreeMap<String, String> {
         eventually(what, || {
             let trees: Vec<_> = (0..self.ids.len()).map(|peer| tree(&self.dir(peer))).collect();
             let same = trees.windows(2).all(|pair| pair[0] == pair[1]);
-            if same && is_so(&trees[0]) { Ok(trees[0].clone()) } else { Err(format!("{trees:#?}")) }
+            if same && predicate(&trees[0]) { Ok(trees[0].clone()) } else { Err(format!("{trees:#?}")) }
         })
     }
 }
@@ -204,7 +204,7 @@ fn conflicting_offline_edits_keep_both_versions() {
 #[test]
 fn peers_find_each_other_without_an_address() {
     let Some(net) = Net::of(2, &[]) else { return };
-    meet(&net);
+    check_discovery(&net);
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn peers_find_each_other_on_ipv6_only_network() {
         flush.args(["-4", "address", "flush", "dev", "eth0"]);
         assert!(net.on(machine, &flush).status().unwrap().success());
     }
-    meet(&net);
+    check_discovery(&net);
 }
 
 /// A copy with the same id is never synchronised, so both processes must log the reason.
@@ -235,7 +235,7 @@ fn discovery_warns_about_running_copy_with_same_id() {
 
 /// Checks that three peers on two hosts discover each other and synchronise without any configured address.
 #[track_caller]
-fn meet(net: &Net) {
+fn check_discovery(net: &Net) {
     let folder = Folder::of(3);
     let start = |peer: usize, machine: u8| {
         let mut command = sync_peer();
@@ -281,10 +281,10 @@ fn once_command_exits_when_in_sync_and_reports_failures() {
     run(folder.command(1, &[&first], "once")).expect(0);
     assert_eq!(fs::read_to_string(folder.dir(1).join("a")).unwrap(), "text");
     assert!(Command::new("mkfifo").arg(folder.dir(1).join("pipe")).status().unwrap().success());
-    run(folder.command(1, &[&first], "once")).expect(1).says(&["pipe", "a FIFO"]);
+    run(folder.command(1, &[&first], "once")).expect(1).expect_stderr(&["pipe", "a FIFO"]);
     let mut command = folder.command(1, &[], "once");
     command.args(["--peer", "127.0.0.1:9", "--timeout", "300ms"]);
-    run(command).expect(3).says(&["no peer was reached"]);
+    run(command).expect(3).expect_stderr(&["no peer was reached"]);
 }
 
 #[test]
@@ -312,7 +312,9 @@ fn changes_of_read_only_peer_are_ignored() {
     // The read-only peer reports that its changes are ignored.
     assert_eq!(second.process.out.event("read_only")["id"], folder.ids[0]);
     let (writer, reader) = (folder.dir(0), folder.dir(1));
-    sync(&["wait", reader.to_str().unwrap()]).expect(1).says(&["as read-only: to allow changes, run sync-peer trust"]);
+    sync(&["wait", reader.to_str().unwrap()])
+        .expect(1)
+        .expect_stderr(&["as read-only: to allow changes, run sync-peer trust"]);
     let status = sync(&["status", reader.to_str().unwrap()]).expect(0);
     assert!(status.stdout.contains("in sync, except for changes that were made here, which it ignores"), "{status:?}");
     sync(&["trust", writer.to_str().unwrap(), &folder.ids[1]]).expect(0);
@@ -343,12 +345,12 @@ fn mass_deletion_waits_for_confirmation() {
 fn mass_deletion_can_be_confirmed_while_peer_runs() {
     let folder = Folder::of(2);
     (0..12).for_each(|file| save(&folder.dir(0), &[(&format!("d/{file}"), "text")]));
-    let (_first, second) = folder.pair();
+    let (_first, second) = folder.start_two();
     folder.agree("both have all", |tree| tree.len() == 13);
     fs::rename(folder.dir(1).join("d"), folder.home.path().join("gone")).unwrap(); // removes all files in one step
     assert_eq!(second.process.out.event("doubt")["files"], 12);
     let b = folder.dir(1);
-    sync(&["wait", b.to_str().unwrap(), "--yes-delete", "11"]).expect(1).says(&["12 files", "--yes-delete"]);
+    sync(&["wait", b.to_str().unwrap(), "--yes-delete", "11"]).expect(1).expect_stderr(&["12 files", "--yes-delete"]);
     sync(&["wait", b.to_str().unwrap(), "--yes-delete"]).expect(0);
     folder.agree("both have none", BTreeMap::is_empty);
     // The confirmation also works immediately after the deletion.
@@ -363,7 +365,7 @@ fn mass_deletion_can_be_confirmed_while_peer_runs() {
 fn json_output_reports_peers_scans_and_a_summary() {
     let folder = Folder::of(2);
     save(&folder.dir(0), &[("a", "1")]);
-    let (mut first, mut second) = folder.pair();
+    let (mut first, mut second) = folder.start_two();
     folder.agree("both have it", |tree| tree.len() == 1);
     assert_eq!(first.process.out.event("peer")["id"], folder.ids[1]);
     assert!(first.process.out.event("scan")["seconds"].is_number());
@@ -384,21 +386,23 @@ fn usage_errors_are_reported_with_advice() {
     let folder = Folder::of(2);
     let dir = folder.dir(0);
     let dir = dir.to_str().unwrap();
-    sync(&["init", dir]).expect(1).says(&["is already prepared", "--new-id"]);
+    sync(&["init", dir]).expect(1).expect_stderr(&["is already prepared", "--new-id"]);
     sync(&["run", folder.home.path().to_str().unwrap()])
         .expect(6)
-        .says(&["is not prepared for synchronisation", "sync-peer init"]);
-    sync(&["trust", dir, "abc"]).expect(2).says(&["'abc' is not an id", "64 digits"]);
-    sync(&["trust", dir, &folder.ids[0]]).expect(2).says(&["pass the id of the peer"]);
-    sync(&["log", dir, "../x"]).expect(2).says(&["'../x' is not a path in the directory"]);
+        .expect_stderr(&["is not prepared for synchronisation", "sync-peer init"]);
+    sync(&["trust", dir, "abc"]).expect(2).expect_stderr(&["'abc' is not an id", "64 digits"]);
+    sync(&["trust", dir, &folder.ids[0]]).expect(2).expect_stderr(&["pass the id of the peer"]);
+    sync(&["log", dir, "../x"]).expect(2).expect_stderr(&["'../x' is not a path in the directory"]);
     let _first = folder.start(0, &[]);
-    run(folder.command(0, &[], "run")).expect(6).says(&["another sync-peer process uses"]);
+    run(folder.command(0, &[], "run")).expect(6).expect_stderr(&["another sync-peer process uses"]);
     save(folder.home.path(), &[("other/.sync/state", "of another tool")]);
-    sync(&["init", folder.home.path().join("other").to_str().unwrap()]).expect(6).says(&["belongs to another program"]);
+    sync(&["init", folder.home.path().join("other").to_str().unwrap()])
+        .expect(6)
+        .expect_stderr(&["belongs to another program"]);
     // A subdirectory of a synchronised directory must not be treated as a separate synchronised directory.
     let folder = Folder::of(1);
     fs::create_dir(folder.dir(0).join("sub")).unwrap();
     sync(&["ls", folder.dir(0).join("sub").to_str().unwrap()])
         .expect(6)
-        .says(&["the synchronised directory around it", "or else pass"]);
+        .expect_stderr(&["the synchronised directory around it", "or else pass"]);
 }

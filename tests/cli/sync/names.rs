@@ -21,7 +21,7 @@ fn swapped_names_and_case_changes_are_synced() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[("a", "1"), ("b", "2"), ("file", "3"), ("dir/x", "4"), ("Case.txt", "5")]);
-    let (first, mut second) = folder.pair();
+    let (first, mut second) = folder.start_two();
     folder.agree_on(&[("Case.txt", "5"), ("a", "1"), ("b", "2"), ("dir/x", "4"), ("file", "3")]);
     swap(&a, "a", "b");
     swap(&a, "file", "dir");
@@ -41,7 +41,7 @@ fn commands_resolve_paths_relative_to_working_directory() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("list", "1"), ("d/one", "2"), ("peer0/own", "3")]);
-    let _peers = folder.pair();
+    let _peers = folder.start_two();
     folder.agree("both have all", |tree| texts(tree).len() == 3);
     let paths = |place: &Path, words: &[&str]| {
         let mut command = sync_peer();
@@ -59,7 +59,7 @@ fn commands_resolve_paths_relative_to_working_directory() {
     assert_eq!(paths(folder.home.path(), &["log", "peer0", a.join("d/one").to_str().unwrap()]).len(), 1);
     assert_eq!(paths(&a, &["log", a.join("list").to_str().unwrap()]), ["list"]);
     assert!(paths(&a.join("d"), &["status"]).is_empty());
-    sync(&["restore", a.to_str().unwrap(), a.to_str().unwrap()]).expect(2).says(&["is the directory itself"]);
+    sync(&["restore", a.to_str().unwrap(), a.to_str().unwrap()]).expect(2).expect_stderr(&["is the directory itself"]);
     // `restore` without a path is an error, so that a faulty script restores nothing.
     let mut command = sync_peer();
     command.current_dir(&a).args(["restore", a.to_str().unwrap()]);
@@ -70,12 +70,12 @@ fn commands_resolve_paths_relative_to_working_directory() {
     for dir in ["peer0", "./peer0", a.to_str().unwrap()] {
         let mut command = sync_peer();
         command.current_dir(folder.home.path()).args(["forget", dir, "peer0/own"]);
-        run(command).expect(2).says(&["can mean", "peer0/peer0/own or", "pass the absolute path"]);
+        run(command).expect(2).expect_stderr(&["can mean", "peer0/peer0/own or", "pass the absolute path"]);
     }
     // `run` on a missing directory must not fall back to the synchronised directory that contains it.
     let mut command = sync_peer();
     command.current_dir(&a).args(["run", a.join("missing").to_str().unwrap(), "--no-discovery"]);
-    run(command).expect(6).says(&["missing does not exist"]);
+    run(command).expect(6).expect_stderr(&["missing does not exist"]);
     assert_eq!(paths(folder.home.path(), &["forget", "peer0", a.join("own").to_str().unwrap()]), ["own"]);
 }
 
@@ -106,7 +106,7 @@ fn unusual_file_names_are_synced_unchanged() {
         fs::write(a.join(name), format!("{number}")).unwrap();
         fs::write(a.join("all").join(name).join(name), format!("{number} below")).unwrap();
     }
-    let (_first, _second) = folder.pair();
+    let (_first, _second) = folder.start_two();
     folder.agree("both have all of them", |tree| texts(tree).len() == 2 * names.len());
     // Peer 1 changes or moves every file.
     fs::rename(b.join("all"), b.join("moved")).unwrap();
@@ -125,7 +125,7 @@ fn reserved_name_is_reported_and_other_files_still_sync() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("a", "1"), (".SYNC/x", "2"), ("d/.Sync", "3"), ("d/b", "4")]);
-    let (first, mut second) = folder.pair();
+    let (first, mut second) = folder.start_two();
     first.process.out.line_with("a path in it cannot be synchronised");
     let there = || texts(&tree(&folder.dir(1)));
     eventually("the others", || if there().len() == 2 { Ok(()) } else { Err(format!("{:?}", there())) });
@@ -140,11 +140,11 @@ fn reserved_name_is_reported_and_other_files_still_sync() {
 }
 
 /// Opens `depth` nested directories called `name`, one level at a time, because the full path is too long for a system call.
-fn descend(root: &Path, name: &str, depth: usize, makes: bool) -> rustix::io::Result<OwnedFd> {
+fn descend(root: &Path, name: &str, depth: usize, create: bool) -> rustix::io::Result<OwnedFd> {
     let open = |at: &OwnedFd, name: &str| openat(at, name, OFlags::RDONLY | OFlags::DIRECTORY, Mode::empty());
     let mut at = openat(CWD, root, OFlags::RDONLY | OFlags::DIRECTORY, Mode::empty())?;
     for _ in 0..depth {
-        if makes {
+        if create {
             mkdirat(&at, name, Mode::RWXU)?;
         }
         at = open(&at, name)?;
@@ -169,7 +169,7 @@ fn path_over_path_max_syncs_and_path_over_32_kib_is_reported() {
     let (a, b) = (folder.dir(0), folder.dir(1));
     let name = "deep".repeat(50);
     write_in(&descend(&a, &name, 30, true).unwrap(), "6000 bytes down");
-    let (first, _second) = folder.pair();
+    let (first, _second) = folder.start_two();
     let read = |root: &Path| descend(root, &name, 30, false).and_then(|there| read_in(&there));
     eventually("the file down there", || read(&b));
     write_in(&descend(&b, &name, 30, false).unwrap(), "changed");

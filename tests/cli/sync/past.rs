@@ -101,7 +101,9 @@ fn pairing_with_run_process_fails_with_advice() {
     let folder = Folder::of(2);
     let running = folder.start(0, &[]);
     let dir = folder.dir(1);
-    sync(&["pair", dir.to_str().unwrap(), &running.addr.to_string()]).expect(5).says(&["must be sync-peer pair"]);
+    sync(&["pair", dir.to_str().unwrap(), &running.addr.to_string()])
+        .expect(5)
+        .expect_stderr(&["must be sync-peer pair"]);
 }
 
 #[test]
@@ -109,19 +111,19 @@ fn yes_typed_before_pairing_code_appears_is_ignored() {
     let folder = Folder::of(2);
     fs::remove_file(folder.dir(0).join(".sync/peers.jsonl")).unwrap();
     let terminal = Terminal::open(folder.home.path());
-    terminal.types("sync-peer pair peer0 --listen 127.0.0.1:0 --no-discovery --json\n");
-    terminal.shows("\"addr\":\"127.0.0.1:");
-    let port = terminal.shows("\"");
+    terminal.send_keys("sync-peer pair peer0 --listen 127.0.0.1:0 --no-discovery --json\n");
+    terminal.wait_for("\"addr\":\"127.0.0.1:");
+    let port = terminal.wait_for("\"");
     let port = port.trim_end_matches('"');
-    terminal.types("yes\n");
-    terminal.shows("yes");
+    terminal.send_keys("yes\n");
+    terminal.wait_for("yes");
     let mut other = sync_peer();
     other.arg("pair").arg(folder.dir(1)).arg(format!("127.0.0.1:{port}")).stdin(Stdio::piped());
     let mut other = other.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     writeln!(other.stdin.take().unwrap(), "yes").unwrap();
-    terminal.shows("\"code\":");
-    terminal.types("no\n");
-    terminal.shows("you answered that the codes differ");
+    terminal.wait_for("\"code\":");
+    terminal.send_keys("no\n");
+    terminal.wait_for("you answered that the codes differ");
     other.wait().unwrap();
     assert!(!folder.dir(0).join(".sync/peers.jsonl").exists());
 }
@@ -142,12 +144,12 @@ fn pairing_timeout_reports_peer_with_other_folder_name() {
     }
 }
 
-struct Past {
+struct FolderWithHistory {
     folder: Folder,
     _peers: (Server, Server),
 }
 
-impl Past {
+impl FolderWithHistory {
     /// Creates a history in which both peers edit the file `list` and peer 0 deletes the directory `d`.
     fn new() -> Self {
         let folder = Folder::of(2);
@@ -155,7 +157,7 @@ impl Past {
         fs::write(a.join("list"), "one\ntwo\nthree\n").unwrap();
         fs::create_dir(a.join("d")).unwrap();
         fs::write(a.join("d/large"), "0123456789".repeat(30_000)).unwrap();
-        let peers = folder.pair();
+        let peers = folder.start_two();
         folder.agree("both have it", |tree| tree.len() == 3);
         let past = Self { folder, _peers: peers };
         // When a file is overwritten locally, only the other peer keeps the old version.
@@ -170,15 +172,15 @@ impl Past {
         sync(&["wait", self.folder.dir(peer).to_str().unwrap()]).expect(0);
     }
 
-    fn ask(&self, what: &str, rest: &[&str], code: i32) -> String {
+    fn run_subcommand(&self, what: &str, rest: &[&str], code: i32) -> String {
         let dir = self.folder.dir(0);
         let ended = sync(&[&[what, dir.to_str().unwrap()][..], rest].concat()).expect(code);
         if code == 0 { ended.stdout } else { ended.stderr }
     }
 
     /// Returns the first 8 characters of the id of the first event for `path`.
-    fn first(&self, path: &str) -> String {
-        let log = self.ask("log", &[path, "--json"], 0);
+    fn first_event_id(&self, path: &str) -> String {
+        let log = self.run_subcommand("log", &[path, "--json"], 0);
         let event: Value = serde_json::from_str(log.lines().next().unwrap()).unwrap();
         event["id"].as_str().unwrap()[..8].to_owned()
     }
@@ -186,29 +188,29 @@ impl Past {
 
 #[test]
 fn blame_shows_line_authors_and_why_shows_last_change() {
-    let past = Past::new();
+    let past = FolderWithHistory::new();
     let id = past.folder.ids[1].clone();
     sync(&["trust", past.folder.dir(0).to_str().unwrap(), &id, "--name", "ben"]).expect(0);
-    let lines = past.ask("blame", &["list"], 0);
+    let lines = past.run_subcommand("blame", &["list"], 0);
     let lines: Vec<Vec<&str>> = lines.lines().map(|line| line.split_whitespace().collect()).collect();
     let who: Vec<_> = lines.iter().map(|line| (line[3], line[1])).collect();
     assert_eq!(who, [("zero", "ben"), ("one", "here"), ("2", "ben"), ("three", "here"), ("four", "here")]);
     assert!(lines[1][0] == lines[3][0] && lines[3][0] != lines[4][0], "two versions of one author: {lines:?}");
-    assert!(past.ask("log", &["list"], 0).contains("  ben       saved    list"));
+    assert!(past.run_subcommand("log", &["list"], 0).contains("  ben       saved    list"));
 
     assert!(
-        past.ask("why", &["list"], 0)
+        past.run_subcommand("why", &["list"], 0)
             .starts_with("list has no conflict; its last change was:\n  saved 22 bytes: ben, ")
     );
-    assert!(past.ask("why", &["d/large"], 0).starts_with("d/large was deleted:\n  deleted it: here, "));
-    assert!(past.ask("why", &["nothing"], 1).contains("the log has no path 'nothing'"));
-    assert!(past.ask("blame", &["nothing"], 1).contains("the log has no path 'nothing'"));
-    assert!(past.ask("blame", &["d/large"], 0).contains("0123456789"), "a deleted file has a past, too");
+    assert!(past.run_subcommand("why", &["d/large"], 0).starts_with("d/large was deleted:\n  deleted it: here, "));
+    assert!(past.run_subcommand("why", &["nothing"], 1).contains("the log has no path 'nothing'"));
+    assert!(past.run_subcommand("blame", &["nothing"], 1).contains("the log has no path 'nothing'"));
+    assert!(past.run_subcommand("blame", &["d/large"], 0).contains("0123456789"), "a deleted file has a past, too");
 }
 
 #[test]
 fn ls_remote_shows_offline_peer_as_of_its_last_change() {
-    let Past { folder, _peers: peers } = Past::new();
+    let FolderWithHistory { folder, _peers: peers } = FolderWithHistory::new();
     let (dir, ben) = (folder.dir(0), folder.ids[1].clone());
     let ls = |id: &str, code| sync(&["ls", dir.to_str().unwrap(), "--remote", id]).expect(code);
     assert_eq!(ls(&ben, 0).stdout.lines().count(), 1, "both have the same now");
@@ -226,7 +228,7 @@ fn checkout_fetches_thousands_of_old_versions_from_peer() {
             fs::write(folder.dir(0).join(format!("{number}")), format!("{text} {number}")).unwrap();
         }
     };
-    let _peers = folder.pair();
+    let _peers = folder.start_two();
     let (dir, out) = (folder.dir(0), folder.home.path().join("old"));
     let wait = || drop(sync(&["wait", dir.to_str().unwrap()]).expect(0));
     all("old");
@@ -242,50 +244,50 @@ fn checkout_fetches_thousands_of_old_versions_from_peer() {
 
 #[test]
 fn ls_diff_and_checkout_work_on_past_states() {
-    let past = Past::new();
-    let (first, out) = (past.first("d/large"), past.folder.home.path().join("old"));
+    let past = FolderWithHistory::new();
+    let (first, out) = (past.first_event_id("d/large"), past.folder.home.path().join("old"));
     let at = ["--at", &*first];
-    assert_eq!(past.ask("ls", &at, 0).lines().count(), 3);
-    assert_eq!(past.ask("ls", &[], 0).lines().count(), 1);
+    assert_eq!(past.run_subcommand("ls", &at, 0).lines().count(), 3);
+    assert_eq!(past.run_subcommand("ls", &[], 0).lines().count(), 1);
     // Times are shown in whole seconds. `--at` selects the state at the end of that second.
-    let blame = past.ask("blame", &["list"], 0);
+    let blame = past.run_subcommand("blame", &["list"], 0);
     let newest = blame.lines().next().unwrap().split_whitespace().nth(2).unwrap();
-    assert!(past.ask("ls", &["--at", newest, "list"], 0).contains(" 22 "), "{blame}");
-    let diff = past.ask("diff", &[&first, "--patch"], 0);
+    assert!(past.run_subcommand("ls", &["--at", newest, "list"], 0).contains(" 22 "), "{blame}");
+    let diff = past.run_subcommand("diff", &[&first, "--patch"], 0);
     assert!(diff.contains("deleted  d/large  300000 bytes") && diff.contains("\n-two\n+2\n three\n+four\n"), "{diff}");
 
     let to = out.to_str().unwrap();
-    assert!(past.ask("checkout", &[&[to], &at[..]].concat(), 0).starts_with("2 files, 300014 bytes in "));
+    assert!(past.run_subcommand("checkout", &[&[to], &at[..]].concat(), 0).starts_with("2 files, 300014 bytes in "));
     assert_eq!(fs::read_to_string(out.join("list")).unwrap(), "one\ntwo\nthree\n", "which only the other one had kept");
     assert_eq!(fs::metadata(out.join("d/large")).unwrap().len(), 300_000);
     assert_eq!(fs::metadata(out.join("list")).unwrap().permissions().mode() & 0o777, 0o644);
-    assert!(past.ask("checkout", &[to], 2).contains("is not empty"));
+    assert!(past.run_subcommand("checkout", &[to], 2).contains("is not empty"));
     let inside = past.folder.dir(0).join("inside");
-    assert!(past.ask("checkout", &[inside.to_str().unwrap()], 2).contains("would be sent to the peers"));
+    assert!(past.run_subcommand("checkout", &[inside.to_str().unwrap()], 2).contains("would be sent to the peers"));
     assert!(!inside.exists());
 }
 
 /// Returns the files under `dir` that contain `text`, including files in `.sync`.
-fn with(text: &str, dir: &Path) -> String {
+fn files_containing(text: &str, dir: &Path) -> String {
     let found = Command::new("grep").args(["-r", "-l", "-a", text]).arg(dir).output().unwrap();
     String::from_utf8(found.stdout).unwrap()
 }
 
 #[test]
 fn forget_erases_content_on_all_peers() {
-    let past = Past::new();
+    let past = FolderWithHistory::new();
     let dirs = [past.folder.dir(0), past.folder.dir(1)];
-    assert!(dirs.iter().any(|dir| !with("0123456789", dir).is_empty()), "it is in the history");
-    assert_eq!(past.ask("forget", &["d"], 0), "d\nd/large\n");
+    assert!(dirs.iter().any(|dir| !files_containing("0123456789", dir).is_empty()), "it is in the history");
+    assert_eq!(past.run_subcommand("forget", &["d"], 0), "d\nd/large\n");
     eventually("it is gone everywhere", || {
-        let there: String = dirs.iter().map(|dir| with("0123456789", dir)).collect();
+        let there: String = dirs.iter().map(|dir| files_containing("0123456789", dir)).collect();
         if there.is_empty() { Ok(()) } else { Err(there) }
     });
-    assert!(past.ask("restore", &["d/large"], 1).contains("d/large"));
-    assert!(past.ask("log", &["d/large"], 0).lines().count() > 1, "the log still says that it was there");
-    assert!(past.ask("forget", &["nothing"], 1).contains("the log has no such path"));
+    assert!(past.run_subcommand("restore", &["d/large"], 1).contains("d/large"));
+    assert!(past.run_subcommand("log", &["d/large"], 0).lines().count() > 1, "the log still says that it was there");
+    assert!(past.run_subcommand("forget", &["nothing"], 1).contains("the log has no such path"));
     for all in ["", ".", "./"] {
-        past.ask("forget", &[all], 2);
+        past.run_subcommand("forget", &[all], 2);
     }
     assert!(past.folder.dir(0).join("list").exists());
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::net::UnixDatagram;
 
 use super::{Folder, save, sync};
-use crate::common::{PATIENCE, Server, eventually, run, sync_peer};
+use crate::common::{Server, WAIT_TIMEOUT, eventually, run, sync_peer};
 
 #[test]
 fn run_of_two_directories_continues_when_one_is_moved() {
@@ -16,7 +16,7 @@ fn run_of_two_directories_continues_when_one_is_moved() {
     command.args(["--listen", "127.0.0.1:0", "--no-discovery", "--json"]);
     let notify = folders[0].home.path().join("notify");
     let systemd = UnixDatagram::bind(&notify).unwrap();
-    systemd.set_read_timeout(Some(PATIENCE)).unwrap();
+    systemd.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     command.env("NOTIFY_SOCKET", notify);
     let mut both = Server::start(command);
     let others = folders.each_ref().map(|folder| {
@@ -71,9 +71,11 @@ fn once_with_two_directories_synchronises_both() {
 fn invalid_arguments_for_several_directories_are_rejected() {
     let folder = Folder::of(2);
     let [first, second] = [0, 1].map(|peer| folder.dir(peer).to_str().unwrap().to_owned());
-    sync(&["run", &first, &second, "--peer", "127.0.0.1:9"]).expect(2).says(&["--peer", "cannot be used with"]);
-    sync(&["run", &first, &second, "--listen", "127.0.0.1:65535"]).expect(2).says(&["choose a lower port"]);
-    sync(&["run", &first, &format!("{first}/")]).expect(2).says(&["is named twice"]);
+    sync(&["run", &first, &second, "--peer", "127.0.0.1:9"])
+        .expect(2)
+        .expect_stderr(&["--peer", "cannot be used with"]);
+    sync(&["run", &first, &second, "--listen", "127.0.0.1:65535"]).expect(2).expect_stderr(&["choose a lower port"]);
+    sync(&["run", &first, &format!("{first}/")]).expect(2).expect_stderr(&["is named twice"]);
     let missing = sync(&["once", "--json", "--no-discovery", "/nowhere", "/nor-here"]).expect(6);
     assert!(
         missing.stdout.contains(r#""kind":"local","message":"/nowhere does not exist","dir":"/nowhere""#),

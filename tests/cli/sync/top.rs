@@ -11,12 +11,12 @@ use crate::pool::terminal::Terminal;
 #[test]
 fn top_shows_peers_and_conflicts_and_q_leaves_sync_running() {
     let folder = Folder::of(2);
-    let (_first, mut second) = folder.pair();
+    let (_first, mut second) = folder.start_two();
     save(&folder.dir(0), &[("a", "1")]);
     folder.agree_on(&[("a", "1")]);
     let terminal = Terminal::open(folder.home.path());
-    let shows = |words: &[&str]| words.iter().for_each(|word| drop(terminal.shows(word)));
-    terminal.types("sync-peer top peer0\n");
+    let shows = |words: &[&str]| words.iter().for_each(|word| drop(terminal.wait_for(word)));
+    terminal.send_keys("sync-peer top peer0\n");
     // `top` does not redraw unchanged lines, so wait for the words in screen order.
     shows(&["notes", "Peers", "in sync", "Events", "changed", "q closes this view"]);
     second.stop();
@@ -25,10 +25,10 @@ fn top_shows_peers_and_conflicts_and_q_leaves_sync_running() {
     save(&folder.dir(1), &[("b", "of the second")]);
     let _second = folder.start(1, &[&_first]);
     shows(&["Needs attention", "b.sync-conflict-"]);
-    terminal.types("q");
-    terminal.shows("ready> ");
-    terminal.types("echo $? and $(stty -a | grep -c -w -- -icanon)\n");
-    terminal.shows("0 and 0");
+    terminal.send_keys("q");
+    terminal.wait_for("ready> ");
+    terminal.send_keys("echo $? and $(stty -a | grep -c -w -- -icanon)\n");
+    terminal.wait_for("0 and 0");
     save(&folder.dir(1), &[("c", "1")]);
     folder.agree("it goes on", |tree| tree.contains_key("c"));
 }
@@ -40,16 +40,16 @@ fn top_restores_terminal_on_every_kind_of_exit() {
     let terminal = Terminal::open(folder.home.path());
     let pid = folder.home.path().join("pid");
     let ends = |code: u8, end: &mut dyn FnMut()| {
-        terminal.types("sh -c 'echo $$ > pid; exec sync-peer top peer0'; ");
-        terminal.types("echo \"code $?, raw $(stty -a | grep -c -w -- -icanon)\"\n");
-        terminal.shows("\x1b[?1049h");
-        terminal.shows("q closes this view");
+        terminal.send_keys("sh -c 'echo $$ > pid; exec sync-peer top peer0'; ");
+        terminal.send_keys("echo \"code $?, raw $(stty -a | grep -c -w -- -icanon)\"\n");
+        terminal.wait_for("\x1b[?1049h");
+        terminal.wait_for("q closes this view");
         end();
-        terminal.shows("\x1b[?1049l");
-        terminal.shows(&format!("code {code}, raw 0"));
+        terminal.wait_for("\x1b[?1049l");
+        terminal.wait_for(&format!("code {code}, raw 0"));
     };
     for key in ["\x1b", "\x03", "q"] {
-        ends(0, &mut || terminal.types(key));
+        ends(0, &mut || terminal.send_keys(key));
     }
     ends(0, &mut || signal(fs::read_to_string(&pid).unwrap().trim().parse().unwrap(), "TERM"));
     ends(3, &mut || assert!(first.stop().success()));
@@ -60,15 +60,15 @@ fn top_uses_the_whole_terminal_after_a_resize() {
     let folder = Folder::of(1);
     let _first = folder.start(0, &[]);
     let terminal = Terminal::open(folder.home.path());
-    terminal.types("NO_COLOR=1 sync-peer top peer0\n");
-    terminal.shows("\x1b[24;1H");
-    terminal.shows("q closes this view; sync-peer run continues");
+    terminal.send_keys("NO_COLOR=1 sync-peer top peer0\n");
+    terminal.wait_for("\x1b[24;1H");
+    terminal.wait_for("q closes this view; sync-peer run continues");
     terminal.resize(12, 20);
-    terminal.shows("\x1b[12;1H");
-    let cut = terminal.shows("q closes this view;");
+    terminal.wait_for("\x1b[12;1H");
+    let cut = terminal.wait_for("q closes this view;");
     assert!(!cut.contains("\x1b[13;1H"), "{cut:?}");
-    terminal.types("q");
-    terminal.shows("ready> ");
+    terminal.send_keys("q");
+    terminal.wait_for("ready> ");
 }
 
 #[test]
@@ -79,8 +79,8 @@ fn top_without_terminal_prints_one_line_per_event() {
         command.arg("top").arg(folder.dir(0)).args(json.then_some("--json"));
         command
     };
-    run(command(false)).expect(3).says(&["sync-peer run is not running for"]);
-    let (mut first, _second) = folder.pair();
+    run(command(false)).expect(3).expect_stderr(&["sync-peer run is not running for"]);
+    let (mut first, _second) = folder.start_two();
     save(&folder.dir(0), &[("a", "1")]);
     folder.agree_on(&[("a", "1")]);
     let (text, json) = (Process::start(command(false)), Process::start(command(true)));

@@ -28,7 +28,7 @@ fn sparse_and_empty_files_are_preserved() {
         sparse.write_all_at(b"something", at).unwrap();
     }
     File::create(a.join("hole")).unwrap().set_len(1 << 20).unwrap();
-    let (_first, _second) = folder.pair();
+    let (_first, _second) = folder.start_two();
     let is_there = |name: &str, size: u64| match fs::metadata(b.join(name)) {
         Ok(file) if file.len() == size => Ok(file.blocks() * 512),
         other => Err(format!("{other:?}")),
@@ -64,7 +64,7 @@ fn content_change_is_detected_despite_same_size_and_mtime() {
         save(&a, &[(name, "old")]);
         set_time(&a.join(name), time);
     }
-    let (_first, _second) = folder.pair();
+    let (_first, _second) = folder.start_two();
     folder.agree("both have them", |tree| texts(tree).len() == 3);
     for (name, time) in times {
         assert_eq!(fs::metadata(b.join(name)).unwrap().mtime(), time, "{name}");
@@ -81,7 +81,7 @@ fn change_of_hard_linked_file_syncs_under_both_names() {
     let a = folder.dir(0);
     save(&a, &[("one", "1")]);
     fs::hard_link(a.join("one"), a.join("two")).unwrap();
-    let (_first, _second) = folder.pair();
+    let (_first, _second) = folder.start_two();
     folder.agree_on(&[("one", "1"), ("two", "1")]);
     save(&a, &[("one", "2")]);
     folder.agree_on(&[("one", "2"), ("two", "2")]);
@@ -100,7 +100,7 @@ fn rename_of_directory_with_hard_links_is_synced() {
     let a = folder.dir(0);
     save(&a, &[("d/1", "one"), ("d/2", "two")]);
     fs::hard_link(a.join("d/1"), a.join("d/3")).unwrap();
-    let (_first, _second) = folder.pair();
+    let (_first, _second) = folder.start_two();
     folder.agree_on(&[("d/1", "one"), ("d/2", "two"), ("d/3", "one")]);
     for (from, to) in [("d", "e"), ("e", "d")] {
         fs::rename(a.join(from), a.join(to)).unwrap();
@@ -127,7 +127,7 @@ fn new_file_with_reused_inode_size_and_mtime_is_read() {
     };
     (0..60).for_each(|number| save(&a, &[(&format!("{number}"), "another one")]));
     unpack("1.0");
-    let (_first, _second) = folder.pair();
+    let (_first, _second) = folder.start_two();
     let has = |tree: &BTreeMap<String, String>, version: &str| {
         let files = texts(tree).into_iter().filter(|(path, _)| path.starts_with("app"));
         let files: Vec<_> = files.map(|(path, text)| path.contains(version) && text.ends_with(version)).collect();
@@ -159,7 +159,7 @@ fn special_files_are_reported_and_do_not_block_other_files() {
     save(&a, &[("a", "1")]);
     assert!(Command::new("mkfifo").arg(a.join("pipe")).status().unwrap().success());
     let _socket = UnixListener::bind(a.join("socket")).unwrap();
-    let (first, mut second) = folder.pair();
+    let (first, mut second) = folder.start_two();
     first.process.out.line_with("it is a FIFO, which is not synchronised");
     first.process.out.line_with("it is a socket, which is not synchronised");
     eventually("the file", || fs::read(folder.dir(1).join("a")));
@@ -170,7 +170,7 @@ fn special_files_are_reported_and_do_not_block_other_files() {
     // `wait` reports the failure without waiting for its timeout.
     let dir = folder.dir(1);
     let waited = sync(&["wait", dir.to_str().unwrap(), "--timeout", "1h"]).expect(1);
-    waited.says(&["some files could not be synchronised on the other side"]);
+    waited.expect_stderr(&["some files could not be synchronised on the other side"]);
     second.stop();
     // `once` fails too, because the directories differ and waiting would not help.
     let ended = run(folder.command(1, &[&first], "once")).expect(1);
@@ -185,7 +185,7 @@ fn invalid_syncignore_does_not_stop_synchronisation() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[(".syncignore", "*.o\n"), ("a.o", "1"), ("a", "1")]);
-    let (first, mut second) = folder.pair();
+    let (first, mut second) = folder.start_two();
     eventually("the rest", || fs::read(b.join("a")));
     save(&a, &[(".syncignore", &"# much\n".repeat(50_000))]);
     second.process.out.line_with("bad_rule");
@@ -204,7 +204,7 @@ fn invalid_syncignore_does_not_stop_synchronisation() {
 fn local_ignore_rules_are_reloaded_on_change() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
-    let (_first, second) = folder.pair();
+    let (_first, second) = folder.start_two();
     second.process.out.event("idle");
     save(&b, &[(".sync/ignore", "*.o\n")]);
     save(&b, &[("a.o", "1"), ("a", "1")]);
@@ -219,11 +219,11 @@ fn nested_dot_sync_directory_is_reported() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("music/.sync/list", "1"), ("music/song", "1")]);
-    let _servers = folder.pair();
+    let _servers = folder.start_two();
     eventually("the rest", || fs::read(folder.dir(1).join("music/song")));
     sync(&["wait", a.to_str().unwrap()])
         .expect(1)
-        .says(&["music: a path in it cannot be synchronised", ".sync, which is never synchronised"]);
+        .expect_stderr(&["music: a path in it cannot be synchronised", ".sync, which is never synchronised"]);
 }
 
 /// The directory must be announced before its file. Otherwise the file appears to conflict with the old symlink.
@@ -231,7 +231,7 @@ fn nested_dot_sync_directory_is_reported() {
 fn replacing_symlink_with_directory_causes_no_conflict() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
-    let (first, second) = folder.pair();
+    let (first, second) = folder.start_two();
     for round in 0..5 {
         std::os::unix::fs::symlink("elsewhere", a.join("d")).unwrap();
         folder.agree("the link", |tree| tree.len() == 1);

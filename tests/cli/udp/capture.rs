@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::json;
 
-use super::{client, events, listen_command, listener, send, summary};
+use super::{client, events, listen_command, listener, send, stop_listener};
 use crate::common::{Process, Server, eventually, udp_listen};
 
 /// Parses a pcap file. Returns the seconds, the nanoseconds and the IP packet of each record.
@@ -32,7 +32,7 @@ fn capture_contains_ip_packets_with_kernel_timestamps() {
     let port = server.addr.port();
     send(&[&format!("127.0.0.1:{port}"), "--dscp", "EF", "--ttl", "9", "hello"]).expect(0);
     send(&[&format!("[::1]:{port}"), "--dscp", "AF41", "--ttl", "8", "six"]).expect(0);
-    assert_eq!(summary(&mut server)["packets"], 2);
+    assert_eq!(stop_listener(&mut server)["packets"], 2);
     let packets = packets(&fs::read(&file).unwrap());
     let [(seconds, nanoseconds, four), (.., six)] = &packets[..] else { panic!("{packets:?}") };
     assert_eq!((four[0], four[1], four[8], four[9]), (0x45, 46 << 2, 9, 17));
@@ -63,7 +63,7 @@ fn tshark_reads_capture_without_errors() {
         }
         send(&[&format!("{to}:{port}"), "--size", "65507"]).expect(0);
     }
-    assert_eq!(summary(&mut server)["truncated"], 6);
+    assert_eq!(stop_listener(&mut server)["truncated"], 6);
     let mut tshark = Command::new("tshark");
     tshark.args(["-o", "udp.check_checksum:TRUE", "-o", "ip.check_checksum:TRUE", "-T", "fields", "-r"]).arg(&file);
     for field in ["udp.dstport", "udp.length", "frame.cap_len", "ip.checksum.status", "_ws.malformed", "_ws.expert"] {
@@ -90,7 +90,7 @@ fn tshark_reads_capture_without_errors() {
 fn unwritable_capture_is_reported_and_summary_is_printed() {
     let mut server = listener(&["--pcap", "/dev/full"]);
     client("127.0.0.1:0").send_to(b"x", server.addr).unwrap();
-    assert_eq!(server.process.ended().code(), Some(6));
+    assert_eq!(server.process.wait_for_exit().code(), Some(6));
     let error = server.process.out.event("error");
     let message = error["message"].as_str().unwrap();
     assert!(message.contains("--pcap /dev/full") && message.contains("No space"), "{error}");
@@ -114,7 +114,7 @@ fn append_continues_existing_capture() {
     for text in ["one", "two"] {
         let mut server = listener(&["--pcap", file.to_str().unwrap(), "--append"]);
         send(&[&server.addr.to_string(), text]).expect(0);
-        summary(&mut server);
+        stop_listener(&mut server);
     }
     let packets = packets(&fs::read(&file).unwrap());
     let contents: Vec<_> = packets.iter().map(|(.., packet)| &packet[28..]).collect();
@@ -128,7 +128,7 @@ fn append_removes_incomplete_last_record() {
     let receive = |text: &str| {
         let mut server = listener(&["--pcap", pcap.to_str().unwrap(), "--out", out.to_str().unwrap(), "--append"]);
         send(&[&server.addr.to_string(), text]).expect(0);
-        summary(&mut server);
+        stop_listener(&mut server);
         server.process.err.text()
     };
     fs::write(&out, "a note without a newline").unwrap();
@@ -162,7 +162,7 @@ fn sigint_interrupts_wait_for_named_pipe_reader() {
         if all.contains(&bound) { Ok(()) } else { Err(all) }
     });
     process.signal("INT");
-    assert_eq!(process.ended().signal(), Some(2));
+    assert_eq!(process.wait_for_exit().signal(), Some(2));
 }
 
 #[test]
@@ -176,5 +176,5 @@ fn summary_lists_busiest_source_first() {
     }
     let [one, three] = clients.map(|client| client.local_addr().unwrap());
     let expected = json!([{ "from": three, "packets": 3, "bytes": 12 }, { "from": one, "packets": 1, "bytes": 4 }]);
-    assert_eq!(summary(&mut server)["sources"], expected);
+    assert_eq!(stop_listener(&mut server)["sources"], expected);
 }

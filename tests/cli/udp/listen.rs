@@ -7,11 +7,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::json;
 
-use super::{client, events, listen_command, listener, summary};
-use crate::common::{Process, Reader, Server, eventually, udp_listen};
+use super::{client, events, listen_command, listener, stop_listener};
+use crate::common::{Process, ReadMode, Server, eventually, udp_listen};
 
 /// Starts a listener with text output. Returns the ready listener and a socket that is connected to it.
-fn for_people(arguments: &[&str]) -> (Process, UdpSocket) {
+fn text_listener(arguments: &[&str]) -> (Process, UdpSocket) {
     let mut command = udp_listen();
     command.args(["--listen", "127.0.0.1:0"]).args(arguments);
     let process = Process::start(command);
@@ -44,12 +44,12 @@ fn packet_event_has_kernel_timestamp_and_both_addresses() {
 
 #[test]
 fn text_output_has_one_escaped_line_per_packet() {
-    let (mut process, client) = for_people(&["--count", "4"]);
+    let (mut process, client) = text_listener(&["--count", "4"]);
     let from = client.local_addr().unwrap();
     for payload in [&b"hello"[..], b"a\r\nb\x1b[31m\\", b"\xff\x00", b""] {
         client.send(payload).unwrap();
     }
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
     let text = process.out.text();
     let lines: Vec<_> = text.lines().skip(1).collect();
     assert_eq!(lines[0], format!("Received 5 bytes from {from}: hello"));
@@ -79,7 +79,7 @@ fn truncated_datagram_is_marked_and_shows_full_length() {
     let client = client("127.0.0.1:0");
     client.send_to(b"four", server.addr).unwrap();
     client.send_to(b"three and more", server.addr).unwrap();
-    let summary = summary(&mut server);
+    let summary = stop_listener(&mut server);
     assert_eq!((&summary["packets"], &summary["bytes"], &summary["truncated"]), (&2.into(), &18.into(), &1.into()));
     let packets = events(&server.process, "packet");
     assert_eq!(
@@ -89,9 +89,9 @@ fn truncated_datagram_is_marked_and_shows_full_length() {
     assert_eq!((&packets[1]["len"], &packets[1]["text"]), (&14.into(), &"thre".into()));
     assert_eq!(packets[1]["truncated"], true);
 
-    let (mut process, client) = for_people(&["--size", "4", "--count", "1"]);
+    let (mut process, client) = text_listener(&["--size", "4", "--count", "1"]);
     client.send(b"three and more").unwrap();
-    process.ended();
+    process.wait_for_exit();
     process.out.line_with(&format!("Received 14 bytes from {} (4 kept): thre", client.local_addr().unwrap()));
 }
 
@@ -112,7 +112,7 @@ fn listener_stops_after_exactly_count_packets() {
     for _ in 0..10 {
         let _ = client.send_to(b"x", server.addr); // may fail after the listener has exited
     }
-    assert_eq!(server.process.ended().code(), Some(0));
+    assert_eq!(server.process.wait_for_exit().code(), Some(0));
     assert_eq!(events(&server.process, "packet").len(), 3);
     let summaries = events(&server.process, "summary");
     assert_eq!(summaries.len(), 1);
@@ -123,7 +123,7 @@ fn listener_stops_after_exactly_count_packets() {
 #[test]
 fn listener_stops_after_duration() {
     let mut server = listener(&["--duration", "300ms"]);
-    assert_eq!(server.process.ended().code(), Some(0));
+    assert_eq!(server.process.wait_for_exit().code(), Some(0));
     let summary = server.process.out.event("summary");
     assert_eq!((&summary["packets"], &summary["interrupted"]), (&0.into(), &false.into()));
     assert!(summary["seconds"].as_f64().is_some_and(|seconds| seconds >= 0.3), "{summary}");
@@ -138,7 +138,7 @@ fn signal_stops_listener_without_losing_queued_packets() {
             client.send_to(number.to_string().as_bytes(), server.addr).unwrap();
         }
         server.process.signal(signal);
-        assert_eq!(server.process.ended().code(), Some(0));
+        assert_eq!(server.process.wait_for_exit().code(), Some(0));
         let packets = events(&server.process, "packet");
         let texts: Vec<_> = packets.iter().map(|packet| packet["text"].as_str().unwrap().to_owned()).collect();
         assert_eq!(texts, (0..1000).map(|number| number.to_string()).collect::<Vec<_>>());
@@ -160,7 +160,7 @@ fn statistics_are_printed_on_sigusr1_and_at_stats_interval() {
     let interval = server.process.out.event("interval");
     assert_eq!((&interval["packets"], &interval["bytes"], &interval["dropped"]), (&1.into(), &3.into(), &0.into()));
     assert!(interval["pps"].is_number() && interval["seconds"].is_number(), "{interval}");
-    assert_eq!(summary(&mut server)["packets"], 1);
+    assert_eq!(stop_listener(&mut server)["packets"], 1);
 
     let server = listener(&["--stats", "20ms", "--quiet"]);
     client.send_to(b"one", server.addr).unwrap();
@@ -168,17 +168,17 @@ fn statistics_are_printed_on_sigusr1_and_at_stats_interval() {
         let intervals = events(&server.process, "interval");
         intervals.last().is_some_and(|last| last["packets"] == 1).then_some(()).ok_or(format!("{intervals:?}"))
     });
-    let (process, _) = for_people(&["--stats", "20ms"]);
+    let (process, _) = text_listener(&["--stats", "20ms"]);
     process.err.line_with("0 packets, 0 bytes, 0 dropped, ");
     assert_eq!(process.out.text().lines().count(), 1, "people find it on stderr");
 }
 
 #[test]
 fn quiet_option_counts_packets_without_printing_them() {
-    let (mut process, client) = for_people(&["--quiet", "--count", "2"]);
+    let (mut process, client) = text_listener(&["--quiet", "--count", "2"]);
     client.send(b"three").unwrap();
     client.send(&[b'x'; 60_000]).unwrap();
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
     let text = process.out.text();
     assert!(text.lines().nth(1).unwrap().starts_with("2 packets, 60005 bytes, 0 dropped, "), "{text}");
     assert_eq!((text.lines().count(), process.err.text().as_str()), (2, ""));
@@ -186,7 +186,7 @@ fn quiet_option_counts_packets_without_printing_them() {
 
 #[test]
 fn listener_exits_quietly_when_stdout_is_closed() {
-    let mut process = Process::start_read_by(listen_command(&[]), Reader::OneLine);
+    let mut process = Process::start_with_read_mode(listen_command(&[]), ReadMode::OneLine);
     let ready = process.out.event("ready");
     let client = client("127.0.0.1:0");
     eventually("the end of a listener that nobody reads", || {
@@ -196,7 +196,7 @@ fn listener_exits_quietly_when_stdout_is_closed() {
             other => Err(format!("{other:?}")),
         }
     });
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
     assert_eq!(process.err.text(), "");
 }
 
@@ -210,7 +210,7 @@ fn out_option_writes_packets_to_file_and_summary_to_stdout() {
     for _ in 0..100 {
         client.send_to(b"x", server.addr).unwrap();
     }
-    assert_eq!(summary(&mut server)["packets"], 100);
+    assert_eq!(stop_listener(&mut server)["packets"], 100);
     assert_eq!(events(&server.process, "packet").len(), 0);
     let kept = std::fs::read_to_string(&file).unwrap();
     assert_eq!(kept.lines().count(), 100);
@@ -233,11 +233,11 @@ fn existing_out_file_is_never_overwritten() {
 
     let mut server = listener(&["--out", path, "--append"]);
     client("127.0.0.1:0").send_to(b"x", server.addr).unwrap();
-    summary(&mut server);
+    stop_listener(&mut server);
     let kept = std::fs::read_to_string(&file).unwrap();
     let lines: Vec<_> = kept.lines().collect();
     assert!(lines.len() == 2 && lines[0] == "of an earlier run" && lines[1].contains("packet"), "{kept}");
-    super::listen(&["--append"]).expect(2).says(&["--out"]);
+    super::listen(&["--append"]).expect(2).expect_stderr(&["--out"]);
 }
 
 #[test]
@@ -245,19 +245,19 @@ fn idle_listener_exits_when_stdout_is_closed() {
     for arguments in [&["--json"][..], &[]] {
         let mut command = udp_listen();
         command.args(["--listen", "127.0.0.1:0"]).args(arguments);
-        let mut process = Process::start_read_by(command, Reader::OneLine);
-        assert_eq!(process.ended().code(), Some(0));
+        let mut process = Process::start_with_read_mode(command, ReadMode::OneLine);
+        assert_eq!(process.wait_for_exit().code(), Some(0));
         assert_eq!(process.err.text(), "");
     }
     // With `--quiet` or `--out`, the listener keeps running if a script closes stdout after the ready line.
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().join("out");
     for arguments in [&["--quiet"][..], &["--out", out.to_str().unwrap()]] {
-        let mut process = Process::start_read_by(listen_command(arguments), Reader::OneLine);
+        let mut process = Process::start_with_read_mode(listen_command(arguments), ReadMode::OneLine);
         let ready = process.out.event("ready");
         client("127.0.0.1:0").send_to(b"x", ready["addr"].as_str().unwrap()).unwrap();
         process.signal("TERM");
-        process.ended();
+        process.wait_for_exit();
     }
     assert_eq!(std::fs::read_to_string(&out).unwrap().lines().count(), 1);
 }
@@ -267,11 +267,11 @@ fn listener_notifies_systemd_of_start_and_stop() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("notify");
     let socket = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
-    socket.set_read_timeout(Some(crate::common::PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(crate::common::WAIT_TIMEOUT)).unwrap();
     let mut command = listen_command(&[]);
     command.env("NOTIFY_SOCKET", &path);
     let mut server = Server::start(command);
-    summary(&mut server);
+    stop_listener(&mut server);
     for expected in ["READY=1", "STOPPING=1"] {
         let mut message = [0; 100];
         let len = socket.recv(&mut message).expect("a message");
@@ -286,7 +286,7 @@ fn localhost_binds_ipv4_without_fallback_if_port_is_in_use() {
     let server = Server::start(command);
     assert_eq!(server.addr.ip().to_string(), "127.0.0.1");
     let second = format!("localhost:{}", server.addr.port());
-    super::listen(&["--listen", &second]).expect(6).says(&["127.0.0.1", "in use"]);
+    super::listen(&["--listen", &second]).expect(6).expect_stderr(&["127.0.0.1", "in use"]);
 }
 
 #[test]
@@ -298,7 +298,7 @@ fn unwritable_out_file_is_reported() {
 
     let mut server = listener(&["--out", "/dev/full"]);
     client("127.0.0.1:0").send_to(b"x", server.addr).unwrap();
-    assert_eq!(server.process.ended().code(), Some(6));
+    assert_eq!(server.process.wait_for_exit().code(), Some(6));
     let error = server.process.out.event("error");
     let message = error["message"].as_str().unwrap();
     assert!(error["kind"] == "local" && message.contains("--out /dev/full") && message.contains("No space"), "{error}");
@@ -314,7 +314,7 @@ fn dual_stack_listener_shows_plain_ipv4_and_ipv6_addresses() {
     let (v4, v6) = (client("127.0.0.1:0"), client("[::1]:0"));
     v4.send_to(b"four", ("127.0.0.1", server.addr.port())).unwrap();
     v6.send_to(b"six", ("::1", server.addr.port())).unwrap();
-    assert_eq!(summary(&mut server)["packets"], 2);
+    assert_eq!(stop_listener(&mut server)["packets"], 2);
     let packets = events(&server.process, "packet");
     assert_eq!(packets[0]["from"], json!(v4.local_addr().unwrap()));
     assert_eq!(packets[0]["to"], format!("127.0.0.1:{}", server.addr.port()));

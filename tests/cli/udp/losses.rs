@@ -1,6 +1,6 @@
 //! Tests that `udp-listen` counts dropped datagrams.
 
-use super::{listener, send, summary};
+use super::{listener, send, stop_listener};
 
 #[test]
 fn received_plus_dropped_equals_sent() {
@@ -9,7 +9,7 @@ fn received_plus_dropped_equals_sent() {
         server.process.signal("STOP");
         send(&[&server.addr.to_string(), "--size", "64", "--count", "5000"]).expect(0);
         server.process.signal("CONT");
-        let summary = summary(&mut server);
+        let summary = stop_listener(&mut server);
         let [packets, dropped] = ["packets", "dropped"].map(|field| summary[field].as_u64().unwrap());
         assert!(packets > 0 && dropped > 0, "{summary}");
         assert_eq!(packets + dropped, 5000, "{summary}");
@@ -24,7 +24,7 @@ fn burst_of_thousand_datagrams_is_received_without_drops() {
     let mut server = listener(&[]);
     let sent = send(&["--json", &server.addr.to_string(), "--size", "64", "--count", "1000"]).expect(0).json();
     assert_eq!((&sent["sent"], &sent["bytes"]), (&1000.into(), &64_000.into()));
-    let summary = summary(&mut server);
+    let summary = stop_listener(&mut server);
     assert_eq!(
         (&summary["packets"], &summary["bytes"], &summary["dropped"]),
         (&1000.into(), &64_000.into(), &0.into())

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::common::{Ended, PATIENCE, Process, Server, run, udp_listen, udp_send};
+use crate::common::{Process, ProcessResult, Server, WAIT_TIMEOUT, run, udp_listen, udp_send};
 
 mod capture;
 mod listen;
@@ -13,9 +13,9 @@ mod losses;
 mod multicast;
 mod reply;
 mod send;
+mod send_options;
 mod stamps;
 mod usage;
-mod way;
 
 /// Returns a `udp-listen --json` command that listens on a free port of 127.0.0.1.
 fn listen_command(arguments: &[&str]) -> Command {
@@ -30,13 +30,13 @@ fn listener(arguments: &[&str]) -> Server {
     Server::start(listen_command(arguments))
 }
 
-fn listen(arguments: &[&str]) -> Ended {
+fn listen(arguments: &[&str]) -> ProcessResult {
     let mut command = udp_listen();
     command.args(arguments);
     run(command)
 }
 
-fn send(arguments: &[&str]) -> Ended {
+fn send(arguments: &[&str]) -> ProcessResult {
     let mut command = udp_send();
     command.args(arguments);
     run(command)
@@ -45,12 +45,12 @@ fn send(arguments: &[&str]) -> Ended {
 /// Binds a UDP socket with a read timeout.
 fn client(addr: &str) -> UdpSocket {
     let socket = UdpSocket::bind(addr).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     socket
 }
 
 #[track_caller]
-fn next(socket: &UdpSocket) -> Vec<u8> {
+fn next_datagram(socket: &UdpSocket) -> Vec<u8> {
     let mut buffer = vec![0; 1 << 16];
     let len = socket.recv(&mut buffer).expect("a datagram in time");
     buffer.truncate(len);
@@ -64,9 +64,9 @@ fn events(process: &Process, name: &str) -> Vec<Value> {
 
 /// Stops a listener with SIGINT and returns its summary, which covers all datagrams sent before this call.
 #[track_caller]
-fn summary(server: &mut Server) -> Value {
+fn stop_listener(server: &mut Server) -> Value {
     server.process.signal("INT");
-    assert_eq!(server.process.ended().code(), Some(0));
+    assert_eq!(server.process.wait_for_exit().code(), Some(0));
     let summaries = events(&server.process, "summary");
     assert_eq!(summaries.len(), 1, "{summaries:?}");
     summaries[0].clone()

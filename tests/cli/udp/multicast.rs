@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, UdpSocket};
 
-use super::{client, events, listen, send, summary};
+use super::{client, events, listen, send, stop_listener};
 use crate::common::{Server, udp_listen};
 
 /// Returns true if the loopback interface supports multicast. Otherwise prints a skip message.
@@ -15,7 +15,7 @@ fn lo_has_multicast() -> bool {
     joined.is_ok()
 }
 
-fn joined(arguments: &[&str]) -> Server {
+fn start_listener(arguments: &[&str]) -> Server {
     let mut command = udp_listen();
     command.args(["--json"]).args(arguments);
     Server::start(command)
@@ -27,13 +27,13 @@ fn multicast_reaches_all_members_and_gets_no_reply() {
         return;
     }
     let arguments = ["--join", "239.255.7.8%lo", "--reply", "echo"];
-    let mut one = joined(&[&arguments[..], &["--listen", "0.0.0.0:0"]].concat());
+    let mut one = start_listener(&[&arguments[..], &["--listen", "0.0.0.0:0"]].concat());
     let port = one.addr.port();
-    let mut other = joined(&[&arguments[..], &["--listen", &format!("0.0.0.0:{port}")]].concat());
+    let mut other = start_listener(&[&arguments[..], &["--listen", &format!("0.0.0.0:{port}")]].concat());
     let group = format!("239.255.7.8:{port}");
     send(&[&group, "hello", "--interface", "lo"]).expect(0);
     for server in [&mut one, &mut other] {
-        let summary = summary(server);
+        let summary = stop_listener(server);
         assert_eq!((&summary["packets"], &summary["replies"], &summary["withheld"]), (&1.into(), &0.into(), &1.into()));
         assert_eq!(events(&server.process, "packet")[0]["to"], group);
     }
@@ -44,12 +44,12 @@ fn listener_ignores_group_joined_only_by_another_process() {
     if !lo_has_multicast() {
         return;
     }
-    let mut one = joined(&["--listen", "0.0.0.0:0", "--join", "239.255.7.9%127.0.0.1"]);
+    let mut one = start_listener(&["--listen", "0.0.0.0:0", "--join", "239.255.7.9%127.0.0.1"]);
     let port = one.addr.port();
-    let mut other = joined(&["--listen", &format!("0.0.0.0:{port}"), "--join", "239.255.7.10%lo"]);
+    let mut other = start_listener(&["--listen", &format!("0.0.0.0:{port}"), "--join", "239.255.7.10%lo"]);
     send(&[&format!("239.255.7.9:{port}"), "hello", "--interface", "127.0.0.1"]).expect(0);
-    assert_eq!(summary(&mut one)["packets"], 1);
-    assert_eq!(summary(&mut other)["packets"], 0);
+    assert_eq!(stop_listener(&mut one)["packets"], 1);
+    assert_eq!(stop_listener(&mut other)["packets"], 0);
 }
 
 #[test]
@@ -59,11 +59,11 @@ fn an_ipv6_group_is_joined_through_its_interface() {
         return eprintln!("SKIPPED: the loopback interface takes no IPv6 multicast here");
     }
     // One socket joins both an IPv6 group and an IPv4 group.
-    let mut server = joined(&["--listen", "[::]:0", "--join", "ff15::7:8%lo", "--join", "239.255.7.11%lo"]);
+    let mut server = start_listener(&["--listen", "[::]:0", "--join", "ff15::7:8%lo", "--join", "239.255.7.11%lo"]);
     let port = server.addr.port();
     send(&[&format!("239.255.7.11:{port}"), "four", "--interface", "lo"]).expect(0);
     let six = send(&[&format!("[ff15::7:8]:{port}"), "six", "--interface", "lo", "--ttl", "1"]);
-    summary(&mut server);
+    stop_listener(&mut server);
     let packets = events(&server.process, "packet");
     assert_eq!((&packets[0]["to"], &packets[0]["text"]), (&format!("239.255.7.11:{port}").into(), &"four".into()));
     if six.code == Some(3) || packets.len() == 1 {
@@ -80,15 +80,15 @@ fn broadcast_requires_option_and_gets_no_reply() {
     command.args(["--json", "--listen", "0.0.0.0:0", "--reply", "echo"]);
     let mut server = Server::start(command);
     let everybody = format!("127.255.255.255:{}", server.addr.port());
-    send(&[&everybody, "hello"]).expect(2).says(&[&everybody, "--broadcast"]);
+    send(&[&everybody, "hello"]).expect(2).expect_stderr(&[&everybody, "--broadcast"]);
     let waited = send(&[&everybody, "hello", "--broadcast", "--wait-reply", "100ms"]).expect(124);
     assert_eq!(waited.stdout, "");
     // Check with a unicast datagram that the listener does reply in other cases.
     let client = client("127.0.0.1:0");
     client.connect(("127.0.0.1", server.addr.port())).unwrap();
     client.send(b"alone").unwrap();
-    assert_eq!(super::next(&client), b"alone");
-    let summary = summary(&mut server);
+    assert_eq!(super::next_datagram(&client), b"alone");
+    let summary = stop_listener(&mut server);
     assert_eq!((&summary["packets"], &summary["replies"], &summary["withheld"]), (&2.into(), &1.into(), &1.into()));
     assert_eq!(events(&server.process, "packet")[0]["to"], everybody);
 }
@@ -96,9 +96,9 @@ fn broadcast_requires_option_and_gets_no_reply() {
 #[test]
 fn unusable_group_or_interface_is_rejected() {
     let refused = listen(&["--listen", "127.0.0.1:0", "--join", "239.1.2.3"]).expect(2);
-    refused.says(&["127.0.0.1:0", "239.1.2.3", "--listen 0.0.0.0:0"]);
-    listen(&["--listen", "0.0.0.0:0", "--join", "ff15::1"]).expect(2).says(&["--listen [::]:0"]);
-    listen(&["--listen", "0.0.0.0:0", "--join", "239.1.2.3%nosuch0"]).expect(6).says(&["'nosuch0'", "lo"]);
-    listen(&["--join", "127.0.0.1"]).expect(2).says(&["--join", "239.1.2.3%eth0"]);
-    send(&["239.1.2.3:9", "x", "--interface", "nosuch0"]).expect(6).says(&["'nosuch0'", "lo"]);
+    refused.expect_stderr(&["127.0.0.1:0", "239.1.2.3", "--listen 0.0.0.0:0"]);
+    listen(&["--listen", "0.0.0.0:0", "--join", "ff15::1"]).expect(2).expect_stderr(&["--listen [::]:0"]);
+    listen(&["--listen", "0.0.0.0:0", "--join", "239.1.2.3%nosuch0"]).expect(6).expect_stderr(&["'nosuch0'", "lo"]);
+    listen(&["--join", "127.0.0.1"]).expect(2).expect_stderr(&["--join", "239.1.2.3%eth0"]);
+    send(&["239.1.2.3:9", "x", "--interface", "nosuch0"]).expect(6).expect_stderr(&["'nosuch0'", "lo"]);
 }

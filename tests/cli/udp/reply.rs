@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 
-use super::{client, listener, next, summary};
+use super::{client, listener, next_datagram, stop_listener};
 use crate::common::{Server, udp_listen};
 
 #[test]
@@ -12,9 +12,9 @@ fn echo_reply_returns_payload_unchanged() {
     client.connect(server.addr).unwrap();
     for payload in [&b"hello"[..], b"\xff\x00", b"", &[b'x'; 65_507]] {
         client.send(payload).unwrap();
-        assert_eq!(next(&client), payload);
+        assert_eq!(next_datagram(&client), payload);
     }
-    let summary = summary(&mut server);
+    let summary = stop_listener(&mut server);
     assert_eq!((&summary["replies"], &summary["withheld"]), (&4.into(), &0.into()));
 }
 
@@ -25,7 +25,7 @@ fn text_reply_is_truncated_to_request_length() {
     client.connect(server.addr).unwrap();
     for (payload, answer) in [(&b"a very long question"[..], &b"a long answer"[..]), (b"short", b"a lon"), (b"", b"")] {
         client.send(payload).unwrap();
-        assert_eq!(next(&client), answer);
+        assert_eq!(next_datagram(&client), answer);
     }
 }
 
@@ -35,7 +35,7 @@ fn echo_of_truncated_datagram_is_truncated() {
     let client = client("127.0.0.1:0");
     client.connect(server.addr).unwrap();
     client.send(b"hello").unwrap();
-    assert_eq!(next(&client), b"hel");
+    assert_eq!(next_datagram(&client), b"hel");
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn reply_is_sent_from_destination_address_of_request() {
         let client = client(if asked == "::1" { "[::1]:0" } else { "127.0.0.1:0" });
         client.connect((asked, server.addr.port())).unwrap(); // a connected socket receives only from this address
         client.send(b"is it you?").unwrap();
-        assert_eq!(next(&client), b"is it you?", "{listen} {asked}");
+        assert_eq!(next_datagram(&client), b"is it you?", "{listen} {asked}");
     }
 }
 
@@ -58,8 +58,8 @@ fn datagram_from_listeners_own_port_gets_no_reply() {
     twin.send_to(b"quarrel?", server.addr).unwrap();
     let other = client("127.0.0.2:0");
     other.send_to(b"hello", server.addr).unwrap();
-    assert_eq!(next(&other), b"hello");
-    let summary = summary(&mut server);
+    assert_eq!(next_datagram(&other), b"hello");
+    let summary = stop_listener(&mut server);
     assert_eq!((&summary["packets"], &summary["replies"], &summary["withheld"]), (&2.into(), &1.into(), &1.into()));
     twin.set_nonblocking(true).unwrap();
     assert_eq!(twin.recv(&mut [0; 9]).unwrap_err().kind(), ErrorKind::WouldBlock);
@@ -74,8 +74,8 @@ fn datagram_from_port_below_1024_gets_no_reply() {
     service.send_to(b"quarrel?", server.addr).unwrap();
     let other = client("127.0.0.1:0");
     other.send_to(b"hello", server.addr).unwrap();
-    assert_eq!(next(&other), b"hello");
-    assert_eq!(summary(&mut server)["withheld"], 1);
+    assert_eq!(next_datagram(&other), b"hello");
+    assert_eq!(stop_listener(&mut server)["withheld"], 1);
     service.set_nonblocking(true).unwrap();
     assert_eq!(service.recv(&mut [0; 9]).unwrap_err().kind(), ErrorKind::WouldBlock);
 }
@@ -88,8 +88,8 @@ fn reply_rate_is_limited_per_source() {
         flood.send_to(b"again", server.addr).unwrap();
     }
     other.send_to(b"hello", server.addr).unwrap();
-    assert_eq!(next(&other), b"hello", "one source does not take from another");
-    let summary = summary(&mut server);
+    assert_eq!(next_datagram(&other), b"hello", "one source does not take from another");
+    let summary = stop_listener(&mut server);
     let [packets, replies, withheld, bytes] =
         ["packets", "replies", "withheld", "bytes"].map(|field| summary[field].as_u64().unwrap());
     assert_eq!((packets, bytes), (501, 2505));

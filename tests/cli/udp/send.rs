@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use super::{client, events, listener, next, send, summary};
+use super::{client, events, listener, next_datagram, send, stop_listener};
 use crate::common::{Process, Server, run, run_with, udp_listen, udp_send};
 
 #[test]
@@ -10,18 +10,21 @@ fn arguments_form_one_datagram_and_count_repeats_it() {
     let receiver = client("127.0.0.1:0");
     let addr = receiver.local_addr().unwrap().to_string();
     let sent = send(&[&addr, "hello", "there"]).expect(0);
-    assert_eq!((next(&receiver), sent.stdout.as_str(), sent.stderr.as_str()), (b"hello there".to_vec(), "", ""));
+    assert_eq!(
+        (next_datagram(&receiver), sent.stdout.as_str(), sent.stderr.as_str()),
+        (b"hello there".to_vec(), "", "")
+    );
     let sent = send(&[&addr, "-n", "3", "again"]).expect(0);
     assert!(sent.stdout.starts_with("sent 3 datagrams, 15 bytes in "), "{}", sent.stdout);
     for _ in 0..3 {
-        assert_eq!(next(&receiver), b"again");
+        assert_eq!(next_datagram(&receiver), b"again");
     }
     send(&[&addr, "--hex", "de ad", "BEEF"]).expect(0);
-    assert_eq!(next(&receiver), b"\xde\xad\xbe\xef");
+    assert_eq!(next_datagram(&receiver), b"\xde\xad\xbe\xef");
     send(&[&addr, "-5"]).expect(0);
-    assert_eq!(next(&receiver), b"-5");
+    assert_eq!(next_datagram(&receiver), b"-5");
     send(&[&addr, ""]).expect(0);
-    assert_eq!(next(&receiver), b"");
+    assert_eq!(next_datagram(&receiver), b"");
 }
 
 #[test]
@@ -32,12 +35,12 @@ fn each_line_of_stdin_is_a_datagram_byte_for_byte() {
     let sent = run_with(command, &b"one\n\n\xff\x00\r\nlast"[..]).expect(0).json();
     assert_eq!((&sent["event"], &sent["sent"], &sent["bytes"]), (&"summary".into(), &4.into(), &10.into()));
     for line in [&b"one"[..], b"", b"\xff\x00\r", b"last"] {
-        assert_eq!(next(&receiver), line);
+        assert_eq!(next_datagram(&receiver), line);
     }
     let mut some = udp_send();
     some.args(["--count", "2", &receiver.local_addr().unwrap().to_string()]);
     run_with(some, "1\n2\n3\n").expect(0);
-    assert_eq!((next(&receiver), next(&receiver)), (b"1".to_vec(), b"2".to_vec()));
+    assert_eq!((next_datagram(&receiver), next_datagram(&receiver)), (b"1".to_vec(), b"2".to_vec()));
 }
 
 #[test]
@@ -46,27 +49,27 @@ fn oversized_line_is_reported_after_earlier_lines_are_sent() {
     let mut command = udp_send();
     command.arg(receiver.local_addr().unwrap().to_string());
     let lines = [vec![b'a'; 65_507], vec![b'b'; 65_508], b"c".to_vec()].join(&b'\n');
-    run_with(command, lines).expect(2).says(&["line 2", "65507"]);
-    assert_eq!(next(&receiver), vec![b'a'; 65_507]);
+    run_with(command, lines).expect(2).expect_stderr(&["line 2", "65507"]);
+    assert_eq!(next_datagram(&receiver), vec![b'a'; 65_507]);
     receiver.set_nonblocking(true).unwrap();
     receiver.recv(&mut [0; 9]).unwrap_err();
 
     let mut command = udp_send();
     command.args(["--hex", &receiver.local_addr().unwrap().to_string()]);
-    run_with(command, "ff\nxy\n").expect(2).says(&["line 2", "'x'"]);
+    run_with(command, "ff\nxy\n").expect(2).expect_stderr(&["line 2", "'x'"]);
 }
 
 #[test]
 fn empty_input_is_an_error() {
     let mut empty = udp_send();
     empty.arg("127.0.0.1:9");
-    run_with(empty, "").expect(2).says(&["nothing to send", "stdin", "TEXT"]);
+    run_with(empty, "").expect(2).expect_stderr(&["nothing to send", "stdin", "TEXT"]);
     let mut closed = std::process::Command::new("sh");
     closed.args(["-c", "exec \"$0\" 127.0.0.1:9 <&-", env!("CARGO_BIN_EXE_udp-send")]);
-    run(closed).expect(2).says(&["nothing to send", "closed"]);
+    run(closed).expect(2).expect_stderr(&["nothing to send", "closed"]);
     let mut directory = std::process::Command::new("sh");
     directory.args(["-c", "exec \"$0\" 127.0.0.1:9 </", env!("CARGO_BIN_EXE_udp-send")]);
-    run(directory).expect(6).says(&["cannot read stdin", "directory"]);
+    run(directory).expect(6).expect_stderr(&["cannot read stdin", "directory"]);
 }
 
 #[test]
@@ -75,19 +78,19 @@ fn size_option_sends_numbered_padded_datagrams() {
     let addr = receiver.local_addr().unwrap().to_string();
     send(&[&addr, "--size", "6", "--count", "3"]).expect(0);
     for expected in ["1.....", "2.....", "3....."] {
-        assert_eq!(next(&receiver), expected.as_bytes());
+        assert_eq!(next_datagram(&receiver), expected.as_bytes());
     }
     send(&[&addr, "--size", "65507"]).expect(0);
-    assert_eq!(next(&receiver).len(), 65_507);
-    send(&[&addr, "--size", "65508"]).expect(2).says(&["--size 65508", "at most 65507"]);
-    send(&["[::1]:9", "--size", "65528"]).expect(2).says(&["--size 65528", "at most 65527"]);
+    assert_eq!(next_datagram(&receiver).len(), 65_507);
+    send(&[&addr, "--size", "65508"]).expect(2).expect_stderr(&["--size 65508", "at most 65507"]);
+    send(&["[::1]:9", "--size", "65528"]).expect(2).expect_stderr(&["--size 65528", "at most 65527"]);
 }
 
 #[test]
 fn rate_option_spaces_out_arrival_times() {
     let mut server = listener(&[]);
     let sent = send(&["--json", &server.addr.to_string(), "tick", "--count", "41", "--rate", "100"]).expect(0).json();
-    assert_eq!(summary(&mut server)["packets"], 41);
+    assert_eq!(stop_listener(&mut server)["packets"], 41);
     let time = |packet: &serde_json::Value| -> SystemTime {
         humantime::parse_rfc3339(packet["ts"].as_str().unwrap()).unwrap()
     };
@@ -109,7 +112,7 @@ fn sender_stops_after_duration() {
     let sent = send(&["--json", &server.addr.to_string(), "x", "--duration", "200ms", "--rate", "50"]).expect(0).json();
     let count = sent["sent"].as_u64().unwrap();
     assert!((1..=11).contains(&count), "{sent}");
-    assert_eq!(summary(&mut server)["packets"], count);
+    assert_eq!(stop_listener(&mut server)["packets"], count);
 }
 
 #[test]
@@ -135,21 +138,22 @@ fn replies_are_printed_while_stdin_is_open() {
     let server = listener(&["--reply", "echo"]);
     let mut command = udp_send();
     command.args([&server.addr.to_string(), "--wait-reply", "10s"]);
-    let (mut process, mut stdin) = Process::start_fed(command);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
     for line in ["first", "second"] {
         writeln!(stdin, "{line}").unwrap();
         process.out.line_with(line);
     }
     drop(stdin);
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
 }
 
 #[test]
 fn missing_reply_times_out_with_exit_124() {
     let silent = client("127.0.0.1:0");
     let addr = silent.local_addr().unwrap().to_string();
-    let waited =
-        send(&["--json", &addr, "hello", "--wait-reply", "50ms"]).expect(124).says(&[&addr, "no reply", "50ms"]);
+    let waited = send(&["--json", &addr, "hello", "--wait-reply", "50ms"])
+        .expect(124)
+        .expect_stderr(&[&addr, "no reply", "50ms"]);
     let lines: Vec<serde_json::Value> = waited.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!((&lines[0]["event"], &lines[0]["replies"]), (&"summary".into(), &0.into()));
     assert_eq!((&lines[1]["event"], &lines[1]["kind"]), (&"error".into(), &"deadline".into()));
@@ -163,7 +167,7 @@ fn fewer_replies_than_datagrams_time_out_with_exit_124() {
     let summary: serde_json::Value = serde_json::from_str(waited.stdout.lines().rev().nth(1).unwrap()).unwrap();
     let replies = summary["replies"].as_u64().unwrap();
     assert!((3..20).contains(&replies), "{summary}"); // normally 3, but on a slow machine the rate limit allows more
-    waited.says(&[&format!("only {replies} of 20 replies from {addr} within 200ms")]);
+    waited.expect_stderr(&[&format!("only {replies} of 20 replies from {addr} within 200ms")]);
 }
 
 #[test]
@@ -172,8 +176,8 @@ fn closed_port_is_reported() {
     let nobody = client("127.0.0.1:0");
     nobody.connect("127.0.0.1:1").unwrap();
     let addr = nobody.local_addr().unwrap().to_string();
-    send(&[&addr, "hello"]).expect(3).says(&[&addr, "nothing listens"]);
-    send(&[&addr, "hello", "--wait-reply", "20s"]).expect(3).says(&[&addr, "nothing listens"]);
+    send(&[&addr, "hello"]).expect(3).expect_stderr(&[&addr, "nothing listens"]);
+    send(&[&addr, "hello", "--wait-reply", "20s"]).expect(3).expect_stderr(&[&addr, "nothing listens"]);
     for size in [&["--size", "64"][..], &["text"]] {
         let blast = send(&[&["--json", &addr, "--count", "1000000"], size].concat()).expect(3);
         assert!(blast.stdout.lines().last().unwrap().contains(r#""kind":"refused""#), "{}", blast.stdout);
@@ -188,11 +192,11 @@ fn interrupted_sender_prints_partial_summary() {
         let mut command = udp_send();
         command.args(["--json", &receiver.local_addr().unwrap().to_string(), "x", "--count", "1000", "--rate", "1"]);
         let mut process = Process::start(command);
-        next(&receiver);
+        next_datagram(&receiver);
         process.signal("USR1");
         assert_eq!(process.out.event("interval")["sent"], 1);
         process.signal(signal);
-        assert_eq!(process.ended().code(), Some(code));
+        assert_eq!(process.wait_for_exit().code(), Some(code));
         let summary = process.out.event("summary");
         assert_eq!(summary["interrupted"], true);
         assert!(summary["sent"].as_u64().is_some_and(|sent| sent < 100), "{summary}");
@@ -206,11 +210,11 @@ fn an_interrupt_does_not_wait_for_stdin() {
     let receiver = client("127.0.0.1:0");
     let mut command = udp_send();
     command.arg(receiver.local_addr().unwrap().to_string());
-    let (mut process, mut stdin) = Process::start_fed(command);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
     writeln!(stdin, "one").unwrap();
-    assert_eq!(next(&receiver), b"one");
+    assert_eq!(next_datagram(&receiver), b"one");
     process.signal("INT");
-    assert_eq!(process.ended().code(), Some(130));
+    assert_eq!(process.wait_for_exit().code(), Some(130));
     assert_eq!(process.err.text(), "udp-send: interrupted\n");
 }
 

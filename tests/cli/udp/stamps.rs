@@ -7,12 +7,12 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use super::{client, events, listener, send, summary};
+use super::{client, events, listener, send, stop_listener};
 use crate::common::net::Net;
-use crate::common::{PATIENCE, Process, Server, run, udp_listen, udp_send};
+use crate::common::{Process, Server, WAIT_TIMEOUT, run, udp_listen, udp_send};
 
 /// How many times a sender transmits its end report, which contains the number of datagrams sent.
-const ENDS: usize = 6;
+const END_REPORTS: usize = 6;
 
 /// Returns the sequence number of a stamped datagram, or `None` for an end report.
 fn number(datagram: &[u8]) -> Option<u64> {
@@ -36,20 +36,20 @@ fn stamp(run: u64, number: u64, since: Duration) -> Vec<u8> {
 fn relay(
     to: SocketAddr,
     ends: usize,
-    mut deal: impl FnMut(u64) -> Vec<u64> + Send + 'static,
+    mut select: impl FnMut(u64) -> Vec<u64> + Send + 'static,
 ) -> (String, JoinHandle<()>) {
     let (inside, outside) = (client("127.0.0.1:0"), client("127.0.0.1:0"));
     let addr = inside.local_addr().unwrap().to_string();
     let pass = move || {
         let mut datagrams = vec![Vec::new()];
-        let mut left = ENDS;
+        let mut left = END_REPORTS;
         while left > 0 {
-            let datagram = super::next(&inside);
+            let datagram = super::next_datagram(&inside);
             match number(&datagram) {
                 Some(number) => {
                     assert_eq!(number, datagrams.len() as u64);
                     datagrams.push(datagram);
-                    for number in deal(number) {
+                    for number in select(number) {
                         outside.send_to(&datagrams[number as usize], to).unwrap();
                     }
                 }
@@ -87,19 +87,19 @@ fn loss_reordering_and_duplicates_are_counted_exactly() {
     let (addr, relay) = relay(server.addr, 1, faults);
     let sent = send(&["--json", &addr, "--stamp", "--count", "200", "--rate", "2000"]).expect(0).json();
     relay.join().unwrap();
-    let summary = summary(&mut server);
+    let summary = stop_listener(&mut server);
     let run = &summary["runs"][0];
     assert_eq!(counts(run), [200, 193, 7, 2, 3], "{summary}");
     assert_eq!((&summary["packets"], &summary["runs"].as_array().unwrap().len()), (&196.into(), &1));
     assert_eq!((&run["run"], run.get("first")), (&sent["run"], None));
     assert!(run["jitter_us"].as_f64().is_some_and(|jitter| jitter > 0.0), "{run}");
     let [p50, max] = ["latency_p50_us", "latency_max_us"].map(|field| run[field].as_f64().unwrap());
-    assert!(0.0 < p50 && p50 <= max && max < PATIENCE.as_micros() as f64, "{run}");
+    assert!(0.0 < p50 && p50 <= max && max < WAIT_TIMEOUT.as_micros() as f64, "{run}");
 }
 
 /// Sends a stamped run through the `tc` queueing discipline `queue`, and returns the listener's statistics for the run.
 /// Prints a skip message and returns `None` if the kernel does not support `queue`.
-fn through(net: &Net, queue: &str, arguments: &[&str]) -> Option<Value> {
+fn send_through_qdisc(net: &Net, queue: &str, arguments: &[&str]) -> Option<Value> {
     let mut command = udp_listen();
     command.args(["--json", "--quiet", "--listen", "10.99.0.2:0"]);
     let mut server = Server::start(net.on(2, &command));
@@ -118,7 +118,7 @@ fn through(net: &Net, queue: &str, arguments: &[&str]) -> Option<Value> {
         return None;
     }
     send(&[&["--stamp"], arguments].concat());
-    Some(summary(&mut server)["runs"][0].clone())
+    Some(stop_listener(&mut server)["runs"][0].clone())
 }
 
 #[test]
@@ -130,11 +130,12 @@ fn netem_faults_are_counted() {
         ("netem duplicate 100%", [200, 200, 0, 0, 200]),
         ("netem delay 200ms reorder 100% gap 2", [200, 200, 0, 100, 0]),
     ] {
-        let Some(run) = through(&net, fault, &["--count", "200"]) else { return };
+        let Some(run) = send_through_qdisc(&net, fault, &["--count", "200"]) else { return };
         assert_eq!(counts(&run), expected, "{fault}: {run}");
     }
     // Delay every second datagram by 10 ms, which is too short for reordering at this rate. The jitter must then be about 10 ms.
-    let run = through(&net, "netem delay 10ms reorder 100% gap 2", &["--count", "60", "--rate", "50"]).unwrap();
+    let run =
+        send_through_qdisc(&net, "netem delay 10ms reorder 100% gap 2", &["--count", "60", "--rate", "50"]).unwrap();
     let [jitter, latency] = ["jitter_us", "latency_p90_us"].map(|field| run[field].as_f64().unwrap());
     assert!((7_000.0..15_000.0).contains(&jitter) && latency >= 10_000.0, "{run}");
 }
@@ -144,7 +145,7 @@ fn full_send_queue_causes_loss_but_no_error() {
     let Some(net) = Net::of(2, &[]) else { return };
     // The send rate is twice the rate of the queue, so the queue drops about half of the datagrams.
     let arguments = ["--size", "1000", "--rate", "2Mbit", "--count", "100"];
-    let Some(run) = through(&net, "tbf rate 1mbit burst 3k limit 5k", &arguments) else { return };
+    let Some(run) = send_through_qdisc(&net, "tbf rate 1mbit burst 3k limit 5k", &arguments) else { return };
     assert!(run["sent"] == 100 && run["lost"].as_u64().is_some_and(|lost| (20..=80).contains(&lost)), "{run}");
 }
 
@@ -158,7 +159,7 @@ fn text_output_prints_run_statistics_before_totals() {
     send(&[&addr, "--stamp", "--count", "200", "--rate", "2000"]).expect(0);
     relay.join().unwrap();
     process.signal("INT");
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
     let text = process.out.text();
     let lines: Vec<_> = text.lines().collect();
     let told = ": 193 of 200 received, 7 lost (3.50 %), 2 reordered, 3 duplicates; jitter ";
@@ -172,7 +173,7 @@ fn trailing_loss_is_not_counted_without_end_report() {
     let (addr, relay) = relay(server.addr, 0, faults);
     send(&[&addr, "--stamp", "--count", "200", "--rate", "2000"]).expect(0);
     relay.join().unwrap();
-    let summary = summary(&mut server);
+    let summary = stop_listener(&mut server);
     assert_eq!(counts(&summary["runs"][0]), [&Value::Null, &193.into(), &6.into(), &2.into(), &3.into()], "{summary}");
 }
 
@@ -182,7 +183,7 @@ fn run_with_only_end_report_counts_all_datagrams_as_lost() {
     let (addr, relay) = relay(server.addr, 1, |_| vec![]);
     send(&[&addr, "--stamp", "--count", "20"]).expect(0);
     relay.join().unwrap();
-    let summary = summary(&mut server);
+    let summary = stop_listener(&mut server);
     assert_eq!(counts(&summary["runs"][0]), [20, 0, 20, 0, 0], "{summary}");
     assert_eq!((&summary["packets"], &summary["runs"][0]["latency_p50_us"]), (&0.into(), &Value::Null));
 }
@@ -204,11 +205,11 @@ fn interrupted_senders_each_report_their_own_sent_count() {
     let mut expected = Vec::new();
     for sender in &mut senders {
         sender.signal("INT");
-        assert_eq!(sender.ended().code(), Some(130));
+        assert_eq!(sender.wait_for_exit().code(), Some(130));
         let summary = sender.out.event("summary");
         expected.push((summary["run"].clone(), summary["sent"].clone()));
     }
-    let summary = summary(&mut server);
+    let summary = stop_listener(&mut server);
     let told = summary["runs"].as_array().unwrap().iter().map(|run| {
         assert_eq!(counts(run)[1..], [&run["sent"], &json!(0), &json!(0), &json!(0)], "{run}");
         (run["run"].clone(), run["sent"].clone())
@@ -228,7 +229,7 @@ fn jitter_matches_rfc_3550_formula() {
     for number in 1..=50 {
         client.send_to(&stamp(5, number, since(number)), server.addr).unwrap();
     }
-    let summary = summary(&mut server);
+    let summary = stop_listener(&mut server);
     let (mut jitter, mut before) = (0.0, None);
     for packet in events(&server.process, "packet") {
         assert_eq!(packet["run"], "0000000000000005");
@@ -250,9 +251,9 @@ fn datagrams_sent_before_listener_start_do_not_count_as_lost() {
     let mut server = listener(&["--quiet"]);
     let client = client("127.0.0.1:0");
     for number in [501, 502, 504] {
-        client.send_to(&stamp(5, number, 2 * PATIENCE), server.addr).unwrap();
+        client.send_to(&stamp(5, number, 2 * WAIT_TIMEOUT), server.addr).unwrap();
     }
-    let summary = summary(&mut server);
+    let summary = stop_listener(&mut server);
     let run = &summary["runs"][0];
     assert_eq!((&run["first"], &run["received"], &run["lost"]), (&501.into(), &3.into(), &1.into()), "{summary}");
 }
@@ -270,7 +271,7 @@ fn valid_stamp_is_decoded_and_invalid_stamp_is_shown_raw() {
     end_with_more[7] = 2;
     end_with_more.push(b'!');
     client.send(&end_with_more).unwrap();
-    process.ended();
+    process.wait_for_exit();
     let [stamped, other] = ["48", "49"].map(|bytes| process.out.line_with(&format!("Received {bytes} bytes from ")));
     assert!(stamped.ends_with(": number 7 of run 0000000000000005"), "{stamped}");
     assert!(other.contains(": NBSTAMP\\x02"), "{other}");
@@ -298,6 +299,6 @@ fn echoed_stamps_report_round_trip_times() {
 fn sender_succeeds_if_listener_exits_before_end_report() {
     let mut server = listener(&["--quiet", "--count", "3"]);
     send(&[&server.addr.to_string(), "--stamp", "--count", "3"]).expect(0);
-    assert_eq!(server.process.ended().code(), Some(0));
+    assert_eq!(server.process.wait_for_exit().code(), Some(0));
     assert_eq!(server.process.out.event("summary")["runs"][0]["received"], 3);
 }

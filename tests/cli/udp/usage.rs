@@ -21,15 +21,18 @@ fn help_has_examples_and_exit_codes() {
 fn port_in_use_is_reported() {
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
-    let event = listen(&["--json", "--listen", &addr]).expect(6).says(&[&addr, "in use", "--listen"]).json();
+    let event = listen(&["--json", "--listen", &addr]).expect(6).expect_stderr(&[&addr, "in use", "--listen"]).json();
     assert_eq!((&event["event"], &event["kind"]), (&"error".into(), &"local".into()));
 }
 
 #[test]
 fn unresolvable_host_name_is_reported() {
     for event in [
-        listen(&["--json", "--listen", "nosuchhost.invalid:9000"]).expect(3).says(&["nosuchhost.invalid"]).json(),
-        send(&["--json", "nosuchhost.invalid:9000", "x"]).expect(3).says(&["nosuchhost.invalid"]).json(),
+        listen(&["--json", "--listen", "nosuchhost.invalid:9000"])
+            .expect(3)
+            .expect_stderr(&["nosuchhost.invalid"])
+            .json(),
+        send(&["--json", "nosuchhost.invalid:9000", "x"]).expect(3).expect_stderr(&["nosuchhost.invalid"]).json(),
     ] {
         assert_eq!((&event["event"], &event["kind"]), (&"error".into(), &"name_not_found".into()));
     }
@@ -37,7 +40,7 @@ fn unresolvable_host_name_is_reported() {
 
 #[test]
 fn non_local_listen_address_is_rejected() {
-    listen(&["--listen", "192.0.2.1:0"]).expect(6).says(&["192.0.2.1:0", "address of this machine"]);
+    listen(&["--listen", "192.0.2.1:0"]).expect(6).expect_stderr(&["192.0.2.1:0", "address of this machine"]);
 }
 
 #[test]
@@ -58,7 +61,7 @@ fn invalid_arguments_are_rejected_with_reason() {
         (&["--pcap", "-"], &["--pcap -", "mkfifo"]),
         (&["--frob"], &["--frob", "--help"]),
     ] {
-        listen(arguments).expect(2).says(words);
+        listen(arguments).expect(2).expect_stderr(words);
     }
     for (arguments, words) in [
         (&[][..], &["HOST:PORT"][..]),
@@ -80,6 +83,6 @@ fn invalid_arguments_are_rejected_with_reason() {
         (&["127.0.0.1:9", "--ttl", "0", "x"], &["--ttl"]),
         (&["127.0.0.1:9", "--wait-reply", "soon", "x"], &["--wait-reply"]),
     ] {
-        send(arguments).expect(2).says(words);
+        send(arguments).expect(2).expect_stderr(words);
     }
 }

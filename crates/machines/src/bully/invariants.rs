@@ -8,32 +8,32 @@ use super::types::{Id, Term};
 /// Panics if the state of the node is inconsistent.
 pub(super) fn check_local(node: &Bully) {
     assert!(
-        node.term() <= node.seen,
+        node.term() <= node.highest_term,
         "the term of the node is {:?}, but the highest term that it has seen is {:?}",
         node.term(),
-        node.seen
+        node.highest_term
     );
     match &node.role {
         Role::Leader { term, .. } | Role::Leaving { term, .. } if node.config.quorum => {
             let promise = Promise { term: *term, to: node.config.id };
-            assert_eq!(node.promise, Some(promise), "the latest promise of a leader is for its own term, to itself");
+            assert_eq!(node.vote, Some(promise), "the latest promise of a leader is for its own term, to itself");
         }
-        Role::Claimant { .. } if node.config.quorum => {
+        Role::AwaitingVotes { .. } if node.config.quorum => {
             assert_eq!(
-                node.promise.map(|promise| promise.to),
+                node.vote.map(|promise| promise.to),
                 Some(node.config.id),
                 "a node that claims a term has promised this term to itself"
             );
         }
-        Role::Claimant { .. } => panic!("a node claims a term although it runs without a quorum"),
-        Role::Candidate { asked, .. } => {
+        Role::AwaitingVotes { .. } => panic!("a node claims a term although it runs without a quorum"),
+        Role::Candidate { pending, .. } => {
             assert!(
-                asked.iter().all(|id| node.is_better(*id)),
+                pending.iter().all(|id| node.is_better(*id)),
                 "a candidate waits only for nodes that the rule prefers"
             );
         }
         Role::Follower { leader: Some((leader, term)), .. } if node.config.quorum => {
-            let promised = node.promise.map_or(Term(0), |promise| promise.term);
+            let promised = node.vote.map_or(Term(0), |promise| promise.term);
             assert!(*term >= promised, "a node follows {leader} in {term:?}, but it has promised {promised:?}");
         }
         Role::Leader { .. } | Role::Follower { .. } | Role::Leaving { .. } => {}

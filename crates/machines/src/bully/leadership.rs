@@ -12,19 +12,25 @@ use crate::protocol::{Effects, Time};
 impl Bully {
     /// Makes this node the leader and announces it to all peers. In classic mode, this starts a new term. In quorum mode, the vote request
     /// has already started the term.
-    pub(super) fn lead(&mut self, now: Time, reason: Reason, answered: BTreeMap<Id, Time>, out: &mut Effects<Self>) {
+    pub(super) fn become_leader(
+        &mut self,
+        now: Time,
+        reason: Reason,
+        acks: BTreeMap<Id, Time>,
+        out: &mut Effects<Self>,
+    ) {
         if !self.config.quorum {
-            self.seen = self.seen.next();
+            self.highest_term = self.highest_term.next();
         }
-        let term = if self.config.quorum { self.term() } else { self.seen };
-        self.role = Role::Leader { term, reason, answered };
+        let term = if self.config.quorum { self.term() } else { self.highest_term };
+        self.role = Role::Leader { term, reason, acks };
         out.emit(Event::Leader { leader: self.config.id, term, reason });
-        self.tell_all(self.greeting(now), out);
-        self.renew(now, out);
+        self.broadcast(self.heartbeat_body(now), out);
+        self.reset_lease_timer(now, out);
     }
 
     /// Sets the timer to the end of the leader's lease, or cancels the timer if no lease is needed.
-    fn renew(&self, now: Time, out: &mut Effects<Self>) {
+    fn reset_lease_timer(&self, now: Time, out: &mut Effects<Self>) {
         match self.leads_until() {
             Some(end) => out.set_timer(Timer::Silence, end.since(now)..=end.since(now)),
             None => out.cancel_timer(Timer::Silence),
@@ -32,35 +38,35 @@ impl Bully {
     }
 
     /// Sends heartbeats to all peers, and marks timed-out peers as down (the paper's procedure Check).
-    pub(super) fn beat(&mut self, now: Time, out: &mut Effects<Self>) {
+    pub(super) fn on_heartbeat_timer(&mut self, now: Time, out: &mut Effects<Self>) {
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
-        self.tell_all(self.greeting(now), out);
+        self.broadcast(self.heartbeat_body(now), out);
         let timeout = self.config.timeout;
         for (id, peer) in &mut self.peers {
-            if peer.alive && now.since(peer.heard) >= timeout {
-                peer.alive = false;
+            if peer.is_alive && now.since(peer.last_contact) >= timeout {
+                peer.is_alive = false;
                 out.emit(Event::PeerDown { peer: *id });
             }
         }
     }
 
     /// Returns the heartbeat message for the current role.
-    pub(super) const fn greeting(&self, now: Time) -> Body {
+    pub(super) const fn heartbeat_body(&self, now: Time) -> Body {
         match self.role {
             Role::Leader { reason, .. } => Body::Coordinator { sent: now, reason },
-            Role::Follower { .. } | Role::Candidate { .. } | Role::Claimant { .. } | Role::Leaving { .. } => {
+            Role::Follower { .. } | Role::Candidate { .. } | Role::AwaitingVotes { .. } | Role::Leaving { .. } => {
                 Body::Alive
             }
         }
     }
 
     /// Records that a message from the peer has arrived. If the peer was down, sends it a heartbeat at once so that it learns the term.
-    pub(super) fn hear(&mut self, now: Time, from: Id, out: &mut Effects<Self>) {
+    pub(super) fn record_contact(&mut self, now: Time, from: Id, out: &mut Effects<Self>) {
         let Some(peer) = self.peers.get_mut(&from) else { return };
-        peer.heard = peer.heard.max(now);
-        if !std::mem::replace(&mut peer.alive, true) {
+        peer.last_contact = peer.last_contact.max(now);
+        if !std::mem::replace(&mut peer.is_alive, true) {
             out.emit(Event::PeerUp { peer: from });
-            self.send(from, self.greeting(now), out);
+            self.send(from, self.heartbeat_body(now), out);
         }
     }
 
@@ -71,12 +77,12 @@ impl Bully {
         match self.role {
             Role::Leader { .. } if self.config.quorum => self.step_down(now, Reason::HigherTerm, out),
             Role::Leader { .. } if !matches!(body, Body::Coordinator { .. }) => {
-                self.lead(now, Reason::HigherTerm, BTreeMap::new(), out);
+                self.become_leader(now, Reason::HigherTerm, BTreeMap::new(), out);
             }
             Role::Leader { .. }
             | Role::Follower { .. }
             | Role::Candidate { .. }
-            | Role::Claimant { .. }
+            | Role::AwaitingVotes { .. }
             | Role::Leaving { .. } => {}
         }
     }
@@ -86,7 +92,7 @@ impl Bully {
         &mut self,
         now: Time,
         from: Id,
-        held: Term,
+        previous_term: Term,
         term: Term,
         reason: Reason,
         out: &mut Effects<Self>,
@@ -94,32 +100,32 @@ impl Bully {
         let from_better = self.is_better(from);
         if let Role::Leader { .. } = self.role {
             // Both nodes are leaders. The better id wins. With `sticky`, the higher term wins and the id only breaks a tie.
-            let yields = if self.config.sticky { (term, from_better) > (held, false) } else { from_better };
-            if !yields && term >= held && !self.config.sticky {
-                return self.lead(now, Reason::HigherTerm, BTreeMap::new(), out);
+            let yields = if self.config.sticky { (term, from_better) > (previous_term, false) } else { from_better };
+            if !yields && term >= previous_term && !self.config.sticky {
+                return self.become_leader(now, Reason::HigherTerm, BTreeMap::new(), out);
             }
             if !yields {
-                return self.send(from, self.greeting(now), out);
+                return self.send(from, self.heartbeat_body(now), out);
             }
             let reason = if from_better { Reason::BetterIdStarted } else { Reason::HigherTerm };
             self.step_down(now, reason, out);
         }
         let is_older = match self.role {
             Role::Follower { leader: Some((leader, _)), .. } => {
-                term < held || term == held && self.config.rule.prefers(leader, from)
+                term < previous_term || term == previous_term && self.config.rule.prefers(leader, from)
             }
             Role::Follower { leader: None, .. }
             | Role::Candidate { .. }
-            | Role::Claimant { .. }
+            | Role::AwaitingVotes { .. }
             | Role::Leader { .. }
-            | Role::Leaving { .. } => term < held,
+            | Role::Leaving { .. } => term < previous_term,
         };
         if is_older {
             self.send(from, Body::Alive, out); // informs the stale leader of the current term
-        } else if from_better || self.config.sticky || !self.may_stand(now) {
+        } else if from_better || self.config.sticky || !self.may_start_election(now) {
             self.follow(from, term, reason, out);
         } else if !matches!(self.role, Role::Candidate { .. } | Role::Leaving { .. }) {
-            self.stand(now, Reason::BetterIdStarted, out);
+            self.start_election(now, Reason::BetterIdStarted, out);
         }
     }
 
@@ -137,24 +143,24 @@ impl Bully {
         if term < self.term() && !mutant!("bully_follows_a_lower_term") {
             return self.send(from, Body::Alive, out); // informs the stale leader of the current term
         }
-        if !self.unheard.is_empty() {
+        if !self.awaited_peers.is_empty() {
             return self.follow(from, term, reason, out); // no acknowledgement, because this node may have lost earlier votes
         }
         if term > self.term() {
-            self.make_promise(Promise { term, to: from }, out); // persists the term for a restart; the leader already has its majority
+            self.record_vote(Promise { term, to: from }, out); // persists the term for a restart; the leader already has its majority
         }
-        self.hold(now);
+        self.block_votes(now);
         self.follow(from, term, reason, out);
         self.send(from, Body::Following { sent }, out);
-        let alive = self.peers.values().filter(|peer| peer.alive).count();
-        if !self.is_better(from) && !self.config.sticky && now >= self.rests_until && self.is_majority(alive) {
+        let alive = self.peers.values().filter(|peer| peer.is_alive).count();
+        if !self.is_better(from) && !self.config.sticky && now >= self.no_election_until && self.is_majority(alive) {
             self.send(from, Body::Election, out);
         }
     }
 
     /// Blocks voting for one election timeout, because a leader's lease may depend on this node.
-    pub(super) fn hold(&mut self, now: Time) {
-        self.held_until = self.held_until.max(now + *self.config.silence().start());
+    pub(super) fn block_votes(&mut self, now: Time) {
+        self.no_vote_until = self.no_vote_until.max(now + *self.config.silence().start());
     }
 
     fn follow(&mut self, leader: Id, term: Term, reason: Reason, out: &mut Effects<Self>) {
@@ -162,20 +168,20 @@ impl Bully {
         if !is_known {
             out.emit(Event::Leader { leader, term, reason });
         }
-        self.made_way = None;
+        self.yield_backoff = None;
         self.role = Role::Follower { leader: Some((leader, term)), reason: Reason::HeartbeatTimeout };
         out.set_timer(Timer::Silence, self.config.silence());
     }
 
     /// Extends the lease after a follower has acknowledged the heartbeat that was sent at `sent`.
     pub(super) fn on_following(&mut self, now: Time, from: Id, term: Term, sent: Time, out: &mut Effects<Self>) {
-        let is_led = term == self.term();
-        if let Role::Leader { answered, .. } = &mut self.role
-            && is_led
+        let is_current_term = term == self.term();
+        if let Role::Leader { acks, .. } = &mut self.role
+            && is_current_term
         {
-            let latest = answered.entry(from).or_insert(sent);
+            let latest = acks.entry(from).or_insert(sent);
             *latest = sent.max(*latest);
-            self.renew(now, out);
+            self.reset_lease_timer(now, out);
         }
     }
 
@@ -183,7 +189,7 @@ impl Bully {
     pub(super) fn resign(&mut self, now: Time, reason: Reason, rest: Duration, out: &mut Effects<Self>) {
         if matches!(self.role, Role::Leader { .. }) {
             let others_need = self.config.grace + self.config.timeout + self.config.margin();
-            self.rests_until = now + rest.max(others_need);
+            self.no_election_until = now + rest.max(others_need);
             self.step_down(now, reason, out);
         }
     }
@@ -198,20 +204,20 @@ impl Bully {
         out.emit(Event::StepDown { term, reason });
         if self.config.quorum || matches!(reason, Reason::Resigned | Reason::CommandLost) {
             let over = self.config.grace + self.config.margin();
-            self.held_until = self.held_until.max(now + over);
+            self.no_vote_until = self.no_vote_until.max(now + over);
             self.role = Role::Leaving { term, reason };
             out.set_timer(Timer::Silence, over..=over);
         } else {
-            self.wait(Reason::HeartbeatTimeout, out);
+            self.wait_for_leader(Reason::HeartbeatTimeout, out);
         }
     }
 
     /// Notifies all peers that the leader's command has exited, so that they can start an election at once.
     pub(super) fn on_ended(&mut self, now: Time, out: &mut Effects<Self>) {
         if let Role::Leaving { reason, .. } = self.role {
-            self.held_until = now;
-            self.tell_all(Body::Released { reason }, out);
-            self.wait(reason, out);
+            self.no_vote_until = now;
+            self.broadcast(Body::Released { reason }, out);
+            self.wait_for_leader(reason, out);
         }
     }
 
@@ -219,8 +225,8 @@ impl Bully {
     pub(super) fn on_released(&mut self, now: Time, from: Id, term: Term, reason: Reason, out: &mut Effects<Self>) {
         let Role::Follower { leader, .. } = self.role else { return };
         if leader.map_or(term == self.term(), |leader| leader == (from, term)) {
-            self.held_until = now;
-            self.stand_soon(now, reason, out);
+            self.no_vote_until = now;
+            self.schedule_election(now, reason, out);
         }
     }
 }

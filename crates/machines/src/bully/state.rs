@@ -16,21 +16,21 @@ use crate::quorum::{majority, reached_by_majority};
 pub struct Bully {
     pub(super) config: Config,
     /// Latest vote (quorum mode only). It is stored on disk before any message depends on it.
-    pub(super) promise: Option<Promise>,
-    pub(super) seen: Term,
+    pub(super) vote: Option<Promise>,
+    pub(super) highest_term: Term,
     pub(super) role: Role,
     pub(super) peers: BTreeMap<Id, Peer>,
     /// The node does not vote before this time, because a leader's lease may depend on it (quorum mode only).
-    pub(super) held_until: Time,
+    pub(super) no_vote_until: Time,
     /// Peers from which this node must receive a message before it votes, because it may have lost earlier votes (quorum mode only).
-    pub(super) unheard: BTreeSet<Id>,
+    pub(super) awaited_peers: BTreeSet<Id>,
     /// The node starts no election before this time, because it has just started or resigned.
-    pub(super) rests_until: Time,
+    pub(super) no_election_until: Time,
     /// Time when this node last started or retried an election.
-    pub(super) stood_at: Option<Time>,
+    pub(super) last_election: Option<Time>,
     /// Time when this node last stepped down for a node with a better id, and the backoff before it does so again (quorum mode only).
     /// Cleared when this node follows another leader.
-    pub(super) made_way: Option<(Time, Duration)>,
+    pub(super) yield_backoff: Option<(Time, Duration)>,
     pub(super) counters: Counters,
 }
 
@@ -38,8 +38,8 @@ pub struct Bully {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Peer {
     /// Arrival time of the peer's last message. Initially the start time of this node.
-    pub(super) heard: Time,
-    pub(super) alive: bool,
+    pub(super) last_contact: Time,
+    pub(super) is_alive: bool,
 }
 
 /// The role of a node, with the data of that role.
@@ -48,11 +48,11 @@ pub(super) enum Role {
     /// Follows `leader`, or waits for a leader. If the timeout expires, the node starts an election and reports `reason`.
     Follower { leader: Option<(Id, Term)>, reason: Reason },
     /// Has sent `Election`. `pending` holds the better peers that have not responded, and `grants` the peers that granted the pre-vote.
-    Candidate { reason: Reason, asked: BTreeSet<Id>, willing: BTreeSet<Id> },
+    Candidate { reason: Reason, pending: BTreeSet<Id>, grants: BTreeSet<Id> },
     /// Has sent vote requests. `votes` maps each voter to the send time of the request.
-    Claimant { reason: Reason, promised: BTreeMap<Id, Time> },
+    AwaitingVotes { reason: Reason, votes: BTreeMap<Id, Time> },
     /// Is the leader. In quorum mode, `acks` maps each follower to the send time of the newest message that it has acknowledged.
-    Leader { term: Term, reason: Reason, answered: BTreeMap<Id, Time> },
+    Leader { term: Term, reason: Reason, acks: BTreeMap<Id, Time> },
     /// Has stepped down as the leader, and waits for its command to exit.
     Leaving { term: Term, reason: Reason },
 }
@@ -78,19 +78,19 @@ impl Bully {
     /// Fails if [`Config::validate`] fails.
     pub fn recover(config: Config, records: impl IntoIterator<Item = Promise>) -> Result<Self, ConfigError> {
         config.validate()?;
-        let promise = records.into_iter().max_by_key(|promise| promise.term);
-        let unheard = Peer { heard: Time::ZERO, alive: false };
+        let vote = records.into_iter().max_by_key(|vote| vote.term);
+        let unheard = Peer { last_contact: Time::ZERO, is_alive: false };
         let peers = config.peers.iter().map(|peer| (*peer, unheard)).collect();
         Ok(Self {
-            seen: promise.map_or(Term(0), |promise| promise.term),
-            promise,
+            highest_term: vote.map_or(Term(0), |vote| vote.term),
+            vote,
             role: Role::Follower { leader: None, reason: Reason::Start },
             peers,
-            held_until: Time::ZERO,
-            unheard: BTreeSet::new(),
-            rests_until: Time::ZERO,
-            stood_at: None,
-            made_way: None,
+            no_vote_until: Time::ZERO,
+            awaited_peers: BTreeSet::new(),
+            no_election_until: Time::ZERO,
+            last_election: None,
+            yield_backoff: None,
             counters: Counters::default(),
             config,
         })
@@ -100,8 +100,8 @@ impl Bully {
     /// Therefore the node does not vote until it has received a message from every peer. Afterwards it votes only in higher terms.
     #[must_use]
     pub fn without_memory(mut self) -> Self {
-        if self.config.quorum && self.promise.is_none() {
-            self.unheard.clone_from(&self.config.peers);
+        if self.config.quorum && self.vote.is_none() {
+            self.awaited_peers.clone_from(&self.config.peers);
         }
         self
     }
@@ -113,7 +113,7 @@ impl Bully {
     pub const fn role(&self) -> RoleName {
         match self.role {
             Role::Follower { .. } => RoleName::Follower,
-            Role::Candidate { .. } | Role::Claimant { .. } => RoleName::Candidate,
+            Role::Candidate { .. } | Role::AwaitingVotes { .. } => RoleName::Candidate,
             Role::Leader { .. } => RoleName::Leader,
             Role::Leaving { .. } => RoleName::Leaving,
         }
@@ -124,11 +124,11 @@ impl Bully {
     pub fn term(&self) -> Term {
         match self.role {
             Role::Leader { term, .. } | Role::Leaving { term, .. } => term,
-            Role::Follower { .. } | Role::Candidate { .. } | Role::Claimant { .. } => {
+            Role::Follower { .. } | Role::Candidate { .. } | Role::AwaitingVotes { .. } => {
                 if self.config.quorum {
-                    self.promise.map_or(Term(0), |promise| promise.term)
+                    self.vote.map_or(Term(0), |promise| promise.term)
                 } else {
-                    self.seen
+                    self.highest_term
                 }
             }
         }
@@ -136,28 +136,28 @@ impl Bully {
 
     /// Returns the latest vote (quorum mode only).
     pub const fn promise(&self) -> Option<Promise> {
-        self.promise
+        self.vote
     }
 
     /// Returns the current leader, if known.
     pub fn leader(&self) -> Option<Id> {
         match self.role {
             Role::Follower { leader, .. } => leader.map(|(leader, _)| leader),
-            Role::Candidate { .. } | Role::Claimant { .. } | Role::Leaving { .. } => None,
+            Role::Candidate { .. } | Role::AwaitingVotes { .. } | Role::Leaving { .. } => None,
             Role::Leader { .. } => Some(self.config.id),
         }
     }
 
     /// Returns each peer, with true if a message from that peer arrived within the timeout.
     pub fn peers(&self) -> impl Iterator<Item = (Id, bool)> {
-        self.peers.iter().map(|(id, peer)| (*id, peer.alive))
+        self.peers.iter().map(|(id, peer)| (*id, peer.is_alive))
     }
 
     /// Returns the end of the leader's current lease. Returns `None` if this node is not the leader, or needs no lease because it runs in
     /// classic mode or has no peers.
     pub fn leads_until(&self) -> Option<Time> {
-        let Role::Leader { answered, .. } = &self.role else { return None };
-        self.lease_end(answered)
+        let Role::Leader { acks, .. } = &self.role else { return None };
+        self.lease_end(acks)
     }
 
     pub const fn counters(&self) -> Counters {
@@ -171,8 +171,8 @@ impl Bully {
         }
         let forever = Some(Time::after_epoch(Duration::MAX)); // this node always counts towards the majority
         let answers = self.peers.keys().map(|peer| answered.get(peer).copied());
-        let spoke = reached_by_majority(answers.chain([forever])).flatten()?;
-        Some(spoke + self.config.lease())
+        let sent = reached_by_majority(answers.chain([forever])).flatten()?;
+        Some(sent + self.config.lease())
     }
 
     /// Returns true if this node and `peers` other nodes form a majority.
@@ -186,17 +186,17 @@ impl Bully {
     }
 
     /// Returns true if this node must not vote, because a leader's lease may depend on it or because it may have lost earlier votes.
-    pub(super) fn is_held(&self, now: Time) -> bool {
-        let is_relied_on = now < self.held_until && !mutant!("bully_promises_while_it_hears");
-        self.config.quorum && (is_relied_on || !self.unheard.is_empty())
+    pub(super) fn is_vote_blocked(&self, now: Time) -> bool {
+        let is_relied_on = now < self.no_vote_until && !mutant!("bully_promises_while_it_hears");
+        self.config.quorum && (is_relied_on || !self.awaited_peers.is_empty())
     }
 
-    pub(super) fn may_stand(&self, now: Time) -> bool {
-        now >= self.rests_until && !self.is_held(now)
+    pub(super) fn may_start_election(&self, now: Time) -> bool {
+        now >= self.no_election_until && !self.is_vote_blocked(now)
     }
 
     /// Returns true if no message has arrived from `peer` within the timeout.
-    pub(super) fn is_silent(&self, now: Time, peer: &Peer) -> bool {
-        now.since(peer.heard) >= self.config.timeout
+    pub(super) fn has_timed_out(&self, now: Time, peer: &Peer) -> bool {
+        now.since(peer.last_contact) >= self.config.timeout
     }
 }

@@ -25,8 +25,8 @@ impl Protocol for Bully {
         match input {
             Input::Started => self.start(now, out),
             Input::Received { from, message } => self.receive(now, from, message, out),
-            Input::Elapsed(Timer::Heartbeat) => self.beat(now, out),
-            Input::Elapsed(Timer::Silence) => self.on_silence(now, out),
+            Input::Elapsed(Timer::Heartbeat) => self.on_heartbeat_timer(now, out),
+            Input::Elapsed(Timer::Silence) => self.on_election_timeout(now, out),
             Input::Requested(Command::Resign) => self.resign(now, Reason::Resigned, Duration::ZERO, out),
             Input::Requested(Command::Lose { rest }) => self.resign(now, Reason::CommandLost, rest, out),
             Input::Requested(Command::Ended) => self.on_ended(now, out),
@@ -39,32 +39,34 @@ impl Protocol for Bully {
 impl Bully {
     fn receive(&mut self, now: Time, from: Id, message: Message, out: &mut Effects<Self>) {
         let Message { term, body } = message;
-        if !self.may_be_sane(now, from, message) {
+        if !self.is_plausible(now, from, message) {
             self.counters.bad_messages += 1;
             return;
         }
-        self.hear(now, from, out);
-        let held = self.term();
-        self.seen = self.seen.max(term);
-        if self.unheard.remove(&from) && self.unheard.is_empty() {
-            self.hold(now); // a leader's lease may depend on a vote that this node has lost
-            if self.seen > self.term() {
-                self.make_promise(Promise { term: self.seen, to: self.config.id }, out);
+        self.record_contact(now, from, out);
+        let previous_term = self.term();
+        self.highest_term = self.highest_term.max(term);
+        if self.awaited_peers.remove(&from) && self.awaited_peers.is_empty() {
+            self.block_votes(now); // a leader's lease may depend on a vote that this node has lost
+            if self.highest_term > self.term() {
+                self.record_vote(Promise { term: self.highest_term, to: self.config.id }, out);
             }
         }
-        if term > held {
+        if term > previous_term {
             self.on_newer_term(now, body, out);
         }
         match body {
             Body::Election => self.on_election(now, from, out),
             Body::Answer => self.on_answer(from, out),
-            Body::Willing => self.on_willing(now, from, out),
-            Body::Claim { sent } => self.on_claim(now, from, term, sent, out),
-            Body::Promise { sent } => self.on_promise(now, from, term, sent, out),
+            Body::Willing => self.on_pre_vote_grant(now, from, out),
+            Body::Claim { sent } => self.on_vote_request(now, from, term, sent, out),
+            Body::Promise { sent } => self.on_vote(now, from, term, sent, out),
             Body::Coordinator { sent, reason } if self.config.quorum => {
                 self.on_coordinator(now, from, term, sent, reason, out);
             }
-            Body::Coordinator { reason, .. } => self.on_classic_coordinator(now, from, held, term, reason, out),
+            Body::Coordinator { reason, .. } => {
+                self.on_classic_coordinator(now, from, previous_term, term, reason, out)
+            }
             Body::Following { sent } => self.on_following(now, from, term, sent, out),
             Body::Alive => {}
             Body::Released { reason } => self.on_released(now, from, term, reason, out),
@@ -72,9 +74,9 @@ impl Bully {
     }
 
     /// Returns true if a correct peer could have sent this message. Duplicates are accepted, because all handlers tolerate them.
-    fn may_be_sane(&self, now: Time, from: Id, message: Message) -> bool {
+    fn is_plausible(&self, now: Time, from: Id, message: Message) -> bool {
         let Message { term, body } = message;
-        let known = self.peers.contains_key(&from) && term.0 <= self.seen.0.saturating_add(MAX_TERM_JUMP);
+        let known = self.peers.contains_key(&from) && term.0 <= self.highest_term.0.saturating_add(MAX_TERM_JUMP);
         let leads_here = matches!(self.role, Role::Leader { .. }) && term == self.term();
         let Config { quorum, .. } = self.config;
         known
@@ -95,7 +97,7 @@ impl Bully {
         out.send(to, Message { term: self.term(), body });
     }
 
-    pub(super) fn tell_all(&self, body: Body, out: &mut Effects<Self>) {
+    pub(super) fn broadcast(&self, body: Body, out: &mut Effects<Self>) {
         for peer in self.peers.keys() {
             self.send(*peer, body, out);
         }

@@ -19,13 +19,13 @@ use crate::kademlia::{Id, Item};
 pub const MAX_VALUE: usize = 2 << 20;
 
 /// The prefix of every index. No text starts this way, because the byte 0xff never occurs in UTF-8.
-const MARK: &[u8; 8] = b"\xffNBINDEX";
+const MAGIC: &[u8; 8] = b"\xffNBINDEX";
 /// Size of the index header: magic prefix, value length and SHA-256 digest.
-const HEAD: usize = 8 + 8 + 32;
-const IN_INDEX: usize = (MAX_STRING - HEAD) / Id::LEN;
-const IN_LIST: usize = MAX_STRING / Id::LEN;
+const HEADER_BYTES: usize = 8 + 8 + 32;
+const MAX_IDS_PER_INDEX: usize = (MAX_STRING - HEADER_BYTES) / Id::LEN;
+const MAX_IDS_PER_LIST: usize = MAX_STRING / Id::LEN;
 
-const _: () = assert!(MAX_VALUE <= IN_INDEX * IN_LIST * MAX_STRING, "every value has an index");
+const _: () = assert!(MAX_VALUE <= MAX_IDS_PER_INDEX * MAX_IDS_PER_LIST * MAX_STRING, "every value has an index");
 
 /// A value, split into the items that represent it in the DHT.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,21 +39,21 @@ pub struct Stored {
 
 /// Splits a value of at most [`MAX_VALUE`] bytes into items.
 pub fn split(value: &[u8]) -> Stored {
-    if value.len() <= MAX_STRING && !value.starts_with(MARK) {
+    if value.len() <= MAX_STRING && !value.starts_with(MAGIC) {
         return Stored { parts: Vec::new(), value: string(value) };
     }
     assert!(value.len() <= MAX_VALUE, "the caller checks the length");
     let mut parts = Vec::new();
-    let mut ids = store(value.chunks(MAX_STRING), &mut parts);
-    if ids.len() > IN_INDEX {
+    let mut ids = append_items(value.chunks(MAX_STRING), &mut parts);
+    if ids.len() > MAX_IDS_PER_INDEX {
         let lists: Vec<_> =
-            ids.chunks(IN_LIST).map(|list| list.iter().flat_map(|id| id.0).collect::<Vec<_>>()).collect();
-        ids = store(lists.iter().map(Vec::as_slice), &mut parts);
+            ids.chunks(MAX_IDS_PER_LIST).map(|list| list.iter().flat_map(|id| id.0).collect::<Vec<_>>()).collect();
+        ids = append_items(lists.iter().map(Vec::as_slice), &mut parts);
     }
     let mut seen = BTreeSet::new();
     parts.retain(|part| seen.insert(part.target()));
-    let mut index = BytesMut::with_capacity(HEAD + Id::LEN * ids.len());
-    index.put_slice(MARK);
+    let mut index = BytesMut::with_capacity(HEADER_BYTES + Id::LEN * ids.len());
+    index.put_slice(MAGIC);
     index.put_u64(value.len() as u64);
     index.put_slice(&Sha256::digest(value));
     ids.iter().for_each(|id| index.put_slice(&id.0));
@@ -61,7 +61,7 @@ pub fn split(value: &[u8]) -> Stored {
 }
 
 /// Appends an immutable item for each piece to `parts`, and returns the ids of the new items.
-fn store<'a>(pieces: impl Iterator<Item = &'a [u8]>, parts: &mut Vec<Item>) -> Vec<Id> {
+fn append_items<'a>(pieces: impl Iterator<Item = &'a [u8]>, parts: &mut Vec<Item>) -> Vec<Id> {
     let first = parts.len();
     parts.extend(pieces.map(|piece| Item::immutable(string(piece))));
     parts[first..].iter().map(Item::target).collect()
@@ -88,17 +88,17 @@ impl Index {
     /// # Errors
     /// If `string` starts with the magic prefix but is not a valid index.
     pub fn read(string: &Bytes) -> Result<Option<Self>, Damaged> {
-        if !string.starts_with(MARK) {
+        if !string.starts_with(MAGIC) {
             return Ok(None);
         }
-        let mut rest = string.slice(MARK.len()..);
+        let mut rest = string.slice(MAGIC.len()..);
         let length = rest.try_get_u64().ok().and_then(|length| usize::try_from(length).ok());
         let length = length.filter(|length| *length <= MAX_VALUE).ok_or(Damaged)?;
         let mut digest = [0; 32];
         rest.try_copy_to_slice(&mut digest).map_err(|_| Damaged)?;
         let index = Self { length, digest, ids: ids(&rest)? };
         let chunks = index.chunk_count();
-        let count = if chunks > IN_INDEX { chunks.div_ceil(IN_LIST) } else { chunks };
+        let count = if chunks > MAX_IDS_PER_INDEX { chunks.div_ceil(MAX_IDS_PER_LIST) } else { chunks };
         if index.ids.len() == count { Ok(Some(index)) } else { Err(Damaged) }
     }
 
@@ -109,7 +109,7 @@ impl Index {
 
     /// Returns the ids of the chunk lists. The result is empty if the index holds the chunk ids directly.
     pub fn lists(&self) -> &[Id] {
-        if self.chunk_count() > IN_INDEX { &self.ids } else { &[] }
+        if self.chunk_count() > MAX_IDS_PER_INDEX { &self.ids } else { &[] }
     }
 
     /// Returns the ids of the chunks in order, possibly with duplicates. `lists` holds the contents of the items in [`Index::lists`].
@@ -154,7 +154,7 @@ mod tests {
     use crate::dht::unquoted;
 
     /// Rebuilds a value from its items.
-    fn found(stored: &Stored) -> Result<Vec<u8>, Damaged> {
+    fn reassemble(stored: &Stored) -> Result<Vec<u8>, Damaged> {
         let parts: BTreeMap<_, _> = stored.parts.iter().map(|part| (part.target(), &part.value)).collect();
         assert_eq!(parts.len(), stored.parts.len(), "each once");
         let strings = |ids: &[Id]| ids.iter().map(|id| unquoted(parts[id]).unwrap()).collect::<Vec<_>>();
@@ -177,11 +177,11 @@ mod tests {
 
     #[test]
     fn value_of_any_length_round_trips() {
-        let step = IN_INDEX * MAX_STRING;
+        let step = MAX_IDS_PER_INDEX * MAX_STRING;
         let lengths = [0, 1, MAX_STRING, MAX_STRING + 1, step, step + 1, 1 << 20, MAX_VALUE - 1, MAX_VALUE];
         for value in lengths.map(noise) {
             let stored = split(&value);
-            assert!(fits(&stored) && found(&stored).as_ref() == Ok(&value), "{} bytes", value.len());
+            assert!(fits(&stored) && reassemble(&stored).as_ref() == Ok(&value), "{} bytes", value.len());
             assert_eq!(stored.parts.is_empty(), value.len() <= MAX_STRING);
         }
     }
@@ -191,15 +191,15 @@ mod tests {
         let zeros = vec![0; 1 << 20];
         let stored = split(&zeros);
         assert!(stored.parts.len() <= 4, "a chunk, the last one, a list, and the last one: {}", stored.parts.len());
-        assert_eq!(found(&stored), Ok(zeros));
+        assert_eq!(reassemble(&stored), Ok(zeros));
     }
 
     #[test]
     fn value_with_magic_prefix_is_not_mistaken_for_index() {
         let index = unquoted(&split(&noise(5000)).value).unwrap();
-        for value in [&MARK[..], &index] {
+        for value in [&MAGIC[..], &index] {
             let stored = split(value);
-            assert_eq!((stored.parts.len(), found(&stored).as_deref()), (1, Ok(value)));
+            assert_eq!((stored.parts.len(), reassemble(&stored).as_deref()), (1, Ok(value)));
         }
     }
 
@@ -219,13 +219,13 @@ mod tests {
         #[test]
         fn small_value_is_stored_without_index(value in proptest::collection::vec(any::<u8>(), 0..MAX_STRING)) {
             let stored = split(&value);
-            prop_assert_eq!(found(&stored), Ok(value.clone()));
+            prop_assert_eq!(reassemble(&stored), Ok(value.clone()));
             prop_assert_eq!(unquoted(&stored.value).unwrap(), value);
         }
 
         #[test]
         fn arbitrary_index_is_parsed_or_rejected(tail in proptest::collection::vec(any::<u8>(), 0..200), length in 0u64..5000) {
-            let bytes = [&MARK[..], &length.to_be_bytes(), &tail].concat();
+            let bytes = [&MAGIC[..], &length.to_be_bytes(), &tail].concat();
             if let Ok(index) = Index::read(&bytes.into()) {
                 let index = index.expect("it has the mark");
                 prop_assert_eq!(index.chunks(&[]).unwrap().len(), index.length().div_ceil(MAX_STRING));

@@ -17,10 +17,10 @@ use crate::wire::hex;
 pub const MAX_NAME: usize = 255;
 
 /// Hashed together with a public name to derive its key. This prefix keeps the key distinct from keys made for other purposes.
-const PUBLIC: &[u8] = b"netbelt public name\0";
+const PUBLIC_KEY_DOMAIN: &[u8] = b"netbelt public name\0";
 
 /// The prefix of a salt that is written in hexadecimal.
-const HEX: &str = "hex:";
+const HEX_PREFIX: &str = "hex:";
 
 /// A name that an owner gives to a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,7 +65,7 @@ impl Name {
 
     /// Returns the signing key for a public name. The key is derived from the name alone, so any user can write to that name.
     pub fn public_key(&self) -> SigningKey {
-        SigningKey::from_bytes(&Sha256::new().chain_update(PUBLIC).chain_update(&self.0).finalize().into())
+        SigningKey::from_bytes(&Sha256::new().chain_update(PUBLIC_KEY_DOMAIN).chain_update(&self.0).finalize().into())
     }
 
     pub fn as_str(&self) -> &str {
@@ -108,7 +108,7 @@ impl FromStr for Wanted {
 /// # Errors
 /// If the digits are invalid or the salt is too long.
 pub fn salt(text: &str) -> Result<Bytes, String> {
-    let salt = match text.strip_prefix(HEX) {
+    let salt = match text.strip_prefix(HEX_PREFIX) {
         Some(digits) => hex::parse(digits.as_bytes())?,
         None => text.as_bytes().to_vec(),
     };
@@ -123,7 +123,7 @@ pub fn salt_word(salt: &[u8]) -> String {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"._-".contains(byte);
     match std::str::from_utf8(salt) {
         Ok(text) if !salt.is_empty() && salt.iter().all(is_plain) && salt[0] != b'-' => text.to_owned(),
-        Ok(_) | Err(_) => format!("{HEX}{}", hex::of(salt)),
+        Ok(_) | Err(_) => format!("{HEX_PREFIX}{}", hex::of(salt)),
     }
 }
 
@@ -206,7 +206,7 @@ mod tests {
         fn salt_round_trips(bytes in proptest::collection::vec(any::<u8>(), 0..=MAX_SALT), text in "[a-z.-]{1,9}") {
             for bytes in [&bytes[..], text.as_bytes()] {
                 let word = salt_word(bytes);
-                prop_assert!(word.starts_with(HEX) || word.as_bytes() == bytes, "{}", word);
+                prop_assert!(word.starts_with(HEX_PREFIX) || word.as_bytes() == bytes, "{}", word);
                 prop_assert!(salt(&word).is_ok_and(|salt| salt == bytes), "{}", word);
             }
         }

@@ -7,9 +7,9 @@ use super::endpoint::{Endpoint, Source};
 use crate::protocol::Time;
 
 /// Size of the largest response, which fills a datagram.
-const FULL: u64 = 1_472;
+const MAX_RESPONSE_BYTES: u64 = 1_472;
 /// Maximum number of sources tracked in one second. All further sources share the quota of a single source.
-const SOURCES: usize = 16_384;
+const MAX_SOURCES: usize = 16_384;
 
 /// Counts the bytes of responses in the current second. Responses to local addresses are not limited, because they cannot hit a third
 /// party.
@@ -33,9 +33,9 @@ impl Budget {
         if second != self.second {
             *self = Self { second, ..Self::default() };
         }
-        let is_known = self.by_source.len() < SOURCES || self.by_source.contains_key(&to.source());
+        let is_known = self.by_source.len() < MAX_SOURCES || self.by_source.contains_key(&to.source());
         let of_source = if is_known { self.by_source.entry(to.source()).or_default() } else { &mut self.others };
-        let fits = *of_source + bytes <= FULL * u64::from(limits.replies_per_source)
+        let fits = *of_source + bytes <= MAX_RESPONSE_BYTES * u64::from(limits.replies_per_source)
             && self.bytes + bytes <= limits.reply_bytes;
         if fits {
             *of_source += bytes;
@@ -49,20 +49,20 @@ impl Budget {
 /// public addresses are also limited per minute, both in total and per source.
 #[derive(Debug, Default)]
 pub(super) struct Newcomers {
-    asked: BTreeSet<Endpoint>,
+    in_flight: BTreeSet<Endpoint>,
     minute: u64,
     count: u32,
     by_source: BTreeMap<Source, u32>,
 }
 
 impl Newcomers {
-    const A_MINUTE: u32 = 600;
-    const OF_SOURCE: u32 = 10;
-    const AT_A_TIME: usize = 4096;
+    const MAX_PER_MINUTE: u32 = 600;
+    const MAX_PER_SOURCE: u32 = 10;
+    const MAX_IN_FLIGHT: usize = 4096;
 
     /// Returns true if `at` may be pinged now. If so, the ping counts as in flight until [`Newcomers::on_end`].
     pub(super) fn allows(&mut self, now: Time, at: Endpoint) -> bool {
-        if self.asked.len() >= Self::AT_A_TIME || self.asked.contains(&at) {
+        if self.in_flight.len() >= Self::MAX_IN_FLIGHT || self.in_flight.contains(&at) {
             return false;
         }
         if !at.is_local() {
@@ -72,17 +72,17 @@ impl Newcomers {
                 self.by_source.clear();
             }
             let of_source = self.by_source.entry(at.source()).or_default();
-            if self.count >= Self::A_MINUTE || *of_source >= Self::OF_SOURCE {
+            if self.count >= Self::MAX_PER_MINUTE || *of_source >= Self::MAX_PER_SOURCE {
                 return false;
             }
             self.count += 1;
             *of_source += 1;
         }
-        self.asked.insert(at)
+        self.in_flight.insert(at)
     }
 
     /// Records that the ping to `at` got a response or timed out.
     pub(super) fn on_end(&mut self, at: Endpoint) {
-        self.asked.remove(&at);
+        self.in_flight.remove(&at);
     }
 }

@@ -11,7 +11,7 @@ pub struct Endpoint(
 );
 
 /// The prefix of an IPv4-mapped IPv6 address.
-const MAPPED: [u8; 12] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff];
+const V4_MAPPED_PREFIX: [u8; 12] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff];
 
 /// An address family. The Mainline DHT has a separate network for each family (BEP 32).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -35,10 +35,10 @@ impl Endpoint {
             IpAddr::V4(v4) => v4.to_ipv6_mapped(),
             IpAddr::V6(v6) => v6,
         };
-        Self::of(ip.octets(), port)
+        Self::from_octets(ip.octets(), port)
     }
 
-    const fn of(ip: [u8; 16], port: u16) -> Self {
+    const fn from_octets(ip: [u8; 16], port: u16) -> Self {
         let mut all = [0; 18];
         all.first_chunk_mut::<16>().expect("18 are more").copy_from_slice(&ip);
         Self(all).with_port(port)
@@ -55,7 +55,7 @@ impl Endpoint {
 
     pub(super) fn from_v4(bytes: [u8; 6]) -> Self {
         let mut all = [0; 18];
-        all[..12].copy_from_slice(&MAPPED);
+        all[..12].copy_from_slice(&V4_MAPPED_PREFIX);
         all[12..].copy_from_slice(&bytes);
         Self(all)
     }
@@ -66,7 +66,7 @@ impl Endpoint {
 
     /// Returns the 6-byte compact form, or `None` for an IPv6 address.
     pub(super) fn compact_v4(&self) -> Option<&[u8; 6]> {
-        self.0.starts_with(&MAPPED).then(|| self.0.last_chunk().expect("18 are more"))
+        self.0.starts_with(&V4_MAPPED_PREFIX).then(|| self.0.last_chunk().expect("18 are more"))
     }
 
     /// Returns the 18-byte compact form: the IPv6 or IPv4-mapped address, followed by the port.
@@ -93,7 +93,7 @@ impl Endpoint {
     }
 
     pub fn family(self) -> Family {
-        if self.0.starts_with(&MAPPED) { Family::V4 } else { Family::V6 }
+        if self.0.starts_with(&V4_MAPPED_PREFIX) { Family::V4 } else { Family::V6 }
     }
 
     #[must_use]
@@ -116,11 +116,11 @@ impl Endpoint {
             Family::V4 => Ipv4Addr::LOCALHOST.to_ipv6_mapped(),
             Family::V6 => Ipv6Addr::LOCALHOST,
         };
-        Self::of(ip.octets(), 0)
+        Self::from_octets(ip.octets(), 0)
     }
 
     /// Returns true if a node can listen on this endpoint: the address is unicast and the port is not 0.
-    pub(super) fn can_be_asked(self) -> bool {
+    pub(super) fn is_reachable(self) -> bool {
         let is_one = match self.ip() {
             IpAddr::V4(v4) => !v4.is_unspecified() && !v4.is_multicast() && !v4.is_broadcast(),
             IpAddr::V6(v6) => !v6.is_unspecified() && !v6.is_multicast(),
@@ -129,7 +129,7 @@ impl Endpoint {
     }
 
     /// Returns the /24 (IPv4) or /48 (IPv6) subnet of the address. Nodes in one subnet do not count as independent.
-    pub(super) fn neighbourhood(self) -> IpAddr {
+    pub(super) fn subnet(self) -> IpAddr {
         let mut ip = self.octets();
         ip[if self.family() == Family::V4 { 15 } else { 6 }..].fill(0);
         Ipv6Addr::from(ip).to_canonical()

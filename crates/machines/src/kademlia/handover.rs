@@ -18,11 +18,11 @@ use crate::mutant;
 use crate::protocol::Time;
 
 /// Maximum number of unfinished passes over the items. Further table changes are ignored, because the other holders also offer each item.
-const MOST_PASSES: usize = 1024;
+const MAX_PASSES: usize = 1024;
 /// Maximum number of offers in flight.
-const MOST_OFFERS: usize = 32;
+const MAX_OFFERS: usize = 32;
 /// Maximum number of offers in flight to one node, so that a slow node does not delay the others.
-const MOST_OFFERS_TO_ONE: usize = 4;
+const MAX_OFFERS_PER_NODE: usize = 4;
 /// After examining this many items, the handover pauses for `PAUSE` so that other work can run.
 const ITEMS_AT_ONCE: usize = 1024;
 const PAUSE: Duration = Duration::from_millis(10);
@@ -53,20 +53,20 @@ impl Handovers {
     }
 
     fn is_busy(&self, to: Endpoint) -> bool {
-        self.offers.range((to, Id([0; Id::LEN]))..=(to, Id([u8::MAX; Id::LEN]))).count() >= MOST_OFFERS_TO_ONE
+        self.offers.range((to, Id([0; Id::LEN]))..=(to, Id([u8::MAX; Id::LEN]))).count() >= MAX_OFFERS_PER_NODE
     }
 
     /// Advances the passes in round-robin order, and returns the offers to start.
     pub(super) fn next_offers(&mut self, now: Time, own: Id, table: &mut Table, items: &Items) -> Vec<(Contact, Id)> {
         for change in table.take_changes().into_iter().filter(|_| items.len() > 0 && !mutant!("dht_no_handover")) {
             self.passes.retain(|(other, _)| *other != change);
-            if self.passes.len() < MOST_PASSES {
+            if self.passes.len() < MAX_PASSES {
                 self.passes.push_back((change, None));
             }
         }
         self.resume_at = None;
         let (mut offers, mut blocked, mut examined) = (Vec::new(), 0, 0);
-        while self.offers.len() < MOST_OFFERS && blocked < self.passes.len() {
+        while self.offers.len() < MAX_OFFERS && blocked < self.passes.len() {
             if examined == ITEMS_AT_ONCE {
                 self.resume_at = Some(now + PAUSE);
                 break;
@@ -75,7 +75,7 @@ impl Handovers {
             let Some((change, previous)) = self.passes.pop_front() else { break };
             let Some(target) = items.target_after(previous) else { continue };
             let recipients = recipients(change, target, own, table.closest(target, K));
-            let waits_for_newcomer = matches!(change, Change::Joined(newcomer) if table.is_silent(newcomer));
+            let waits_for_newcomer = matches!(change, Change::Joined(newcomer) if table.has_timed_out(newcomer));
             if waits_for_newcomer || recipients.iter().any(|to| self.is_busy(to.at)) {
                 blocked += 1;
                 self.passes.push_back((change, previous));

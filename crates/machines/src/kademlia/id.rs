@@ -44,7 +44,7 @@ impl Id {
     /// Returns this id with the first 21 bits set as BEP 42 requires for `ip`.
     #[must_use]
     pub fn for_address(mut self, ip: IpAddr) -> Self {
-        let [first, second, third, _] = self.bound_to(ip);
+        let [first, second, third, _] = self.address_crc(ip);
         (self.0[0], self.0[1], self.0[2]) = (first, second, third & 0xf8 | self.0[2] & 7);
         self
     }
@@ -55,7 +55,7 @@ impl Id {
     }
 
     /// Returns the CRC-32C of the masked address and three bits of the last byte of the id.
-    fn bound_to(self, ip: IpAddr) -> [u8; 4] {
+    fn address_crc(self, ip: IpAddr) -> [u8; 4] {
         let salt = self.0[Self::LEN - 1] & 7;
         let crc = match ip.to_canonical() {
             IpAddr::V4(ip) => {

@@ -117,7 +117,7 @@ impl Items {
         self.bytes = bytes;
         *self.by_source.entry(new.from.source()).or_default() += 1;
         self.by_change.insert(change, target);
-        self.by_target.insert(target, (change, StoredItem { item: apart(&new.item), from: new.from, expires }));
+        self.by_target.insert(target, (change, StoredItem { item: deep_copy(&new.item), from: new.from, expires }));
         Ok(is_new)
     }
 
@@ -149,7 +149,7 @@ fn cost(item: &Item) -> usize {
 }
 
 /// Copies an item, so that it does not keep the memory of a larger buffer alive.
-fn apart(item: &Item) -> Item {
+fn deep_copy(item: &Item) -> Item {
     let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
     let signed = item.signed.as_ref().map(|signed| Signed { salt: copy(&signed.salt), ..signed.clone() });
     Item { value: copy(&item.value), signed }

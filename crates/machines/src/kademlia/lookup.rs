@@ -13,39 +13,39 @@ use super::table::K;
 /// Maximum number of queries in flight: Kademlia's alpha plus one.
 const ALPHA: usize = 4;
 /// Number of initial queries of an urgent lookup. If half of all nodes are offline, at least one of five responds in 97 % of lookups.
-const IN_HASTE: usize = 5;
+const URGENT_ALPHA: usize = 5;
 /// Maximum number of candidates in a lookup. The limit is high so that many fake nodes cannot displace all honest nodes.
-const MEMORY: usize = 256;
-const MOST_NODES: usize = 2 * K;
+const MAX_CANDIDATES: usize = 256;
+const MAX_NODES_PER_RESPONSE: usize = 2 * K;
 /// Maximum number of nodes that a lookup skips because they store no data.
-const MOST_PASSED: usize = 128;
+const MAX_SKIPPED: usize = 128;
 /// Maximum number of neighbouring id ranges that a lookup probes for more nodes.
-const MOST_PROBES: u64 = 32;
+const MAX_PROBES: u64 = 32;
 
 #[derive(Debug)]
 pub(super) struct Lookup {
     target: Id,
     /// The candidates, closest first. One id may appear at several addresses, so that a wrong address cannot hide the real node.
-    by_distance: BTreeMap<Place, Candidate>,
+    by_distance: BTreeMap<CandidateKey, Candidate>,
     /// The query state of each bootstrap address, and the id of its node once another node has reported that id.
-    entrances: BTreeMap<Endpoint, (State, Option<Id>)>,
+    bootstrap_addrs: BTreeMap<Endpoint, (State, Option<Id>)>,
     /// Number of pending queries that have not timed out.
     in_flight: usize,
     /// True if the latest response contained no closer node. All remaining nodes are then queried at once.
-    is_closing: bool,
-    parallel: usize,
+    has_converged: bool,
+    max_in_flight: usize,
     /// Number of closest nodes that must respond.
     width: usize,
     /// Nodes within this distance ([`Distance::high`]) are suspiciously close to the target and do not count towards `width`. Usually 0.
-    crowd: u64,
-    is_measured: bool,
+    crowd_radius: u64,
+    is_radius_taken: bool,
     probes: Probes,
     /// True while a query with [`Ask::Nodes`] is in flight.
     waits_for_nodes: bool,
 }
 
 /// The distance of a node from the target, and its address.
-type Place = (Distance, Endpoint);
+type CandidateKey = (Distance, Endpoint);
 
 #[derive(Debug)]
 struct Candidate {
@@ -57,21 +57,21 @@ struct Candidate {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    Known,
-    Asked,
+    NotQueried,
+    InFlight,
     /// A query has timed out. `is_retry` is true if it was the second query.
-    Silent {
-        again: bool,
+    TimedOut {
+        is_retry: bool,
     },
-    Answered {
+    Responded {
         stores: bool,
-        list: List,
+        list: NodeListState,
     },
 }
 
 /// Whether a node has returned its full list of closest nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum List {
+pub(super) enum NodeListState {
     Complete,
     /// A value left no space for the node list in the datagram.
     Truncated,
@@ -94,20 +94,20 @@ enum Probes {
 
 /// A query that the lookup needs to have sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Next {
+pub(super) struct LookupQuery {
     pub(super) at: Endpoint,
     /// `None` if only the address is known.
     pub(super) id: Option<Id>,
     pub(super) depth: u32,
-    pub(super) ask: Ask,
+    pub(super) kind: QueryKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ask {
+pub(super) enum QueryKind {
     /// Requests the subject of the search, such as an item.
     Subject,
     /// Retries with `find_node` after the first query has timed out, because some programs ignore `get`.
-    Again,
+    Fallback,
     /// Requests the subject again from a slow node that is close to the target. The lookup does not count this query as in flight.
     Repeat,
     /// Requests the nodes near this id from a node that has already responded.
@@ -115,28 +115,28 @@ pub(super) enum Ask {
 }
 
 /// The parts of a response that a lookup needs.
-pub(super) struct Answer<'a> {
+pub(super) struct LookupResponse<'a> {
     pub(super) from: Contact,
     pub(super) nodes: &'a [Contact],
     /// False if the search needs nodes that store data, and this node returned no write token.
     pub(super) stores: bool,
-    pub(super) list: List,
+    pub(super) list: NodeListState,
 }
 
 impl Lookup {
     /// Unless `is_urgent` is true, the lookup starts with a single query, because the first response lists much closer nodes than `known`.
-    pub(super) fn new(target: Id, known: Vec<Contact>, entrances: &[Endpoint], in_haste: bool) -> Self {
-        let entrances = entrances.iter().filter(|at| known.iter().all(|contact| contact.at != **at));
+    pub(super) fn new(target: Id, known: Vec<Contact>, bootstrap_addrs: &[Endpoint], is_urgent: bool) -> Self {
+        let bootstrap_addrs = bootstrap_addrs.iter().filter(|at| known.iter().all(|contact| contact.at != **at));
         let mut lookup = Self {
             target,
             by_distance: BTreeMap::new(),
-            entrances: entrances.map(|at| (*at, (State::Known, None))).collect(),
+            bootstrap_addrs: bootstrap_addrs.map(|at| (*at, (State::NotQueried, None))).collect(),
             in_flight: 0,
-            is_closing: false,
-            parallel: if in_haste { IN_HASTE } else { 1 },
+            has_converged: false,
+            max_in_flight: if is_urgent { URGENT_ALPHA } else { 1 },
             width: K,
-            crowd: 0,
-            is_measured: false,
+            crowd_radius: 0,
+            is_radius_taken: false,
             probes: Probes::Off,
             waits_for_nodes: false,
         };
@@ -156,24 +156,26 @@ impl Lookup {
 
     fn add_candidate(&mut self, contact: Contact, depth: u32) {
         // Query each address only once.
-        if let Some((_, id)) = self.entrances.get_mut(&contact.at).filter(|(state, _)| *state != State::Known) {
+        if let Some((_, id)) =
+            self.bootstrap_addrs.get_mut(&contact.at).filter(|(state, _)| *state != State::NotQueried)
+        {
             *id = Some(contact.id);
             return;
         }
-        if self.by_distance.values().any(|other| other.contact.at == contact.at && other.state != State::Known) {
+        if self.by_distance.values().any(|other| other.contact.at == contact.at && other.state != State::NotQueried) {
             return;
         }
-        let candidate = Candidate { contact, depth, state: State::Known };
-        self.by_distance.entry(self.place(contact)).or_insert(candidate);
-        while self.by_distance.len() > MEMORY
+        let candidate = Candidate { contact, depth, state: State::NotQueried };
+        self.by_distance.entry(self.key(contact)).or_insert(candidate);
+        while self.by_distance.len() > MAX_CANDIDATES
             && let Some(last) = self.by_distance.last_entry()
-            && last.get().state == State::Known
+            && last.get().state == State::NotQueried
         {
             last.remove();
         }
     }
 
-    fn place(&self, contact: Contact) -> Place {
+    fn key(&self, contact: Contact) -> CandidateKey {
         (contact.id.distance(self.target), contact.at)
     }
 
@@ -182,12 +184,12 @@ impl Lookup {
     /// Three kinds of candidates are included but do not count towards `width`: nodes within `crowd_radius`, nodes that store no data, and
     /// additional nodes at the same public address. Otherwise a single attacker could fill the window.
     fn window(&self, width: usize) -> impl Iterator<Item = &Candidate> {
-        let (mut places, mut crowded, mut passed, mut neighbours) = (width, K, MOST_PASSED, width - 1);
+        let (mut places, mut crowded, mut passed, mut neighbours) = (width, K, MAX_SKIPPED, width - 1);
         let take = |left: &mut usize| left.checked_sub(1).map(|rest| *left = rest).is_some();
         let mut sources = Vec::new();
         let candidates =
-            self.by_distance.iter().filter(|(_, candidate)| !matches!(candidate.state, State::Silent { .. }));
-        let choose = move |((distance, at), candidate): (&Place, _)| {
+            self.by_distance.iter().filter(|(_, candidate)| !matches!(candidate.state, State::TimedOut { .. }));
+        let choose = move |((distance, at), candidate): (&CandidateKey, _)| {
             let candidate: &Candidate = candidate;
             if places == 0 {
                 return None;
@@ -197,7 +199,7 @@ impl Lookup {
             }
             let is_neighbour = !at.is_local() && sources.contains(&at.source());
             sources.extend((!at.is_local()).then(|| at.source()));
-            let left = match (is_neighbour, distance.high() < self.crowd) {
+            let left = match (is_neighbour, distance.high() < self.crowd_radius) {
                 (true, _) => &mut neighbours,
                 (false, true) => &mut crowded,
                 (false, false) => &mut places,
@@ -212,61 +214,62 @@ impl Lookup {
         self.window(width).filter(|candidate| candidate.may_store()).count() < width
     }
 
-    fn is_open(&self) -> bool {
-        self.window(self.width).any(|candidate| matches!(candidate.state, State::Known | State::Asked))
+    fn has_pending_candidates(&self) -> bool {
+        self.window(self.width).any(|candidate| matches!(candidate.state, State::NotQueried | State::InFlight))
     }
 
     /// Returns the next query, and counts it as sent.
-    pub(super) fn next(&mut self) -> Option<Next> {
+    pub(super) fn next(&mut self) -> Option<LookupQuery> {
         let is_lost = self.window(K).next().is_none();
-        let waits = |state| state == State::Known || is_lost && state == State::Silent { again: false };
-        let ask = |state| if state == State::Known { Ask::Subject } else { Ask::Again };
-        if let Some((at, (state, _))) = self.entrances.iter_mut().find(|(_, (state, _))| waits(*state)) {
-            let ask = ask(std::mem::replace(state, State::Asked));
+        let waits = |state| state == State::NotQueried || is_lost && state == State::TimedOut { is_retry: false };
+        let kind = |state| if state == State::NotQueried { QueryKind::Subject } else { QueryKind::Fallback };
+        if let Some((at, (state, _))) = self.bootstrap_addrs.iter_mut().find(|(_, (state, _))| waits(*state)) {
+            let kind = kind(std::mem::replace(state, State::InFlight));
             self.in_flight += 1;
-            return Some(Next { at: *at, id: None, depth: 1, ask });
+            return Some(LookupQuery { at: *at, id: None, depth: 1, kind });
         }
         if let Some((next, probes)) = self.query_for_nodes() {
             (self.waits_for_nodes, self.probes) = (true, probes);
             return Some(next);
         }
-        if self.in_flight >= self.parallel && !self.is_closing {
+        if self.in_flight >= self.max_in_flight && !self.has_converged {
             return None;
         }
-        let known = self.window(self.width).find(|candidate| candidate.state == State::Known);
-        let place = self.place(known.or_else(|| self.second_chance())?.contact);
+        let known = self.window(self.width).find(|candidate| candidate.state == State::NotQueried);
+        let place = self.key(known.or_else(|| self.retry_candidate())?.contact);
         let Candidate { contact, depth, state } = self.by_distance.get_mut(&place)?;
         self.in_flight += 1;
-        Some(Next {
+        Some(LookupQuery {
             at: contact.at,
             id: Some(contact.id),
             depth: *depth,
-            ask: ask(std::mem::replace(state, State::Asked)),
+            kind: kind(std::mem::replace(state, State::InFlight)),
         })
     }
 
     /// Returns a node to retry, if no query is in flight and too few nodes have responded. Each node is retried only once.
-    fn second_chance(&self) -> Option<&Candidate> {
-        let silent = self.by_distance.values().find(|candidate| candidate.state == State::Silent { again: false });
+    fn retry_candidate(&self) -> Option<&Candidate> {
+        let silent = self.by_distance.values().find(|candidate| candidate.state == State::TimedOut { is_retry: false });
         silent.filter(|_| self.in_flight == 0 && self.is_short_of(K))
     }
 
     /// Returns a query for more nodes if all candidates in the window have responded but some nodes may be missing. Also returns the new
     /// value for `probes`.
-    fn query_for_nodes(&self) -> Option<(Next, Probes)> {
-        if self.waits_for_nodes || matches!(self.probes, Probes::Off) || self.is_open() {
+    fn query_for_nodes(&self) -> Option<(LookupQuery, Probes)> {
+        if self.waits_for_nodes || matches!(self.probes, Probes::Off) || self.has_pending_candidates() {
             return None;
         }
-        let query = |node: &Candidate, around| Next {
+        let query = |node: &Candidate, around| LookupQuery {
             at: node.contact.at,
             id: Some(node.contact.id),
             depth: node.depth,
-            ask: Ask::Nodes(around),
+            kind: QueryKind::Nodes(around),
         };
-        let responsive =
-            || self.by_distance.values().filter(|node| node.list().is_some_and(|list| list != List::Unavailable));
+        let responsive = || {
+            self.by_distance.values().filter(|node| node.list().is_some_and(|list| list != NodeListState::Unavailable))
+        };
         let closest = responsive().next()?;
-        if closest.list() == Some(List::Truncated) {
+        if closest.list() == Some(NodeListState::Truncated) {
             return Some((query(closest, self.target), self.probes));
         }
         let (size, number) = match self.probes {
@@ -274,7 +277,7 @@ impl Lookup {
             // A range of this size contains about as many nodes as one response lists.
             Probes::Off | Probes::NotStarted => (1 << self.by_distance.keys().nth(K - 1)?.0.high().checked_ilog2()?, 1),
         };
-        let offset = size.checked_mul(number).filter(|_| number <= MOST_PROBES && self.is_short_of(self.width))?;
+        let offset = size.checked_mul(number).filter(|_| number <= MAX_PROBES && self.is_short_of(self.width))?;
         let mut around = self.target;
         around.0.iter_mut().zip(offset.to_be_bytes()).for_each(|(byte, bits)| *byte ^= bits);
         let node = responsive().min_by_key(|node| node.contact.id.distance(around))?;
@@ -282,37 +285,37 @@ impl Lookup {
     }
 
     /// Records the response to a query. `in_time` is false if the query had already timed out.
-    pub(super) fn on_answer(&mut self, asked: Next, in_time: bool, answer: &Answer<'_>) {
-        if let Ask::Nodes(around) = asked.ask {
+    pub(super) fn on_response(&mut self, query: LookupQuery, in_time: bool, answer: &LookupResponse<'_>) {
+        if let QueryKind::Nodes(around) = query.kind {
             self.waits_for_nodes &= !in_time;
             if around == self.target {
-                self.set_list(asked, List::Complete);
+                self.set_list(query, NodeListState::Complete);
             }
-            return self.add_candidates(answer.nodes, asked.depth + 1);
+            return self.add_candidates(answer.nodes, query.depth + 1);
         }
-        self.in_flight -= usize::from(in_time && asked.ask != Ask::Repeat);
-        self.parallel = ALPHA;
-        let state = State::Answered { stores: answer.stores, list: answer.list };
-        match asked.id {
+        self.in_flight -= usize::from(in_time && query.kind != QueryKind::Repeat);
+        self.max_in_flight = ALPHA;
+        let state = State::Responded { stores: answer.stores, list: answer.list };
+        match query.id {
             Some(id) if id != answer.from.id => {
-                self.by_distance.remove(&self.place(Contact { id, at: asked.at }));
+                self.by_distance.remove(&self.key(Contact { id, at: query.at }));
             }
             Some(_) => {}
-            None => drop(self.entrances.insert(asked.at, (state, None))),
+            None => drop(self.bootstrap_addrs.insert(query.at, (state, None))),
         }
-        let (before, place) = (self.closest_known(), self.place(answer.from));
+        let (before, place) = (self.closest_known(), self.key(answer.from));
         // A slow node responds to both the first query and the retry. Keep the first response, because only that response has a token.
-        if !self.by_distance.get(&place).is_some_and(|node| matches!(node.state, State::Answered { stores: true, .. }))
+        if !self.by_distance.get(&place).is_some_and(|node| matches!(node.state, State::Responded { stores: true, .. }))
         {
-            self.by_distance.insert(place, Candidate { contact: answer.from, depth: asked.depth, state });
+            self.by_distance.insert(place, Candidate { contact: answer.from, depth: query.depth, state });
         }
-        self.add_candidates(answer.nodes, asked.depth + 1);
-        self.is_closing = self.closest_known() >= before && before.is_some();
+        self.add_candidates(answer.nodes, query.depth + 1);
+        self.has_converged = self.closest_known() >= before && before.is_some();
     }
 
     /// Adds the nodes listed in a response.
     pub(super) fn add_candidates(&mut self, nodes: &[Contact], depth: u32) {
-        for contact in nodes.iter().take(MOST_NODES) {
+        for contact in nodes.iter().take(MAX_NODES_PER_RESPONSE) {
             self.add_candidate(*contact, depth);
         }
     }
@@ -321,28 +324,28 @@ impl Lookup {
         self.window(K).next().map(|candidate| candidate.contact.id.distance(self.target))
     }
 
-    fn state_of(&mut self, asked: Next) -> Option<&mut State> {
-        match asked.id {
-            Some(id) => self.by_distance.get_mut(&self.place(Contact { id, at: asked.at })).map(|node| &mut node.state),
-            None => self.entrances.get_mut(&asked.at).map(|(state, _)| state),
+    fn state_of(&mut self, query: LookupQuery) -> Option<&mut State> {
+        match query.id {
+            Some(id) => self.by_distance.get_mut(&self.key(Contact { id, at: query.at })).map(|node| &mut node.state),
+            None => self.bootstrap_addrs.get_mut(&query.at).map(|(state, _)| state),
         }
     }
 
-    fn set_list(&mut self, asked: Next, new: List) {
-        if let Some(State::Answered { list, .. }) = self.state_of(asked) {
+    fn set_list(&mut self, query: LookupQuery, new: NodeListState) {
+        if let Some(State::Responded { list, .. }) = self.state_of(query) {
             *list = new;
         }
     }
 
-    pub(super) fn on_silence(&mut self, asked: Next) {
-        if let Ask::Nodes(_) = asked.ask {
+    pub(super) fn on_timeout(&mut self, query: LookupQuery) {
+        if let QueryKind::Nodes(_) = query.kind {
             self.waits_for_nodes = false;
-            return self.set_list(asked, List::Unavailable);
+            return self.set_list(query, NodeListState::Unavailable);
         }
         self.in_flight -= 1;
-        self.parallel = ALPHA.min(self.parallel + 1);
-        if let Some(state) = self.state_of(asked).filter(|state| **state == State::Asked) {
-            *state = State::Silent { again: asked.ask == Ask::Again };
+        self.max_in_flight = ALPHA.min(self.max_in_flight + 1);
+        if let Some(state) = self.state_of(query).filter(|state| **state == State::InFlight) {
+            *state = State::TimedOut { is_retry: query.kind == QueryKind::Fallback };
         }
     }
 
@@ -350,50 +353,51 @@ impl Lookup {
     pub(super) fn is_done(&self) -> bool {
         let is_lost = self.window(K).next().is_none();
         let may_answer = |(state, _): &(State, _)| {
-            matches!(state, State::Known | State::Asked) || is_lost && *state == State::Silent { again: false }
+            matches!(state, State::NotQueried | State::InFlight)
+                || is_lost && *state == State::TimedOut { is_retry: false }
         };
-        !self.entrances.values().any(may_answer)
+        !self.bootstrap_addrs.values().any(may_answer)
             && !self.waits_for_nodes
-            && !self.is_open()
-            && self.second_chance().is_none()
+            && !self.has_pending_candidates()
+            && self.retry_candidate().is_none()
             && self.query_for_nodes().is_none()
     }
 
     /// Returns the addresses of the nodes that would be among the closest eight, but have timed out or returned no token.
-    pub(super) fn passed_over(&self) -> impl Iterator<Item = Endpoint> {
+    pub(super) fn skipped(&self) -> impl Iterator<Item = Endpoint> {
         let last = self.window(K).last().filter(|_| !self.is_short_of(K));
         let radius = last.map(|last| last.contact.id.distance(self.target));
         let entrances =
-            self.entrances.iter().filter_map(|(at, (state, id))| Some((Contact { id: (*id)?, at: *at }, *state)));
+            self.bootstrap_addrs.iter().filter_map(|(at, (state, id))| Some((Contact { id: (*id)?, at: *at }, *state)));
         let all = self.by_distance.values().map(|node| (node.contact, node.state)).chain(entrances);
-        all.filter(|(_, state)| matches!(state, State::Silent { .. } | State::Answered { stores: false, .. }))
+        all.filter(|(_, state)| matches!(state, State::TimedOut { .. } | State::Responded { stores: false, .. }))
             .filter(move |(node, _)| radius.is_none_or(|radius| node.id.distance(self.target) < radius))
             .map(|(node, _)| node.at)
     }
 
     /// Returns the distance of the eighth-closest node that responded. Returns `None` before the lookup is done, and on every later call.
     pub(super) fn take_radius(&mut self) -> Option<Distance> {
-        if self.is_measured || !self.is_done() {
+        if self.is_radius_taken || !self.is_done() {
             return None;
         }
-        self.is_measured = true;
-        self.answered(K).nth(K - 1).map(|(contact, _)| contact.id.distance(self.target))
+        self.is_radius_taken = true;
+        self.responders(K).nth(K - 1).map(|(contact, _)| contact.id.distance(self.target))
     }
 
     /// Marks the nodes within `crowd` of the target as suspicious, so that the lookup also queries the nodes beyond them.
-    pub(super) fn pass_over(&mut self, crowd: u64) {
-        self.crowd = crowd;
+    pub(super) fn set_crowd_radius(&mut self, crowd: u64) {
+        self.crowd_radius = crowd;
     }
 
     /// Returns the closest `width` nodes that responded, each with its number of hops. See `window` for the nodes that do not count.
-    pub(super) fn answered(&self, width: usize) -> impl Iterator<Item = (Contact, u32)> {
+    pub(super) fn responders(&self, width: usize) -> impl Iterator<Item = (Contact, u32)> {
         self.window(width).filter(|node| node.list().is_some()).map(|node| (node.contact, node.depth))
     }
 
-    pub(super) fn enter(&mut self, entrances: impl Iterator<Item = Endpoint>) {
+    pub(super) fn add_bootstrap_addrs(&mut self, entrances: impl Iterator<Item = Endpoint>) {
         for at in entrances {
             if self.by_distance.values().all(|candidate| candidate.contact.at != at) {
-                self.entrances.entry(at).or_insert((State::Known, None));
+                self.bootstrap_addrs.entry(at).or_insert((State::NotQueried, None));
             }
         }
     }
@@ -401,11 +405,11 @@ impl Lookup {
 
 impl Candidate {
     const fn may_store(&self) -> bool {
-        !matches!(self.state, State::Answered { stores: false, .. })
+        !matches!(self.state, State::Responded { stores: false, .. })
     }
 
     /// Returns `None` if the node has not responded.
-    const fn list(&self) -> Option<List> {
-        if let State::Answered { list, .. } = self.state { Some(list) } else { None }
+    const fn list(&self) -> Option<NodeListState> {
+        if let State::Responded { list, .. } = self.state { Some(list) } else { None }
     }
 }

@@ -26,7 +26,7 @@ impl Message {
     /// The `v` field that earlier releases of netbelt send. The letters `NB` are assigned to Net::BitTorrent.
     pub(super) const OLD_CLIENT: [u8; 4] = *b"NB\0\x01";
     /// The size that a datagram should not exceed (BEP 32). Only a message with a large item may exceed it.
-    pub(super) const MOST_BYTES: usize = 1024;
+    pub(super) const MAX_BYTES: usize = 1024;
 
     pub(super) const fn new(transaction: Bytes, body: Body) -> Self {
         Self { transaction, client: Some(Self::CLIENT), you_are: None, size: 0, body }
@@ -108,9 +108,9 @@ pub struct Want {
 
 impl Want {
     /// Returns true if the query requests nodes of `family`. `received_on` is the address family over which the query arrived.
-    pub fn wants(self, family: Family, came: Family) -> bool {
+    pub fn wants(self, family: Family, received_on: Family) -> bool {
         match (self, family) {
-            (Self { v4: false, v6: false }, _) => family == came,
+            (Self { v4: false, v6: false }, _) => family == received_on,
             (_, Family::V4) => self.v4,
             (_, Family::V6) => self.v6,
         }
@@ -222,13 +222,13 @@ pub struct Reply {
 
 impl Reply {
     /// Maximum number of nodes accepted from one reply: 16 for each address family.
-    const MOST_NODES: usize = 32;
+    const MAX_NODES: usize = 32;
 
     /// Returns the nodes of this reply that have usable addresses. Local addresses are dropped if the sender has a public address, because
     /// such a sender cannot know this node's local network.
-    pub(super) fn plausible(&self, from: Endpoint) -> impl Iterator<Item = Contact> {
-        let nodes = self.nodes.iter().take(Self::MOST_NODES).copied();
-        nodes.filter(move |node| node.at.can_be_asked() && (from.is_local() || !node.at.is_local()))
+    pub(super) fn plausible_nodes(&self, from: Endpoint) -> impl Iterator<Item = Contact> {
+        let nodes = self.nodes.iter().take(Self::MAX_NODES).copied();
+        nodes.filter(move |node| node.at.is_reachable() && (from.is_local() || !node.at.is_local()))
     }
 }
 

@@ -1,8 +1,7 @@
 //! Kademlia as used by BitTorrent's Mainline DHT (Maymounkov and Mazières 2002; BEPs 5, 32, 42, 43, 44).
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 
-mod ask;
-mod asking;
+mod api;
 mod budget;
 mod config;
 mod endpoint;
@@ -17,7 +16,8 @@ mod network;
 mod node;
 mod pace;
 mod peers;
-mod question;
+mod pending;
+mod queries;
 mod requests;
 mod round_trips;
 mod search;
@@ -30,7 +30,7 @@ mod token;
 mod upkeep;
 mod votes;
 
-pub use ask::{Command, Event, Found, Hop, Place, RequestId, Search, Store, Stored, count_nodes};
+pub use api::{Command, Event, Found, Hop, Place, RequestId, Search, Store, Stored, count_nodes};
 pub use config::{Config, Limits};
 pub use endpoint::{Endpoint, Family, Source};
 pub use id::{Distance, Id, InvalidId};

@@ -13,9 +13,9 @@ use super::votes::Votes;
 use crate::protocol::Time;
 
 /// A target is crowded if its eight closest nodes lie within 1/4 of the usual radius. By chance, this happens once in 1,000 lookups.
-const CROWDED: u64 = 4;
+const CROWDING_THRESHOLD: u64 = 4;
 /// Nodes within 1/16 of the usual radius count as part of a crowd. Only half of all targets have an honest node that close.
-const BESIDE: u64 = 16;
+const CROWD_RADIUS_DIVISOR: u64 = 16;
 
 #[derive(Debug)]
 pub(super) struct Network {
@@ -44,17 +44,17 @@ impl Network {
         }
     }
 
-    pub(super) fn rename(&mut self, id: Id) {
+    pub(super) fn set_id(&mut self, id: Id) {
         self.id = id;
-        self.table.rename(id);
-        self.peers.rename(id);
+        self.table.set_id(id);
+        self.peers.set_id(id);
     }
 
     /// Detects an attacker that crowds a target with nodes. `radius` is the distance of the eighth node that a lookup found.
     ///
     /// Returns the radius of the crowd, or `None` if there is no crowd. A lookup must continue beyond the crowd to reach honest nodes.
-    pub(super) fn crowd(&self, radius: Distance) -> Option<u64> {
-        let usual = self.table.usual_radius().filter(|usual| radius.high() < usual / CROWDED)?;
-        Some(usual / BESIDE)
+    pub(super) fn crowd_radius(&self, radius: Distance) -> Option<u64> {
+        let usual = self.table.usual_radius().filter(|usual| radius.high() < usual / CROWDING_THRESHOLD)?;
+        Some(usual / CROWD_RADIUS_DIVISOR)
     }
 }

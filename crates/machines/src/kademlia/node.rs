@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-use super::ask::{Command, Event, RequestId};
+use super::api::{Command, Event, RequestId};
 use super::budget::{Budget, Newcomers};
 use super::config::Config;
 use super::endpoint::{Endpoint, Family};
@@ -15,10 +15,10 @@ use super::items::StoredItem;
 use super::message::{Body, Contact, Message};
 use super::network::Network;
 use super::pace::Pace;
-use super::question::{Absent, Question, SearchId, Transaction};
+use super::pending::{PendingQuery, SearchId, Transaction, Unresponsive};
 use super::round_trips::RoundTrips;
-use super::search::Searching;
-use super::storing::Storing;
+use super::search::SearchState;
+use super::storing::StoreState;
 use crate::deadlines::Deadlines;
 use crate::protocol::{Effects, Input, NoRecord, Protocol, Time};
 
@@ -30,10 +30,10 @@ pub struct Kademlia {
     /// The values are boxed, as in `searches`, because a `BTreeMap` allocates space for eleven values at once.
     pub(super) networks: BTreeMap<Family, Box<Network>>,
     /// Addresses through which the node joins the network while it knows few other nodes.
-    pub(super) entrances: Vec<Endpoint>,
-    pub(super) questions: BTreeMap<Transaction, Question>,
-    pub(super) searches: BTreeMap<SearchId, Box<Searching>>,
-    pub(super) stores: BTreeMap<RequestId, Storing>,
+    pub(super) bootstrap_addrs: Vec<Endpoint>,
+    pub(super) queries: BTreeMap<Transaction, PendingQuery>,
+    pub(super) searches: BTreeMap<SearchId, Box<SearchState>>,
+    pub(super) stores: BTreeMap<RequestId, StoreState>,
     pub(super) deadlines: Deadlines<Timer>,
     pub(super) round_trips: RoundTrips,
     pub(super) pace: Pace,
@@ -42,7 +42,7 @@ pub struct Kademlia {
     /// Number of joins started so far. A join is a search for the node's own id.
     pub(super) joins: u64,
     /// Addresses that timed out recently. Searches skip them, to avoid another timeout.
-    pub(super) absent: Absent,
+    pub(super) unresponsive: Unresponsive,
     pub(super) counts: Counts,
 }
 
@@ -77,11 +77,11 @@ impl Kademlia {
             networks.insert(*family, Box::new(Network::new(Time::ZERO, id, config.limits, &mut rng)));
         }
         Self {
-            entrances: config.contacts.clone(),
+            bootstrap_addrs: config.contacts.clone(),
             config,
             rng,
             networks,
-            questions: BTreeMap::new(),
+            queries: BTreeMap::new(),
             searches: BTreeMap::new(),
             stores: BTreeMap::new(),
             deadlines: Deadlines::on(Timer::Deadline),
@@ -90,7 +90,7 @@ impl Kademlia {
             budget: Budget::default(),
             newcomers: Newcomers::default(),
             joins: 0,
-            absent: Absent::default(),
+            unresponsive: Unresponsive::default(),
             counts: Counts::default(),
         }
     }
@@ -164,19 +164,19 @@ impl Protocol for Kademlia {
             Input::Received { from, message } => match &message.body {
                 Body::Query(query) => self.on_query(now, from, &message, query, out),
                 Body::Bad(refusal) => self.on_bad_query(now, from, &message, refusal, out),
-                Body::Reply(reply) => self.on_answer(now, from, &message, Ok(reply), out),
-                Body::Error(refusal) => self.on_answer(now, from, &message, Err(refusal), out),
+                Body::Reply(reply) => self.on_response(now, from, &message, Ok(reply), out),
+                Body::Error(refusal) => self.on_response(now, from, &message, Err(refusal), out),
             },
             Input::Elapsed(Timer::Deadline) => self.on_deadline(now, out),
-            Input::Elapsed(Timer::Upkeep) => self.keep_up(now, out),
+            Input::Elapsed(Timer::Upkeep) => self.run_upkeep(now, out),
             Input::Requested(command) => match command {
                 Command::Bootstrap(entrances) => self.bootstrap(now, entrances, out),
                 Command::Search { id, search, timeout, trace } => {
-                    self.search(now, SearchId::Asked(id), search, now + timeout, trace, out);
+                    self.search(now, SearchId::Application(id), search, now + timeout, trace, out);
                 }
                 Command::Store { id, what, places, timeout } => self.store(now, id, what, places, now + timeout, out),
                 Command::Cancel(id) => {
-                    self.searches.remove(&SearchId::Asked(id));
+                    self.searches.remove(&SearchId::Application(id));
                     self.stores.remove(&id);
                 }
             },

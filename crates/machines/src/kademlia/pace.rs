@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::endpoint::{Endpoint, Source};
-use super::question::{Transaction, free_if_empty};
+use super::pending::{Transaction, free_if_empty};
 use crate::mutant;
 use crate::protocol::Time;
 
@@ -36,7 +36,7 @@ struct Account {
 
 impl Pace {
     /// If the rate limit allows a query now, charges the query and returns true.
-    pub(super) fn take_turn(&mut self, now: Time, to: Source) -> bool {
+    pub(super) fn try_charge(&mut self, now: Time, to: Source) -> bool {
         let (now, account) = (now.since_epoch(), self.accounts.entry(to).or_default());
         let is_free = account.paid_at <= now + CREDIT || mutant!("dht_no_pace");
         if is_free {
@@ -72,7 +72,7 @@ impl Pace {
     }
 
     /// Returns when the next query may be sent to this address.
-    pub(super) fn next_turn(&self, to: Source) -> Time {
+    pub(super) fn next_send_time(&self, to: Source) -> Time {
         Time::after_epoch(
             self.accounts.get(&to).map_or(Duration::ZERO, |account| account.paid_at.saturating_sub(CREDIT)),
         )
@@ -98,7 +98,7 @@ mod tests {
     fn queries_in_ten_seconds(to: Endpoint, is_netbelt: bool) -> usize {
         let mut pace = Pace::default();
         let is_sent = |ms: &u64| {
-            let is_sent = pace.take_turn(Time::after_epoch(Duration::from_millis(*ms)), to.source());
+            let is_sent = pace.try_charge(Time::after_epoch(Duration::from_millis(*ms)), to.source());
             if is_sent && is_netbelt {
                 pace.refund(to);
             }

@@ -12,11 +12,11 @@ use super::id::{Distance, Id};
 use crate::protocol::Time;
 
 /// A peer expires unless it announces itself again within this time. Other programs announce every 15 to 30 minutes.
-const LIFE: Duration = Duration::from_secs(45 * 60);
+const PEER_LIFETIME: Duration = Duration::from_secs(45 * 60);
 /// Maximum number of peers of one torrent at one IP address. Several users may share an address.
-const PORTS: usize = 16;
+const MAX_PORTS_PER_ADDRESS: usize = 16;
 /// This many peers fit into a datagram together with the rest of the response.
-const MOST_TOLD: usize = 100;
+const MAX_PEERS_PER_RESPONSE: usize = 100;
 
 /// The torrents, ordered by distance from this node. A full store drops the farthest torrent, because other nodes are closer to it.
 #[derive(Debug)]
@@ -44,13 +44,13 @@ impl Peers {
     }
 
     /// Returns the peers of a torrent, or a random selection if there are too many for one response.
-    pub(super) fn of(&self, info_hash: Id, family: Family, rng: &mut ChaCha8Rng) -> Vec<Endpoint> {
+    pub(super) fn sample(&self, info_hash: Id, family: Family, rng: &mut ChaCha8Rng) -> Vec<Endpoint> {
         let Some(torrent) = self.by_distance.get(&self.own.distance(info_hash)) else { return Vec::new() };
         let mut peers: Vec<_> = torrent.peers.keys().filter(|peer| peer.family() == family).copied().collect();
-        if peers.len() > MOST_TOLD {
+        if peers.len() > MAX_PEERS_PER_RESPONSE {
             let first = rng.next_u64() as usize % peers.len();
             peers.rotate_left(first);
-            peers.truncate(MOST_TOLD);
+            peers.truncate(MAX_PEERS_PER_RESPONSE);
         }
         peers
     }
@@ -59,14 +59,16 @@ impl Peers {
     pub(super) fn add(&mut self, now: Time, info_hash: Id, peer: Endpoint) -> bool {
         let torrent = self.by_distance.entry(self.own.distance(info_hash));
         let torrent = torrent.or_insert_with(|| Torrent { info_hash, peers: BTreeMap::new() });
-        let is_new = torrent.peers.insert(peer, now + LIFE).is_none();
+        let is_new = torrent.peers.insert(peer, now + PEER_LIFETIME).is_none();
         self.len += usize::from(is_new);
         // If the address has too many ports, evict the oldest peer at that address. If the torrent is full, evict its oldest peer.
         let address = |peer: &Endpoint| peer.with_port(0);
         let ports = torrent.peers.keys().filter(|other| address(other) == address(&peer)).count();
-        if ports > PORTS || torrent.peers.len() > self.limits.peers_per_torrent {
-            let of_whom = |(other, _): &(&Endpoint, &Time)| ports <= PORTS || address(other) == address(&peer);
-            let oldest = torrent.peers.iter().filter(of_whom).min_by_key(|(_, until)| **until).map(|(peer, _)| *peer);
+        if ports > MAX_PORTS_PER_ADDRESS || torrent.peers.len() > self.limits.peers_per_torrent {
+            let is_evictable =
+                |(other, _): &(&Endpoint, &Time)| ports <= MAX_PORTS_PER_ADDRESS || address(other) == address(&peer);
+            let oldest =
+                torrent.peers.iter().filter(is_evictable).min_by_key(|(_, until)| **until).map(|(peer, _)| *peer);
             oldest.map(|oldest| torrent.peers.remove(&oldest));
             self.len -= 1;
         }
@@ -88,7 +90,7 @@ impl Peers {
     }
 
     /// Reorders the torrents by distance from the new id of this node.
-    pub(super) fn rename(&mut self, own: Id) {
+    pub(super) fn set_id(&mut self, own: Id) {
         self.own = own;
         let torrents = std::mem::take(&mut self.by_distance).into_values();
         self.by_distance = torrents.map(|torrent| (own.distance(torrent.info_hash), torrent)).collect();

@@ -1,21 +1,21 @@
 //! Runs the search and store requests of the application.
 
-use super::ask::{Event, Hop, Place, RequestId, Search, Store};
+use super::api::{Event, Hop, Place, RequestId, Search, Store};
 use super::endpoint::{Endpoint, Family};
 use super::items::{LIFETIME, StoredItem};
-use super::lookup::{Answer, Ask, List, Lookup, Next};
+use super::lookup::{Lookup, LookupQuery, LookupResponse, NodeListState, QueryKind};
 use super::message::{Contact, Message, Refusal, Reply};
 use super::network::Network;
 use super::node::Kademlia;
-use super::question::{Purpose, Question, SearchId, State};
-use super::search::Searching;
-use super::storing::{Step, Storing};
+use super::pending::{PendingQuery, Purpose, SearchId, State};
+use super::search::SearchState;
+use super::storing::{Step, StoreState};
 use super::table::K;
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
 /// Number of known nodes with which a search starts. The closest eight are not enough, because all of them may be offline.
-const FIRST_CANDIDATES: usize = 3 * K;
+const INITIAL_CANDIDATES: usize = 3 * K;
 /// Maximum number of bytes that one more node adds to a response: an IPv6 node and the key `nodes6`.
 const NODE_BYTES: usize = 50;
 
@@ -30,17 +30,17 @@ impl Kademlia {
         trace: bool,
         out: &mut Effects<Self>,
     ) {
-        let (target, places) = (search.target(), search.places());
-        let in_haste = matches!(search, Search::Item { first: true, .. });
-        let mut searching = Searching::new(search, now, deadline, trace);
+        let (target, places) = (search.target(), search.required_places());
+        let is_urgent = matches!(search, Search::Item { first: true, .. });
+        let mut searching = SearchState::new(search, now, deadline, trace);
         for (family, network) in &self.networks {
             if matches!(id, SearchId::Join(only, _) if only != *family) {
                 continue;
             }
-            let known = network.table.closest(target, FIRST_CANDIDATES);
-            let entrances: Vec<_> = self.entrances.iter().filter(|at| at.family() == *family).copied().collect();
+            let known = network.table.closest(target, INITIAL_CANDIDATES);
+            let entrances: Vec<_> = self.bootstrap_addrs.iter().filter(|at| at.family() == *family).copied().collect();
             let entrances = if known.is_empty() || matches!(id, SearchId::Join(..)) { &entrances[..] } else { &[] };
-            let mut lookup = Lookup::new(target, known, entrances, in_haste);
+            let mut lookup = Lookup::new(target, known, entrances, is_urgent);
             if let Some(places) = places {
                 lookup.require(places);
             }
@@ -51,58 +51,58 @@ impl Kademlia {
         }
         self.searches.insert(id, Box::new(searching));
         self.deadlines.set(now, deadline, out);
-        self.go_on(now, id, out);
+        self.advance_search(now, id, out);
     }
 
     /// Sends the next queries of a search, or ends the search if it is complete.
-    pub(super) fn go_on(&mut self, now: Time, id: SearchId, out: &mut Effects<Self>) {
+    pub(super) fn advance_search(&mut self, now: Time, id: SearchId, out: &mut Effects<Self>) {
         loop {
             while let Some((next, wants_both)) = self.next_query(id) {
-                self.ask(now, next.at, next.id, Purpose::Search { search: id, next, wants_both }, out);
+                self.start_query(now, next.at, next.id, Purpose::Search { search: id, next, wants_both }, out);
             }
             let Some(searching) = self.searches.get_mut(&id) else { return };
             searching.wait_ends = None;
             if !searching.is_done() {
                 return;
             }
-            if pass_over_crowds(searching, |family| self.networks.get(&family).map(Box::as_ref)) || searching.widen() {
+            if skip_crowds(searching, |family| self.networks.get(&family).map(Box::as_ref)) || searching.widen() {
                 continue;
             }
             searching.wait_ends = searching.waits_until().filter(|until| *until > now);
             let Some(until) = searching.wait_ends else { return self.end_search(id, false, out) };
             for next in searching.take_repeats() {
-                self.ask(now, next.at, next.id, Purpose::Search { search: id, next, wants_both: false }, out);
+                self.start_query(now, next.at, next.id, Purpose::Search { search: id, next, wants_both: false }, out);
             }
             return self.deadlines.set(now, until, out);
         }
     }
 
     /// Returns the next query of a search, and whether the query must request both IPv4 and IPv6 nodes.
-    fn next_query(&mut self, id: SearchId) -> Option<(Next, bool)> {
+    fn next_query(&mut self, id: SearchId) -> Option<(LookupQuery, bool)> {
         let searching = self.searches.get_mut(&id).filter(|searching| !searching.is_done())?;
         let next = searching.lookups.values_mut().find_map(Lookup::next)?;
-        let is_first = !std::mem::replace(&mut searching.has_asked, true) || next.id.is_none();
+        let is_first = !std::mem::replace(&mut searching.has_sent_query, true) || next.id.is_none();
         let other = next.at.family().other();
         let needs_other = searching.lookups.contains_key(&other) && self.networks[&other].table.len() == 0;
         Some((next, is_first && needs_other))
     }
 
     /// Records that a query of a search timed out or failed. `sent_at` is set if a late response may still arrive.
-    pub(super) fn on_search_silence(&mut self, id: SearchId, next: Next, asked: Option<Time>) {
-        let Some(searching) = self.searches.get_mut(&id).filter(|_| next.ask != Ask::Repeat) else { return };
-        if !matches!(next.ask, Ask::Nodes(_)) {
-            searching.on_silence(next, asked);
+    pub(super) fn on_search_failure(&mut self, id: SearchId, next: LookupQuery, sent_at: Option<Time>) {
+        let Some(searching) = self.searches.get_mut(&id).filter(|_| next.kind != QueryKind::Repeat) else { return };
+        if !matches!(next.kind, QueryKind::Nodes(_)) {
+            searching.on_failure(next, sent_at);
         }
         if let Some(lookup) = searching.lookups.get_mut(&next.at.family()) {
-            lookup.on_silence(next);
+            lookup.on_timeout(next);
         }
     }
 
     /// Continues a search after a response. `reply` is `None` if the response is an error.
-    pub(super) fn on_search_answer(
+    pub(super) fn on_search_response(
         &mut self,
         now: Time,
-        question: &Question,
+        question: &PendingQuery,
         message: &Message,
         reply: Option<&Reply>,
         out: &mut Effects<Self>,
@@ -112,45 +112,49 @@ impl Kademlia {
         let (family, in_time) = (question.to.family(), question.state == State::Sent);
         let Some(reply) = reply else {
             if in_time {
-                self.on_search_silence(search, next, None);
+                self.on_search_failure(search, next, None);
             }
-            return self.go_on(now, search, out);
+            return self.advance_search(now, search, out);
         };
-        let is_counted = !matches!(next.ask, Ask::Nodes(_));
-        if is_counted && (!in_time || next.ask == Ask::Repeat) {
-            searching.on_late_answer();
+        let is_counted = !matches!(next.kind, QueryKind::Nodes(_));
+        if is_counted && (!in_time || next.kind == QueryKind::Repeat) {
+            searching.on_late_response();
         }
         let from = Contact { id: reply.id, at: question.to };
-        let has = is_counted && searching.on_reply(from, next.ask, reply);
+        let has = is_counted && searching.on_reply(from, next.kind, reply);
         let is_own = |node: &Contact| self.networks.get(&node.at.family()).is_some_and(|network| network.id == node.id);
-        let nodes = reply.plausible(question.to).filter(|node| !is_own(node) && !self.absent.has(now, node.at));
+        let nodes = reply
+            .plausible_nodes(question.to)
+            .filter(|node| !is_own(node) && !self.unresponsive.contains(now, node.at));
         let (here, there): (Vec<_>, Vec<_>) = nodes.partition(|node| node.at.family() == family);
-        let stores =
-            reply.token.is_some() || searching.search.places().is_none() || mutant!("dht_counts_nodes_without_store");
-        let answer = Answer { from, nodes: &here, stores, list: list_of(message, reply, family) };
+        let stores = reply.token.is_some()
+            || searching.search.required_places().is_none()
+            || mutant!("dht_counts_nodes_without_store");
+        let answer = LookupResponse { from, nodes: &here, stores, list: node_list_state(message, reply, family) };
         for (other, lookup) in &mut searching.lookups {
             if *other == family {
-                lookup.on_answer(next, in_time, &answer);
+                lookup.on_response(next, in_time, &answer);
             } else {
                 lookup.add_candidates(&there, next.depth + 1);
             }
         }
         self.emit_hop(now, question, Some((message, reply)), has, out);
-        self.go_on(now, search, out);
+        self.advance_search(now, search, out);
     }
 
     /// Reports a response or a timeout if the search is traced. Follow-up queries for more nodes are not reported.
     pub(super) fn emit_hop(
         &self,
         now: Time,
-        question: &Question,
+        question: &PendingQuery,
         answer: Option<(&Message, &Reply)>,
         has: bool,
         out: &mut Effects<Self>,
     ) {
-        let Purpose::Search { search: search @ SearchId::Asked(id), next, .. } = question.purpose else { return };
+        let Purpose::Search { search: search @ SearchId::Application(id), next, .. } = question.purpose else { return };
         let searching = self.searches.get(&search).filter(|searching| searching.trace);
-        let is_hop = matches!((next.ask, answer), (Ask::Subject | Ask::Again, _) | (Ask::Repeat, Some(_)));
+        let is_hop =
+            matches!((next.kind, answer), (QueryKind::Subject | QueryKind::Fallback, _) | (QueryKind::Repeat, Some(_)));
         let Some(searching) = searching.filter(|_| is_hop) else { return };
         let name = answer.map(|(_, reply)| reply.id).or(question.id);
         let hop = Hop {
@@ -158,8 +162,8 @@ impl Kademlia {
             id: name,
             distance: name.map(|name| name.distance(searching.search.target()).bits()),
             depth: next.depth,
-            asked: question.at.since(searching.began),
-            took: answer.map(|_| now.since(question.at)),
+            asked: question.sent_at.since(searching.started_at),
+            took: answer.map(|_| now.since(question.sent_at)),
             client: answer.and_then(|(message, _)| message.client),
             nodes: answer.map_or(0, |(_, reply)| reply.nodes.len()),
             has,
@@ -171,7 +175,7 @@ impl Kademlia {
         let Some(searching) = self.searches.remove(&id) else { return };
         match id {
             SearchId::Join(family, _) => self.on_joined(family, out),
-            SearchId::Asked(id) => out.emit(Event::Found { id, found: Box::new(searching.end(timed_out)) }),
+            SearchId::Application(id) => out.emit(Event::Found { id, found: Box::new(searching.end(timed_out)) }),
         }
     }
 
@@ -180,7 +184,7 @@ impl Kademlia {
         for id in self.searches.keys().copied().collect::<Vec<_>>() {
             match self.searches.get(&id) {
                 Some(search) if search.deadline <= now => self.end_search(id, true, out),
-                Some(search) if search.wait_ends.is_some_and(|at| at <= now) => self.go_on(now, id, out),
+                Some(search) if search.wait_ends.is_some_and(|at| at <= now) => self.advance_search(now, id, out),
                 Some(_) | None => {}
             }
         }
@@ -198,19 +202,19 @@ impl Kademlia {
         deadline: Time,
         out: &mut Effects<Self>,
     ) {
-        let own = self.keep_own(now, &what, &places, out);
+        let own = self.store_locally(now, &what, &places, out);
         let contacts: Vec<_> = places.iter().map(|place| place.contact).collect();
-        self.stores.insert(id, Storing::new(what, places, deadline, own));
+        self.stores.insert(id, StoreState::new(what, places, deadline, own));
         self.deadlines.set(now, deadline, out);
         for (place, contact) in contacts.into_iter().enumerate() {
-            let purpose = Purpose::Store { store: id, place, step: Step::Write, again: false };
-            self.ask(now, contact.at, Some(contact.id), purpose, out);
+            let purpose = Purpose::Store { store: id, place, step: Step::Write, is_retry: false };
+            self.start_query(now, contact.at, Some(contact.id), purpose, out);
         }
         self.end_store_if_done(id, out);
     }
 
     /// Stores the item locally, in each network in which this node is among the closest to the target.
-    fn keep_own(
+    fn store_locally(
         &mut self,
         now: Time,
         what: &Store,
@@ -227,13 +231,13 @@ impl Kademlia {
         let close: Vec<_> = own.filter(is_close).collect();
         let keep = |own: Contact| {
             let stored = StoredItem { item: item.clone(), from: own.at, expires: now + LIFETIME };
-            self.keep_item(&stored, *cas, out).map(|()| own)
+            self.store_item(&stored, *cas, out).map(|()| own)
         };
         close.into_iter().map(keep).collect()
     }
 
     /// Continues a store request after the response to a step. `answer` is `None` if both attempts have timed out.
-    pub(super) fn on_store_answer(
+    pub(super) fn on_store_response(
         &mut self,
         now: Time,
         store: RequestId,
@@ -245,11 +249,17 @@ impl Kademlia {
             return;
         };
         let contact = storing.places[place].contact;
-        match answer.map(|answer| storing.on_answer(place, answer)) {
-            None => storing.give_up(place),
+        match answer.map(|answer| storing.on_response(place, answer)) {
+            None => storing.abandon(place),
             Some(Step::Done) => {}
             Some(step) => {
-                self.ask(now, contact.at, Some(contact.id), Purpose::Store { store, place, step, again: false }, out);
+                self.start_query(
+                    now,
+                    contact.at,
+                    Some(contact.id),
+                    Purpose::Store { store, place, step, is_retry: false },
+                    out,
+                );
             }
         }
         self.end_store_if_done(store, out);
@@ -263,11 +273,11 @@ impl Kademlia {
 }
 
 /// Extends each lookup beyond nodes that are suspiciously close to the target (a crowd). Returns true if any lookup found a crowd.
-fn pass_over_crowds<'a>(searching: &mut Searching, network: impl Fn(Family) -> Option<&'a Network>) -> bool {
+fn skip_crowds<'a>(searching: &mut SearchState, network: impl Fn(Family) -> Option<&'a Network>) -> bool {
     let mut is_crowded = false;
     for (family, lookup) in &mut searching.lookups {
-        if let Some(crowd) = lookup.take_radius().and_then(|radius| network(*family)?.crowd(radius)) {
-            lookup.pass_over(crowd);
+        if let Some(crowd) = lookup.take_radius().and_then(|radius| network(*family)?.crowd_radius(radius)) {
+            lookup.set_crowd_radius(crowd);
             is_crowded = true;
         }
     }
@@ -275,10 +285,10 @@ fn pass_over_crowds<'a>(searching: &mut Searching, network: impl Fn(Family) -> O
 }
 
 /// Decides whether the data in a response may have displaced part of its node list. Some programs omit all nodes when they return data.
-fn list_of(message: &Message, reply: &Reply, family: Family) -> List {
+fn node_list_state(message: &Message, reply: &Reply, family: Family) -> NodeListState {
     let has_data = reply.item.is_some() || !reply.peers.is_empty();
     let nodes = reply.nodes.iter().filter(|node| node.at.family() == family).count();
-    let is_full = || message.encoded_len() + NODE_BYTES > Message::MOST_BYTES;
+    let is_full = || message.encoded_len() + NODE_BYTES > Message::MAX_BYTES;
     let is_truncated = has_data && nodes < K && (nodes == 0 || is_full()) && !mutant!("dht_full_answer_ends_search");
-    if is_truncated { List::Truncated } else { List::Complete }
+    if is_truncated { NodeListState::Truncated } else { NodeListState::Complete }
 }

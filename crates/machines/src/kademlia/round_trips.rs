@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 /// The timeout until the first round trip has been measured (RFC 6298, §2.1).
-const FIRST: Duration = Duration::from_secs(1);
+const INITIAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// A busy computer can delay a response by this much.
-const LEAST: Duration = Duration::from_millis(100);
+const MIN_TIMEOUT: Duration = Duration::from_millis(100);
 /// A longer wait is not worthwhile, because a search can query other nodes instead.
-const MOST: Duration = Duration::from_secs(2);
+const MAX_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct RoundTrips {
@@ -19,7 +19,7 @@ pub(super) struct RoundTrips {
 }
 
 impl RoundTrips {
-    pub(super) fn on_answer(&mut self, took: Duration) {
+    pub(super) fn on_response(&mut self, took: Duration) {
         let Some(smoothed) = self.smoothed else {
             (self.smoothed, self.variation) = (Some(took), took / 2);
             return;
@@ -29,11 +29,11 @@ impl RoundTrips {
     }
 
     /// Returns the timeout for a query. `last` is the last round-trip time of the queried node, if known.
-    pub(super) fn patience(&self, last: Option<Duration>) -> Duration {
+    pub(super) fn timeout(&self, last: Option<Duration>) -> Duration {
         // Keep a margin of at least 25 %, in case all round trips take the same time.
-        let usual = self.smoothed.map_or(FIRST, |smoothed| smoothed + (self.variation * 4).max(smoothed / 4));
-        let own = last.map_or(MOST, |last| last * 2 + LEAST / 2);
-        usual.min(own).clamp(LEAST, MOST)
+        let usual = self.smoothed.map_or(INITIAL_TIMEOUT, |smoothed| smoothed + (self.variation * 4).max(smoothed / 4));
+        let own = last.map_or(MAX_TIMEOUT, |last| last * 2 + MIN_TIMEOUT / 2);
+        usual.min(own).clamp(MIN_TIMEOUT, MAX_TIMEOUT)
     }
 }
 
@@ -45,13 +45,13 @@ mod tests {
     fn fast_node_gets_shorter_timeout() {
         let ms = Duration::from_millis;
         let mut trips = RoundTrips::default();
-        assert_eq!(trips.patience(None), FIRST);
+        assert_eq!(trips.timeout(None), INITIAL_TIMEOUT);
         for took in [120, 180, 150, 160, 140] {
-            trips.on_answer(ms(took));
+            trips.on_response(ms(took));
         }
-        let usual = trips.patience(None);
+        let usual = trips.timeout(None);
         assert!(usual > ms(180) && usual < ms(500), "{usual:?}");
-        assert_eq!((trips.patience(Some(ms(30))), trips.patience(Some(ms(1)))), (ms(110), LEAST));
-        assert_eq!(trips.patience(Some(ms(1500))), usual);
+        assert_eq!((trips.timeout(Some(ms(30))), trips.timeout(Some(ms(1)))), (ms(110), MIN_TIMEOUT));
+        assert_eq!(trips.timeout(Some(ms(1500))), usual);
     }
 }

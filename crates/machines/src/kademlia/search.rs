@@ -3,31 +3,31 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::ask::{Found, Place, Search, count_nodes};
+use super::api::{Found, Place, Search, count_nodes};
 use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 use super::item::Item;
-use super::lookup::{Ask, Lookup, Next};
+use super::lookup::{Lookup, LookupQuery, QueryKind};
 use super::message::{Contact, Method, Reply};
 use super::table::K;
 use crate::mutant;
 use crate::protocol::Time;
 
 /// An item counts as not found only after this many nodes lack it. After a network has grown, the holders may not be the closest nodes.
-const WIDE: usize = 3 * K;
+const WIDE_SEARCH_NODES: usize = 3 * K;
 /// How long a search waits for a slow node that is close to the target and may have the newest version of the item.
-const SLOWEST_HOLDER: Duration = Duration::from_secs(1);
+const SLOW_HOLDER_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(super) struct Searching {
+pub(super) struct SearchState {
     pub(super) search: Search,
-    pub(super) began: Time,
+    pub(super) started_at: Time,
     pub(super) deadline: Time,
     /// When the wait for slow nodes ends.
     pub(super) wait_ends: Option<Time>,
     pub(super) trace: bool,
     pub(super) lookups: BTreeMap<Family, Lookup>,
-    pub(super) has_asked: bool,
+    pub(super) has_sent_query: bool,
     /// True if the closest nodes lack the item, so that the search has been extended to farther nodes.
     is_wide: bool,
     /// The nodes that have returned a write token.
@@ -41,8 +41,8 @@ pub(super) struct Searching {
 /// A timed-out query for the item or the peers. Its response may still arrive.
 #[derive(Debug)]
 struct Overdue {
-    query: Next,
-    sent: Time,
+    query: LookupQuery,
+    sent_at: Time,
     is_repeated: bool,
 }
 
@@ -56,35 +56,37 @@ impl Search {
     }
 
     /// Returns how many nodes that store data the search must find, or `None` if any node counts.
-    pub(super) fn places(&self) -> Option<usize> {
+    pub(super) fn required_places(&self) -> Option<usize> {
         match self {
             Self::Nodes(_) => None,
             Self::Item { .. } | Self::Peers(_) => Some(K),
-            Self::Places { count, .. } => Some((*count).clamp(1, WIDE)),
+            Self::Places { count, .. } => Some((*count).clamp(1, WIDE_SEARCH_NODES)),
         }
     }
 
-    pub(super) const fn method(&self, ask: Ask) -> Method {
+    pub(super) const fn method(&self, ask: QueryKind) -> Method {
         let target = self.target();
         match (self, ask) {
-            (_, Ask::Nodes(target)) => Method::FindNode { target },
-            (Self::Nodes(_), _) | (_, Ask::Again) => Method::FindNode { target },
-            (Self::Item { .. } | Self::Places { .. }, Ask::Subject | Ask::Repeat) => Method::Get { target, seq: None },
-            (Self::Peers(_), Ask::Subject | Ask::Repeat) => Method::GetPeers { info_hash: target },
+            (_, QueryKind::Nodes(target)) => Method::FindNode { target },
+            (Self::Nodes(_), _) | (_, QueryKind::Fallback) => Method::FindNode { target },
+            (Self::Item { .. } | Self::Places { .. }, QueryKind::Subject | QueryKind::Repeat) => {
+                Method::Get { target, seq: None }
+            }
+            (Self::Peers(_), QueryKind::Subject | QueryKind::Repeat) => Method::GetPeers { info_hash: target },
         }
     }
 }
 
-impl Searching {
-    pub(super) fn new(search: Search, began: Time, deadline: Time, trace: bool) -> Self {
+impl SearchState {
+    pub(super) fn new(search: Search, started_at: Time, deadline: Time, trace: bool) -> Self {
         Self {
             search,
-            began,
+            started_at,
             deadline,
             wait_ends: None,
             trace,
             lookups: BTreeMap::new(),
-            has_asked: false,
+            has_sent_query: false,
             is_wide: false,
             places: BTreeMap::new(),
             holders: Vec::new(),
@@ -95,13 +97,13 @@ impl Searching {
 
     /// Records a copy of the item from this node's own store.
     pub(super) fn on_own_item(&mut self, own: Contact, item: &Item) {
-        self.judge(own, item);
+        self.verify_and_record(own, item);
     }
 
     /// Records a reply. Returns true if the reply contains the item or new peers.
-    pub(super) fn on_reply(&mut self, from: Contact, ask: Ask, reply: &Reply) -> bool {
+    pub(super) fn on_reply(&mut self, from: Contact, ask: QueryKind, reply: &Reply) -> bool {
         self.found.answered += 1;
-        if ask != Ask::Again {
+        if ask != QueryKind::Fallback {
             self.overdue.remove(&from.at);
         }
         let peers = self.found.peers.len();
@@ -110,7 +112,7 @@ impl Searching {
                 self.found.peers.push(*peer);
             }
         }
-        let item = reply.item.as_ref().and_then(|item| self.judge(from, item));
+        let item = reply.item.as_ref().and_then(|item| self.verify_and_record(from, item));
         let has = item.is_some() || self.found.peers.len() > peers;
         if let Some(token) = reply.token.clone() {
             let has = item.map(|item| (item.seq().unwrap_or_default(), item.value));
@@ -120,7 +122,7 @@ impl Searching {
     }
 
     /// Verifies an item and keeps the newest version seen. Returns the item if it is genuine.
-    fn judge(&mut self, holder: Contact, item: &Item) -> Option<Item> {
+    fn verify_and_record(&mut self, holder: Contact, item: &Item) -> Option<Item> {
         let Search::Item { target, salt, .. } = &self.search else { return None };
         let mut item = item.clone();
         if let Some(signed) = &mut item.signed {
@@ -133,25 +135,25 @@ impl Searching {
         }
         // `seq` is not a timestamp: some programs count 1, 2, 3, and others use microseconds. The highest `seq` wins. On a tie, the
         // bytewise greater value wins.
-        let age = |item: &Item| (item.seq(), item.value.clone());
+        let rank = |item: &Item| (item.seq(), item.value.clone());
         match &self.found.item {
-            Some(best) if age(best) > age(&item) => {}
-            Some(best) if age(best) == age(&item) => self.holders.push(holder),
+            Some(best) if rank(best) > rank(&item) => {}
+            Some(best) if rank(best) == rank(&item) => self.holders.push(holder),
             Some(_) | None => (self.found.item, self.holders) = (Some(item.clone()), vec![holder]),
         }
         Some(item)
     }
 
     /// Records that a query timed out or failed. `sent` is the send time, and is set if a late response may still arrive.
-    pub(super) fn on_silence(&mut self, query: Next, sent: Option<Time>) {
+    pub(super) fn on_failure(&mut self, query: LookupQuery, sent_at: Option<Time>) {
         self.found.silent += 1;
-        if let (Ask::Subject, Some(sent)) = (query.ask, sent) {
-            self.overdue.insert(query.at, Overdue { query, sent, is_repeated: false });
+        if let (QueryKind::Subject, Some(sent_at)) = (query.kind, sent_at) {
+            self.overdue.insert(query.at, Overdue { query, sent_at, is_repeated: false });
         }
     }
 
     /// Records that a node has responded after its query had timed out.
-    pub(super) const fn on_late_answer(&mut self) {
+    pub(super) const fn on_late_response(&mut self) {
         self.found.silent = self.found.silent.saturating_sub(1);
     }
 
@@ -169,43 +171,43 @@ impl Searching {
     pub(super) fn widen(&mut self) -> bool {
         let widens = matches!(self.search, Search::Item { .. }) && self.found.item.is_none() && !self.is_wide;
         if widens && !mutant!("dht_search_stops_at_eight") {
-            self.lookups.values_mut().for_each(|lookup| lookup.require(WIDE));
+            self.lookups.values_mut().for_each(|lookup| lookup.require(WIDE_SEARCH_NODES));
         }
         self.is_wide |= widens;
         widens
     }
 
     /// Returns the close nodes that have not responded, and that may have the item or a newer version of it.
-    fn silent_holders(&self) -> BTreeSet<Endpoint> {
+    fn overdue_holders(&self) -> BTreeSet<Endpoint> {
         let may_change = matches!(self.search, Search::Item { .. }) && !self.has_immutable_item();
-        let close = self.lookups.values().filter(|_| may_change).flat_map(Lookup::passed_over);
+        let close = self.lookups.values().filter(|_| may_change).flat_map(Lookup::skipped);
         close.filter(|node| self.overdue.contains_key(node)).collect()
     }
 
     /// Returns until when the search must wait for slow nodes.
     pub(super) fn waits_until(&self) -> Option<Time> {
-        let latest = self.silent_holders().iter().map(|node| self.overdue[node].sent).max();
-        latest.map(|sent| sent + SLOWEST_HOLDER).filter(|_| !mutant!("dht_slow_holder_ignored"))
+        let latest = self.overdue_holders().iter().map(|node| self.overdue[node].sent_at).max();
+        latest.map(|sent| sent + SLOW_HOLDER_TIMEOUT).filter(|_| !mutant!("dht_slow_holder_ignored"))
     }
 
     /// Returns a second query for each slow node, because the first query or its response may have been lost.
-    pub(super) fn take_repeats(&mut self) -> Vec<Next> {
-        let silent = self.silent_holders();
+    pub(super) fn take_repeats(&mut self) -> Vec<LookupQuery> {
+        let silent = self.overdue_holders();
         let due =
             self.overdue.values_mut().filter(|overdue| !overdue.is_repeated && silent.contains(&overdue.query.at));
         let repeat = |overdue: &mut Overdue| {
             overdue.is_repeated = true;
-            Next { ask: Ask::Repeat, ..overdue.query }
+            LookupQuery { kind: QueryKind::Repeat, ..overdue.query }
         };
         due.map(repeat).collect()
     }
 
     /// Returns the result. `timed_out` is true if the deadline has ended the search.
     pub(super) fn end(mut self, timed_out: bool) -> Found {
-        let width = self.search.places().unwrap_or(K);
-        let mut closest: Vec<_> = self.lookups.values().flat_map(|lookup| lookup.answered(width)).collect();
+        let width = self.search.required_places().unwrap_or(K);
+        let mut closest: Vec<_> = self.lookups.values().flat_map(|lookup| lookup.responders(width)).collect();
         closest.sort_by_key(|(contact, _)| contact.id.distance(self.search.target()));
-        self.found.silent_closest = self.silent_holders().len();
+        self.found.silent_closest = self.overdue_holders().len();
         self.found.is_late = timed_out && !self.is_wide && !self.is_done();
         self.found.copies = count_nodes(self.holders);
         self.found.hops = closest.first().map_or(0, |(_, depth)| *depth);

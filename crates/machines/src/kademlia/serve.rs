@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::ask::Event;
+use super::api::Event;
 use super::endpoint::Endpoint;
 use super::id::Id;
 use super::item::Item;
 use super::items::{LIFETIME, StoredItem};
 use super::message::{Body, Contact, Message, Method, Query, Refusal, Reply};
 use super::node::Kademlia;
-use super::question::Purpose;
+use super::pending::Purpose;
 use super::table::K;
 use crate::mutant;
 use crate::protocol::{Effects, Time};
@@ -33,9 +33,9 @@ impl Kademlia {
             Ok(reply) => Body::Reply(reply),
             Err(refusal) => Body::Error(refusal),
         };
-        self.answer(now, from, message, body, out);
+        self.respond(now, from, message, body, out);
         let contact = Contact { id: query.id, at: from };
-        self.meet(now, contact, query.read_only, out);
+        self.verify_sender(now, contact, query.read_only, out);
         // netbelt searches for its own id only when it joins. So the sender has restarted, and may have missed items while it was down.
         if matches!(query.method, Method::FindNode { target } if target == query.id)
             && message.is_from_netbelt()
@@ -57,24 +57,24 @@ impl Kademlia {
     ) {
         self.counts.malformed += 1;
         if !self.config.read_only {
-            self.answer(now, from, message, Body::Error(refusal.clone()), out);
+            self.respond(now, from, message, Body::Error(refusal.clone()), out);
         }
     }
 
-    fn answer(&mut self, now: Time, to: Endpoint, asked: &Message, body: Body, out: &mut Effects<Self>) {
-        let mut answer = Message::new(asked.transaction.clone(), body);
+    fn respond(&mut self, now: Time, to: Endpoint, request: &Message, body: Body, out: &mut Effects<Self>) {
+        let mut answer = Message::new(request.transaction.clone(), body);
         answer.you_are = Some(to);
         let (bytes, limit) = if matches!(answer.body, Body::Error(_)) {
             // A longer error would amplify an attack with a forged source address.
-            let limit = if asked.size == 0 { asked.encoded_len() } else { asked.size.into() };
-            (answer.shrink_error(limit), limit.min(Message::MOST_BYTES))
-        } else if asked.client == Some(Message::OLD_CLIENT) {
+            let limit = if request.size == 0 { request.encoded_len() } else { request.size.into() };
+            (answer.shrink_error(limit), limit.min(Message::MAX_BYTES))
+        } else if request.client == Some(Message::OLD_CLIENT) {
             // Old netbelt releases end a search when a response has no nodes, so keep as many nodes as the datagram allows.
             (answer.fit(to.family()), to.family().room())
         } else {
             let has_item = matches!(answer.body, Body::Reply(Reply { item: Some(_), .. }));
-            let limit = if has_item { to.family().room() } else { Message::MOST_BYTES };
-            (answer.shrink(to.family(), Message::MOST_BYTES), limit)
+            let limit = if has_item { to.family().room() } else { Message::MAX_BYTES };
+            (answer.shrink(to.family(), Message::MAX_BYTES), limit)
         };
         // The response can still be too large, because it repeats the transaction id of the query, which can have any length.
         if bytes <= limit && self.budget.allows(now, to, bytes, &self.config.limits) {
@@ -83,13 +83,13 @@ impl Kademlia {
     }
 
     /// Pings the sender of a query if the routing table could accept it. The ping is needed because a source address can be forged.
-    fn meet(&mut self, now: Time, who: Contact, read_only: bool, out: &mut Effects<Self>) {
-        let Some(network) = self.networks.get_mut(&who.at.family()) else { return };
-        let is_well = network.table.on_question(now, who);
+    fn verify_sender(&mut self, now: Time, sender: Contact, read_only: bool, out: &mut Effects<Self>) {
+        let Some(network) = self.networks.get_mut(&sender.at.family()) else { return };
+        let is_verified = network.table.on_query(now, sender);
         let is_wanted = !read_only || mutant!("dht_read_only_node_routed");
-        let could_be = network.table.knows(who) || network.table.has_room_for(who);
-        if !is_well && is_wanted && could_be && self.newcomers.allows(now, who.at) {
-            self.ask(now, who.at, Some(who.id), Purpose::Check, out);
+        let fits_in_table = network.table.contains(sender) || network.table.has_room_for(sender);
+        if !is_verified && is_wanted && fits_in_table && self.newcomers.allows(now, sender.at) {
+            self.start_query(now, sender.at, Some(sender.id), Purpose::Ping, out);
         }
     }
 
@@ -113,7 +113,7 @@ impl Kademlia {
             Method::GetPeers { info_hash } => {
                 let (nodes, network) = (nodes(*info_hash), &self.networks[&from.family()]);
                 let token = Some(network.tokens.token(from, *info_hash));
-                let peers = network.peers.of(*info_hash, from.family(), &mut self.rng);
+                let peers = network.peers.sample(*info_hash, from.family(), &mut self.rng);
                 Reply { nodes, token, peers, ..Reply::default() }
             }
             Method::Get { target, seq } => {
@@ -126,24 +126,24 @@ impl Kademlia {
             }
             Method::AnnouncePeer { info_hash, port: Some(port), token } => {
                 self.check_token(from, *info_hash, token)?;
-                self.keep_peer(now, from, *info_hash, *port, out);
+                self.store_peer(now, from, *info_hash, *port, out);
                 Reply::default()
             }
             Method::AnnouncePeer { info_hash, port: None, token }
             | Method::AnnounceSourcePort { info_hash, token, .. } => {
                 self.check_token(from, *info_hash, token)?;
-                self.keep_peer(now, from, *info_hash, from.port(), out);
+                self.store_peer(now, from, *info_hash, from.port(), out);
                 Reply::default()
             }
             Method::Put { token, item, cas } => {
                 self.check_token(from, item.target(), token)?;
-                self.keep_item(&StoredItem { item: item.clone(), from, expires: now + LIFETIME }, *cas, out)?;
+                self.store_item(&StoredItem { item: item.clone(), from, expires: now + LIFETIME }, *cas, out)?;
                 Reply::default()
             }
             Method::HandOver { token, item, seconds } => {
                 self.check_token(from, item.target(), token)?;
                 let expires = now + LIFETIME.min(Duration::from_secs((*seconds).into()));
-                self.keep_item(&StoredItem { item: item.clone(), from, expires }, None, out)?;
+                self.store_item(&StoredItem { item: item.clone(), from, expires }, None, out)?;
                 Reply::default()
             }
         };
@@ -159,11 +159,11 @@ impl Kademlia {
     }
 
     fn check_token(&self, from: Endpoint, target: Id, token: &[u8]) -> Result<(), Refusal> {
-        let is_good = self.networks[&from.family()].tokens.is_good(token, from, target);
+        let is_good = self.networks[&from.family()].tokens.is_valid(token, from, target);
         if is_good { Ok(()) } else { Err(Refusal::new(Refusal::PROTOCOL, "invalid token")) }
     }
 
-    fn keep_peer(&mut self, now: Time, from: Endpoint, info_hash: Id, port: u16, out: &mut Effects<Self>) {
+    fn store_peer(&mut self, now: Time, from: Endpoint, info_hash: Id, port: u16, out: &mut Effects<Self>) {
         let Some(network) = self.networks.get_mut(&from.family()) else { return };
         if network.peers.add(now, info_hash, from.with_port(port)) {
             out.emit(Event::Kept { target: info_hash, from, seq: None });
@@ -171,7 +171,7 @@ impl Kademlia {
     }
 
     /// Writes an item to the local store, and updates the counters and reports the outcome.
-    pub(super) fn keep_item(
+    pub(super) fn store_item(
         &mut self,
         new: &StoredItem,
         cas: Option<i64>,

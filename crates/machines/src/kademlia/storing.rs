@@ -2,14 +2,14 @@
 //!
 //! Some nodes confirm a `put` and do not store the item. Therefore a copy of an item counts only after the node has returned it.
 
-use super::ask::{Place, Store, Stored, count_nodes};
+use super::api::{Place, Store, Stored, count_nodes};
 use super::message::{Contact, Method, Refusal, Reply};
 use crate::mutant;
 use crate::protocol::Time;
 
 #[derive(Debug)]
-pub(super) struct Storing {
-    what: Store,
+pub(super) struct StoreState {
+    data: Store,
     pub(super) places: Vec<Place>,
     pub(super) deadline: Time,
     /// The current step for each node in `places`.
@@ -31,11 +31,11 @@ pub(super) enum Step {
     Done,
 }
 
-impl Storing {
+impl StoreState {
     /// `own` holds the results of storing the item on this node, one for each network.
-    pub(super) fn new(what: Store, places: Vec<Place>, deadline: Time, own: Vec<Result<Contact, Refusal>>) -> Self {
+    pub(super) fn new(data: Store, places: Vec<Place>, deadline: Time, own: Vec<Result<Contact, Refusal>>) -> Self {
         let steps = vec![Step::Write; places.len()];
-        let mut storing = Self { what, places, deadline, steps, holders: Vec::new(), stored: Stored::default() };
+        let mut storing = Self { data, places, deadline, steps, holders: Vec::new(), stored: Stored::default() };
         for result in own {
             match result {
                 Ok(holder) => storing.holders.push(holder),
@@ -52,7 +52,7 @@ impl Storing {
     /// Returns the next query for the node at index `place`. `own_port` is the UDP port of this node, or 0 if unknown.
     pub(super) fn method(&self, place: usize, own_port: u16) -> Method {
         let Place { token, has, .. } = &self.places[place];
-        match (&self.what, self.steps[place]) {
+        match (&self.data, self.steps[place]) {
             (Store::Item { item, .. }, Step::Read { .. }) => Method::Get { target: item.target(), seq: None },
             (Store::Item { item, cas }, Step::Write | Step::Done) => {
                 // Omit `cas` if the node returned no item, as BEP 44 requires. Also omit it if the node has an older version, because that
@@ -70,9 +70,9 @@ impl Storing {
     }
 
     /// Records the response of the node at index `place`, and returns the next step for that node.
-    pub(super) fn on_answer(&mut self, place: usize, answer: Result<&Reply, &Refusal>) -> Step {
+    pub(super) fn on_response(&mut self, place: usize, answer: Result<&Reply, &Refusal>) -> Step {
         let (contact, mut next) = (self.places[place].contact, Step::Done);
-        match (&self.what, self.steps[place], answer) {
+        match (&self.data, self.steps[place], answer) {
             (_, Step::Done, _) => {}
             (Store::Item { .. }, Step::Write, Ok(_)) if !mutant!("dht_put_not_read_back") => {
                 next = Step::Read { conflict: None };
@@ -104,7 +104,7 @@ impl Storing {
     }
 
     /// Stops waiting for the node at index `place`.
-    pub(super) fn give_up(&mut self, place: usize) {
+    pub(super) fn abandon(&mut self, place: usize) {
         match std::mem::replace(&mut self.steps[place], Step::Done) {
             Step::Read { conflict: Some(code) } => self.count_refusal(code),
             Step::Write | Step::Read { conflict: None } => self.stored.silent += 1,
@@ -117,7 +117,7 @@ impl Storing {
     }
 
     pub(super) fn end(mut self) -> Stored {
-        (0..self.places.len()).for_each(|place| self.give_up(place));
+        (0..self.places.len()).for_each(|place| self.abandon(place));
         Stored { copies: count_nodes(self.holders), ..self.stored }
     }
 

@@ -22,19 +22,19 @@ use crate::protocol::Time;
 /// Kademlia's k: the size of a bucket and the number of copies of an item. Mainline uses 8 (BEP 5).
 pub(super) const K: usize = 8;
 /// Length of the id prefix that selects a bucket at the root of the tree.
-const WIDE: u32 = 5;
+const PREFIX_BITS: u32 = 5;
 /// Number of closest nodes that the table keeps even if their buckets exceed `K`.
-const NEAR: usize = 64;
+const NEAR_NODES: usize = 64;
 /// Typical size of the table in a large network: the root buckets, about three intermediate buckets, and the nearest nodes.
-const USUAL: usize = ((1 << WIDE) - 1 + 3) * K + NEAR;
+const TYPICAL_SIZE: usize = ((1 << PREFIX_BITS) - 1 + 3) * K + NEAR_NODES;
 /// A node is pinged after this time without contact. A bucket with free space is refreshed at the same interval (BEP 5).
-const STALE: Duration = Duration::from_secs(15 * 60);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(15 * 60);
 /// A node is removed after this many consecutive timeouts.
-const GONE: u8 = 2;
+const MAX_TIMEOUTS: u8 = 2;
 
 /// Maximum number of nodes at one public address while the table has fewer than `NEAR_NODES` nodes, because a small network may run on a
 /// few computers. In a larger table the limit is one, so that a single attacker cannot fill the table.
-const PER_ADDRESS: usize = 2 * K;
+const MAX_PER_ADDRESS: usize = 2 * K;
 
 /// With this unit, a round-trip time of up to two seconds fits into one byte, and a table entry into 44 bytes.
 const ROUND_TRIP_UNIT: Duration = Duration::from_millis(8);
@@ -56,12 +56,12 @@ pub(super) struct Table {
     own: Id,
     /// All entries, ordered by bucket: first the root buckets, then one bucket for each further bit that an id shares with `own`. A single
     /// vector saves memory, because a simulation holds 10,000 tables.
-    nodes: Vec<Node>,
+    nodes: Vec<RoutingEntry>,
     buckets: Vec<Bucket>,
     /// The replacement cache: for each full bucket, the most recent node that did not fit.
-    spare: Vec<Contact>,
+    replacements: Vec<Contact>,
     /// Lower bound for `last_contact` of all entries.
-    oldest: Seconds,
+    oldest_contact: Seconds,
     /// The changes since the last call of [`Self::take_changes`].
     changes: Vec<Change>,
 }
@@ -70,23 +70,23 @@ pub(super) struct Table {
 struct Bucket {
     /// Index in `nodes` just after the last entry of this bucket.
     end: usize,
-    asked: Option<Seconds>,
+    last_refresh: Option<Seconds>,
 }
 
 #[derive(Debug)]
-struct Node {
+struct RoutingEntry {
     contact: Contact,
-    heard: Seconds,
+    last_contact: Seconds,
     /// The last round trip, in units of [`ROUND_TRIP_UNIT`].
     round_trip: u8,
     /// Number of consecutive queries that timed out.
-    silent: u8,
+    timeouts: u8,
 }
 
 impl Table {
     pub(super) fn new(own: Id) -> Self {
-        let buckets = vec![Bucket { end: 0, asked: None }; 1 << WIDE];
-        Self { own, nodes: Vec::new(), buckets, spare: Vec::new(), oldest: 0, changes: Vec::new() }
+        let buckets = vec![Bucket { end: 0, last_refresh: None }; 1 << PREFIX_BITS];
+        Self { own, nodes: Vec::new(), buckets, replacements: Vec::new(), oldest_contact: 0, changes: Vec::new() }
     }
 
     pub(super) const fn len(&self) -> usize {
@@ -101,11 +101,11 @@ impl Table {
         std::mem::take(&mut self.changes)
     }
 
-    fn place(&self, id: Id) -> usize {
+    fn bucket_index(&self, id: Id) -> usize {
         let shared = 8 * Id::LEN as u32 - self.own.distance(id).bits();
-        match shared.checked_sub(WIDE) {
-            None => beginning(id),
-            Some(further) => (1 << WIDE) + further as usize,
+        match shared.checked_sub(PREFIX_BITS) {
+            None => prefix(id),
+            Some(further) => (1 << PREFIX_BITS) + further as usize,
         }
     }
 
@@ -118,75 +118,75 @@ impl Table {
         end(buckets.start)..end(buckets.end)
     }
 
-    fn bucket(&self, place: usize) -> &[Node] {
-        &self.nodes[self.range(place..place + 1)]
+    fn bucket(&self, index: usize) -> &[RoutingEntry] {
+        &self.nodes[self.range(index..index + 1)]
     }
 
     /// Returns the capacity of a bucket. The buckets nearest to this node's id hold more than `K` nodes.
-    fn room(&self, place: usize) -> usize {
-        let nearer = self.len() - self.range(place..place + 1).end;
-        if place < 1 << WIDE { K } else { K.max(NEAR.saturating_sub(nearer)) }
+    fn capacity(&self, index: usize) -> usize {
+        let nearer = self.len() - self.range(index..index + 1).end;
+        if index < 1 << PREFIX_BITS { K } else { K.max(NEAR_NODES.saturating_sub(nearer)) }
     }
 
     fn find(&self, contact: Contact) -> Option<usize> {
-        let range = self.range(self.place(contact.id)..self.place(contact.id) + 1);
+        let range = self.range(self.bucket_index(contact.id)..self.bucket_index(contact.id) + 1);
         range.into_iter().find(|at| self.nodes[*at].contact == contact)
     }
 
-    fn insert(&mut self, place: usize, node: Node) {
+    fn insert(&mut self, index: usize, node: RoutingEntry) {
         let end = self.len();
-        if place >= self.buckets.len() {
-            self.buckets.reserve_exact(place + 1 - self.buckets.len());
-            self.buckets.resize(place + 1, Bucket { end, asked: None });
+        if index >= self.buckets.len() {
+            self.buckets.reserve_exact(index + 1 - self.buckets.len());
+            self.buckets.resize(index + 1, Bucket { end, last_refresh: None });
         }
         if end == self.nodes.capacity() {
-            self.nodes.reserve_exact(if end == 0 { USUAL } else { K }); // doubling would waste half of the memory
+            self.nodes.reserve_exact(if end == 0 { TYPICAL_SIZE } else { K }); // doubling would waste half of the memory
         }
-        self.nodes.insert(self.buckets[place].end, node);
-        self.buckets[place..].iter_mut().for_each(|bucket| bucket.end += 1);
+        self.nodes.insert(self.buckets[index].end, node);
+        self.buckets[index..].iter_mut().for_each(|bucket| bucket.end += 1);
         // The new node reduces the capacity of the farther buckets, so one of them may be over its limit.
-        let is_over = |place: &usize| self.bucket(*place).len() > self.room(*place);
-        if let Some(over) = (1 << WIDE..place).find(is_over) {
+        let is_over = |index: &usize| self.bucket(*index).len() > self.capacity(*index);
+        if let Some(over) = (1 << PREFIX_BITS..index).find(is_over) {
             self.remove(self.buckets[over].end - 1);
         }
     }
 
     fn remove(&mut self, at: usize) {
         let node = self.nodes.remove(at);
-        let place = self.place(node.contact.id);
-        self.buckets[place..].iter_mut().for_each(|bucket| bucket.end -= 1);
+        let index = self.bucket_index(node.contact.id);
+        self.buckets[index..].iter_mut().for_each(|bucket| bucket.end -= 1);
     }
 
     /// Returns true if this unknown node could enter the table or the replacement cache after responding to a ping.
     pub(super) fn has_room_for(&self, contact: Contact) -> bool {
-        let place = self.place(contact.id);
-        let has_room = || self.bucket(place).len() < self.room(place) || self.spare(place).is_none();
+        let index = self.bucket_index(contact.id);
+        let has_room = || self.bucket(index).len() < self.capacity(index) || self.find_replacement(index).is_none();
         contact.id != self.own && has_room() && !self.clashes(contact)
     }
 
     /// Returns the position in `replacements` of the replacement node for this bucket.
-    fn spare(&self, place: usize) -> Option<usize> {
-        self.spare.iter().position(|spare| self.place(spare.id) == place)
+    fn find_replacement(&self, index: usize) -> Option<usize> {
+        self.replacements.iter().position(|spare| self.bucket_index(spare.id) == index)
     }
 
     /// Returns true if the table already has this id, or too many other nodes at this public address.
     fn clashes(&self, contact: Contact) -> bool {
-        let limit = if self.len() < NEAR { PER_ADDRESS } else { 1 };
-        self.bucket(self.place(contact.id)).iter().any(|node| node.contact.id == contact.id)
-            || self.neighbours(contact.at).nth(limit - 1).is_some()
+        let limit = if self.len() < NEAR_NODES { MAX_PER_ADDRESS } else { 1 };
+        self.bucket(self.bucket_index(contact.id)).iter().any(|node| node.contact.id == contact.id)
+            || self.nodes_sharing_address(contact.at).nth(limit - 1).is_some()
     }
 
     /// Returns the other nodes at the same public address.
-    fn neighbours(&self, at: Endpoint) -> impl Iterator<Item = Contact> {
+    fn nodes_sharing_address(&self, at: Endpoint) -> impl Iterator<Item = Contact> {
         let (source, nodes) = (at.source(), if at.is_local() { &[][..] } else { &self.nodes });
         nodes.iter().map(|node| node.contact).filter(move |other| other.at != at && other.at.source() == source)
     }
 
     /// Updates or adds a node that has responded to a query. If its bucket is full, the node may go to the replacement cache.
-    pub(super) fn on_answer(&mut self, now: Time, contact: Contact, round_trip: Duration) {
-        let heard = seconds(now);
+    pub(super) fn on_response(&mut self, now: Time, contact: Contact, round_trip: Duration) {
+        let last_contact = seconds(now);
         let round_trip = u8::try_from(round_trip.as_millis().div_ceil(ROUND_TRIP_UNIT.as_millis())).unwrap_or(u8::MAX);
-        let node = Node { contact, heard, round_trip, silent: 0 };
+        let node = RoutingEntry { contact, last_contact, round_trip, timeouts: 0 };
         if let Some(at) = self.find(contact) {
             self.nodes[at] = node;
             return;
@@ -198,52 +198,52 @@ impl Table {
         if contact.id == self.own || self.clashes(contact) {
             return;
         }
-        let place = self.place(contact.id);
-        if let Some(before) = self.spare(place) {
-            self.spare.swap_remove(before);
+        let index = self.bucket_index(contact.id);
+        if let Some(before) = self.find_replacement(index) {
+            self.replacements.swap_remove(before);
         }
-        if self.bucket(place).len() < self.room(place) {
+        if self.bucket(index).len() < self.capacity(index) {
             self.changes.push(Change::Joined(contact));
-            return self.insert(place, node);
+            return self.insert(index, node);
         }
-        let is_gone = |node: &Node| node.silent > 0 || mutant!("dht_evicts_without_ping");
+        let is_gone = |node: &RoutingEntry| node.timeouts > 0 || mutant!("dht_evicts_without_ping");
         // A node whose id does not match its address (BEP 42) could have chosen the id to be near an item. Prefer nodes with a matching id.
         let is_bound = |contact: Contact| contact.id.fits(contact.at.ip());
-        let shares_address = |contact: Contact| self.neighbours(contact.at).next().is_some();
-        let gives_way = |node: &Node| {
+        let shares_address = |contact: Contact| self.nodes_sharing_address(contact.at).next().is_some();
+        let is_replaceable = |node: &RoutingEntry| {
             is_gone(node)
                 || is_bound(contact) && !is_bound(node.contact)
                 || shares_address(node.contact) && !shares_address(contact)
         };
-        if let Some(gone) = self.range(place..place + 1).find(|at| gives_way(&self.nodes[*at])) {
+        if let Some(gone) = self.range(index..index + 1).find(|at| is_replaceable(&self.nodes[*at])) {
             self.nodes[gone] = node;
             self.changes.push(Change::Joined(contact));
             return;
         }
-        if self.spare.len() == self.spare.capacity() {
-            self.spare.reserve_exact(if self.spare.is_empty() { 1 << WIDE } else { 4 });
+        if self.replacements.len() == self.replacements.capacity() {
+            self.replacements.reserve_exact(if self.replacements.is_empty() { 1 << PREFIX_BITS } else { 4 });
         }
-        self.spare.push(contact);
+        self.replacements.push(contact);
     }
 
     /// Records a query from a node. Returns true if the node needs no ping, because it is in the table and responded to its last query.
-    pub(super) fn on_question(&mut self, now: Time, contact: Contact) -> bool {
-        let node = self.find(contact).map(|at| &mut self.nodes[at]).filter(|node| node.silent == 0);
-        node.map(|node| node.heard = seconds(now)).is_some()
+    pub(super) fn on_query(&mut self, now: Time, contact: Contact) -> bool {
+        let node = self.find(contact).map(|at| &mut self.nodes[at]).filter(|node| node.timeouts == 0);
+        node.map(|node| node.last_contact = seconds(now)).is_some()
     }
 
     /// Records that a node of the table has restarted with the same id.
     pub(super) fn on_restart(&mut self, contact: Contact) {
-        self.changes.extend(self.knows(contact).then_some(Change::Joined(contact)));
+        self.changes.extend(self.contains(contact).then_some(Change::Joined(contact)));
     }
 
     /// Returns true if the node is in the table and its last query timed out.
-    pub(super) fn is_silent(&self, contact: Contact) -> bool {
-        self.find(contact).is_some_and(|at| self.nodes[at].silent > 0)
+    pub(super) fn has_timed_out(&self, contact: Contact) -> bool {
+        self.find(contact).is_some_and(|at| self.nodes[at].timeouts > 0)
     }
 
     /// Returns true if the table has an entry with this id and this address.
-    pub(super) fn knows(&self, contact: Contact) -> bool {
+    pub(super) fn contains(&self, contact: Contact) -> bool {
         self.find(contact).is_some()
     }
 
@@ -255,13 +255,13 @@ impl Table {
 
     /// Records a timeout. The node is removed at once if its bucket has a replacement. Otherwise the node stays until `MAX_TIMEOUTS` is
     /// reached, because a single datagram may be lost. Returns the replacement, which the caller must ping.
-    pub(super) fn on_silence(&mut self, contact: Contact) -> Option<Contact> {
+    pub(super) fn on_timeout(&mut self, contact: Contact) -> Option<Contact> {
         let at = self.find(contact)?;
         let node = &mut self.nodes[at];
-        node.silent = node.silent.saturating_add(1);
-        let is_gone = node.silent >= GONE;
-        let place = self.place(contact.id);
-        let successor = self.spare(place).map(|at| self.spare.swap_remove(at));
+        node.timeouts = node.timeouts.saturating_add(1);
+        let is_gone = node.timeouts >= MAX_TIMEOUTS;
+        let index = self.bucket_index(contact.id);
+        let successor = self.find_replacement(index).map(|at| self.replacements.swap_remove(at));
         if is_gone || successor.is_some() {
             self.evict(at);
         }
@@ -278,8 +278,8 @@ impl Table {
     pub(super) fn closest(&self, target: Id, count: usize) -> Vec<Contact> {
         let target = if mutant!("dht_distance_from_own_id") { self.own } else { target };
         let mut closest: Vec<(Distance, Contact)> = Vec::with_capacity(count + K);
-        for buckets in self.outwards(target) {
-            let lives = self.nodes[self.range(buckets)].iter().filter(|node| node.silent == 0);
+        for buckets in self.buckets_by_distance(target) {
+            let lives = self.nodes[self.range(buckets)].iter().filter(|node| node.timeouts == 0);
             closest.extend(lives.map(|node| (node.contact.id.distance(target), node.contact)));
             if closest.len() >= count {
                 break;
@@ -291,18 +291,18 @@ impl Table {
     }
 
     /// Returns all buckets in groups, ordered by increasing distance from `target`.
-    fn outwards(&self, target: Id) -> impl Iterator<Item = Range<usize>> {
-        let (own, place, end) = (beginning(self.own), self.place(target), self.buckets.len());
-        (0..1 << WIDE).flat_map(move |step| {
-            let beginning = beginning(target) ^ step;
+    fn buckets_by_distance(&self, target: Id) -> impl Iterator<Item = Range<usize>> {
+        let (own, index, end) = (prefix(self.own), self.bucket_index(target), self.buckets.len());
+        (0..1 << PREFIX_BITS).flat_map(move |step| {
+            let root = prefix(target) ^ step;
             // Nodes that share a longer prefix with this node than the target does are about as far from the target as this node, so their
             // buckets form one group.
-            let (first, nearer, farther) = match beginning == own {
-                false => (beginning, 0..0, 0..0),
-                true if step == 0 => (place, place + 1..end.max(place + 1), 1 << WIDE..place),
-                true => (own, 1 << WIDE..end, 0..0),
+            let (first, nearer, farther) = match root == own {
+                false => (root, 0..0, 0..0),
+                true if step == 0 => (index, index + 1..end.max(index + 1), 1 << PREFIX_BITS..index),
+                true => (own, 1 << PREFIX_BITS..end, 0..0),
             };
-            [first..first + 1, nearer].into_iter().chain(farther.rev().map(|place| place..place + 1))
+            [first..first + 1, nearer].into_iter().chain(farther.rev().map(|index| index..index + 1))
         })
     }
 
@@ -310,40 +310,40 @@ impl Table {
     /// neighbours of this node, because the table holds all of them.
     pub(super) fn usual_radius(&self) -> Option<u64> {
         let around = self.closest(self.own, 2 * K);
-        let farthest = around.last().filter(|_| around.len() == 2 * K && self.len() > NEAR)?;
+        let farthest = around.last().filter(|_| around.len() == 2 * K && self.len() > NEAR_NODES)?;
         Some(farthest.id.distance(self.own).high() / 2)
     }
 
     /// Returns the least recently seen node if it is due for a ping, and resets its `last_contact`.
-    pub(super) fn stale(&mut self, now: Time) -> Option<Contact> {
-        let (now, patience) = (seconds(now), STALE.as_secs() as Seconds);
-        if now < self.oldest.saturating_add(patience) {
+    pub(super) fn next_stale_node(&mut self, now: Time) -> Option<Contact> {
+        let (now, interval) = (seconds(now), REFRESH_INTERVAL.as_secs() as Seconds);
+        if now < self.oldest_contact.saturating_add(interval) {
             return None;
         }
-        let oldest = self.nodes.iter_mut().min_by_key(|node| node.heard)?;
-        self.oldest = oldest.heard;
-        (now >= oldest.heard.saturating_add(patience)).then(|| {
-            oldest.heard = now;
+        let oldest = self.nodes.iter_mut().min_by_key(|node| node.last_contact)?;
+        self.oldest_contact = oldest.last_contact;
+        (now >= oldest.last_contact.saturating_add(interval)).then(|| {
+            oldest.last_contact = now;
             oldest.contact
         })
     }
 
     /// Returns a random id in a bucket that has free space and is due for a refresh. Marks the bucket as refreshed.
-    pub(super) fn thin(&mut self, now: Time, rng: &mut ChaCha8Rng) -> Option<Id> {
-        let (now, wide, own) = (seconds(now), 1 << WIDE, beginning(self.own)); // ids with this prefix are in deeper buckets
-        let is_due = |place: &usize| {
-            let asked = self.buckets[*place].asked;
-            asked.is_none_or(|asked| now.saturating_sub(asked) >= STALE.as_secs() as Seconds)
+    pub(super) fn next_refresh_target(&mut self, now: Time, rng: &mut ChaCha8Rng) -> Option<Id> {
+        let (now, wide, own) = (seconds(now), 1 << PREFIX_BITS, prefix(self.own)); // ids with this prefix are in deeper buckets
+        let is_due = |index: &usize| {
+            let asked = self.buckets[*index].last_refresh;
+            asked.is_none_or(|asked| now.saturating_sub(asked) >= REFRESH_INTERVAL.as_secs() as Seconds)
         };
-        let has_room = |place: &usize| *place != own && self.bucket(*place).len() < self.room(*place);
-        let place = (0..self.buckets.len()).find(|place| is_due(place) && has_room(place))?;
-        self.buckets[place].asked = Some(now);
+        let has_room = |index: &usize| *index != own && self.bucket(*index).len() < self.capacity(*index);
+        let index = (0..self.buckets.len()).find(|index| is_due(index) && has_room(index))?;
+        self.buckets[index].last_refresh = Some(now);
         let mut id = Id::default();
         rng.fill_bytes(&mut id.0);
-        if place < wide {
-            id.0[0] = (place as u8) << (8 - WIDE) | id.0[0] & (0xff >> WIDE);
+        if index < wide {
+            id.0[0] = (index as u8) << (8 - PREFIX_BITS) | id.0[0] & (0xff >> PREFIX_BITS);
         } else {
-            let shared = place - wide + WIDE as usize;
+            let shared = index - wide + PREFIX_BITS as usize;
             for bit in 0..=shared {
                 let (byte, mask) = (bit / 8, 0x80 >> (bit % 8));
                 let own = self.own.0[byte] & mask;
@@ -354,28 +354,28 @@ impl Table {
     }
 
     /// Makes the bucket of `around` due for another refresh. Called when a refresh found new nodes, because there may be more.
-    pub(super) fn ask_again(&mut self, around: Id) {
-        let place = self.place(around);
-        if let Some(bucket) = self.buckets.get_mut(place) {
-            bucket.asked = None;
+    pub(super) fn schedule_refresh(&mut self, around: Id) {
+        let index = self.bucket_index(around);
+        if let Some(bucket) = self.buckets.get_mut(index) {
+            bucket.last_refresh = None;
         }
     }
 
     /// Rebuilds the table for a new id of this node. Entries that do not fit into their new bucket are dropped.
-    pub(super) fn rename(&mut self, own: Id) {
+    pub(super) fn set_id(&mut self, own: Id) {
         let before = std::mem::replace(self, Self::new(own));
         for node in before.nodes {
-            let place = self.place(node.contact.id);
-            if self.bucket(place).len() < self.room(place) {
-                self.insert(place, node);
+            let index = self.bucket_index(node.contact.id);
+            if self.bucket(index).len() < self.capacity(index) {
+                self.insert(index, node);
             }
         }
     }
 }
 
 /// Returns the first `PREFIX_BITS` bits of an id, which select its root bucket.
-fn beginning(id: Id) -> usize {
-    usize::from(id.0[0] >> (8 - WIDE))
+fn prefix(id: Id) -> usize {
+    usize::from(id.0[0] >> (8 - PREFIX_BITS))
 }
 
 fn seconds(now: Time) -> Seconds {
@@ -388,37 +388,37 @@ mod tests {
 
     use super::*;
 
-    fn stranger(rng: &mut ChaCha8Rng, host: u32) -> Contact {
+    fn random_contact(rng: &mut ChaCha8Rng, host: u32) -> Contact {
         let mut id = Id::default();
         rng.fill_bytes(&mut id.0);
         Contact { id, at: Endpoint::new(std::net::Ipv4Addr::from_bits(10 << 24 | host).into(), 1) }
     }
 
     /// Returns a table to which `count` random nodes have responded, and the list of these nodes.
-    fn met(count: u32) -> (Table, Vec<Contact>, ChaCha8Rng) {
+    fn filled_table(count: u32) -> (Table, Vec<Contact>, ChaCha8Rng) {
         let mut rng = ChaCha8Rng::seed_from_u64(7);
-        let mut table = Table::new(stranger(&mut rng, 0).id);
-        let all: Vec<_> = (1..=count).map(|host| stranger(&mut rng, host)).collect();
-        all.iter().for_each(|contact| table.on_answer(Time::ZERO, *contact, Duration::ZERO));
+        let mut table = Table::new(random_contact(&mut rng, 0).id);
+        let all: Vec<_> = (1..=count).map(|host| random_contact(&mut rng, host)).collect();
+        all.iter().for_each(|contact| table.on_response(Time::ZERO, *contact, Duration::ZERO));
         (table, all, rng)
     }
 
     #[test]
     fn table_keeps_all_near_nodes_and_some_far_nodes() {
-        let (table, mut all, _) = met(5000);
-        assert!((USUAL - 2 * K..=USUAL).contains(&table.len()), "{}", table.len());
+        let (table, mut all, _) = filled_table(5000);
+        assert!((TYPICAL_SIZE - 2 * K..=TYPICAL_SIZE).contains(&table.len()), "{}", table.len());
         all.sort_by_key(|contact| contact.id.distance(table.own));
         // Compare only the nearer half, because the farther nodes share buckets that may overflow.
-        assert_eq!(table.closest(table.own, NEAR / 2), all[..NEAR / 2]);
+        assert_eq!(table.closest(table.own, NEAR_NODES / 2), all[..NEAR_NODES / 2]);
     }
 
     #[test]
     fn closest_matches_full_sort_by_distance() {
         for count in [3, 50, 2000] {
-            let (table, _, mut rng) = met(count);
+            let (table, _, mut rng) = filled_table(count);
             for bits in 0..200 {
                 // Every second target shares a prefix with the table's own id.
-                let mut target = stranger(&mut rng, 0).id;
+                let mut target = random_contact(&mut rng, 0).id;
                 let shared = if bits % 2 == 0 { 0 } else { bits / 20 };
                 target.0[..shared].copy_from_slice(&table.own.0[..shared]);
                 let mut all: Vec<_> = table.contacts().collect();
@@ -431,13 +431,14 @@ mod tests {
 
     #[test]
     fn new_nodes_do_not_evict_responsive_nodes() {
-        let (mut table, _, mut rng) = met(2000);
-        let far =
-            |table: &Table| table.contacts().filter(|known| table.place(known.id) < 1 << WIDE).collect::<Vec<_>>();
+        let (mut table, _, mut rng) = filled_table(2000);
+        let far = |table: &Table| {
+            table.contacts().filter(|known| table.bucket_index(known.id) < 1 << PREFIX_BITS).collect::<Vec<_>>()
+        };
         let before = far(&table);
-        (3000..5000).for_each(|host| table.on_answer(Time::ZERO, stranger(&mut rng, host), Duration::ZERO));
+        (3000..5000).for_each(|host| table.on_response(Time::ZERO, random_contact(&mut rng, host), Duration::ZERO));
         assert_eq!(far(&table), before);
-        assert!(table.on_silence(before[0]).is_some(), "somebody waits for a place");
+        assert!(table.on_timeout(before[0]).is_some(), "somebody waits for a place");
     }
 
     #[test]
@@ -449,15 +450,15 @@ mod tests {
             id.0[4..8].copy_from_slice(&host.to_be_bytes());
             Contact { id: id.for_address(at(host).ip()), at: at(host) }
         };
-        let place = table.place(bound(1).id);
+        let place = table.bucket_index(bound(1).id);
         let mut chosen = bound(1).id;
         for host in 100..100 + K as u32 {
             chosen.0[Id::LEN - 2] = host as u8;
-            table.on_answer(Time::ZERO, Contact { id: chosen, at: at(host) }, Duration::ZERO);
+            table.on_response(Time::ZERO, Contact { id: chosen, at: at(host) }, Duration::ZERO);
         }
         let bound: Vec<_> =
-            (1..1000).map(bound).filter(|contact| table.place(contact.id) == place).take(K + 1).collect();
-        bound.iter().for_each(|contact| table.on_answer(Time::ZERO, *contact, Duration::ZERO));
+            (1..1000).map(bound).filter(|contact| table.bucket_index(contact.id) == place).take(K + 1).collect();
+        bound.iter().for_each(|contact| table.on_response(Time::ZERO, *contact, Duration::ZERO));
         let mut known: Vec<_> = table.contacts().collect();
         known.sort_unstable();
         let mut first = bound[..K].to_vec();

@@ -15,26 +15,26 @@ use crate::mutant;
 use crate::protocol::Time;
 
 /// Interval at which the secret is replaced. Tokens made with the previous secret stay valid (BEP 5).
-const TURN: Duration = Duration::from_secs(5 * 60);
+const ROTATION_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
 /// Issues and checks write tokens. Holds the current secret and the previous secret.
 #[derive(Debug)]
 pub(super) struct Tokens {
     secrets: [[u8; 16]; 2],
-    turned: Time,
+    rotated_at: Time,
 }
 
 impl Tokens {
     pub(super) fn new(now: Time, rng: &mut ChaCha8Rng) -> Self {
-        let mut tokens = Self { secrets: Default::default(), turned: now };
+        let mut tokens = Self { secrets: Default::default(), rotated_at: now };
         tokens.secrets.iter_mut().for_each(|secret| rng.fill_bytes(secret));
         tokens
     }
 
     /// Replaces the secret if the rotation interval has passed.
-    pub(super) fn turn(&mut self, now: Time, rng: &mut ChaCha8Rng) {
-        if now.since(self.turned) >= TURN {
-            self.turned = now;
+    pub(super) fn rotate(&mut self, now: Time, rng: &mut ChaCha8Rng) {
+        if now.since(self.rotated_at) >= ROTATION_INTERVAL {
+            self.rotated_at = now;
             self.secrets[1] = self.secrets[0];
             rng.fill_bytes(&mut self.secrets[0]);
         }
@@ -45,7 +45,7 @@ impl Tokens {
         Bytes::copy_from_slice(&token(&self.secrets[0], to, target))
     }
 
-    pub(super) fn is_good(&self, shown: &[u8], from: Endpoint, target: Id) -> bool {
+    pub(super) fn is_valid(&self, shown: &[u8], from: Endpoint, target: Id) -> bool {
         self.secrets.iter().any(|secret| token(secret, from, target) == *shown)
     }
 }

@@ -3,35 +3,35 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::ask::{Event, Search};
+use super::api::{Event, Search};
 use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 use super::message::{Contact, Reply};
 use super::node::{Kademlia, Timer};
-use super::question::{Purpose, SearchId, free_if_empty};
+use super::pending::{Purpose, SearchId, free_if_empty};
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
 /// After this timeout, a join ends with the neighbours found so far.
-const JOIN: Duration = Duration::from_secs(20);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval between maintenance rounds while the routing table needs work.
-const SOON: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_millis(1000);
+const BUSY_INTERVAL: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_millis(1000);
 /// Interval between maintenance rounds at other times. Stale nodes and expired items can wait this long.
-const LATER: RangeInclusive<Duration> = Duration::from_secs(30)..=Duration::from_secs(60);
+const IDLE_INTERVAL: RangeInclusive<Duration> = Duration::from_secs(30)..=Duration::from_secs(60);
 /// Maximum number of buckets refreshed in one maintenance round.
-const FILLS: usize = 4;
-const ENTRANCES: usize = 64;
+const REFRESHES_PER_ROUND: usize = 4;
+const MAX_BOOTSTRAP_ADDRS: usize = 64;
 
 impl Kademlia {
     pub(super) fn start(&mut self, now: Time, out: &mut Effects<Self>) {
         for family in self.families() {
             self.join(now, family, out);
         }
-        out.set_timer(Timer::Upkeep, SOON);
+        out.set_timer(Timer::Upkeep, BUSY_INTERVAL);
     }
 
-    pub(super) fn keep_up_soon(out: &mut Effects<Self>) {
-        out.set_timer(Timer::Upkeep, SOON);
+    pub(super) fn schedule_upkeep_soon(out: &mut Effects<Self>) {
+        out.set_timer(Timer::Upkeep, BUSY_INTERVAL);
     }
 
     fn families(&self) -> Vec<Family> {
@@ -39,13 +39,13 @@ impl Kademlia {
     }
 
     /// Replaces the bootstrap addresses, and joins the network through them.
-    pub(super) fn bootstrap(&mut self, now: Time, mut entrances: Vec<Endpoint>, out: &mut Effects<Self>) {
-        entrances.retain(|at| at.can_be_asked());
-        entrances.extend(&self.config.contacts); // nodes from an earlier run may be online again
-        entrances.truncate(ENTRANCES);
-        self.entrances = entrances;
+    pub(super) fn bootstrap(&mut self, now: Time, mut addrs: Vec<Endpoint>, out: &mut Effects<Self>) {
+        addrs.retain(|at| at.is_reachable());
+        addrs.extend(&self.config.contacts); // nodes from an earlier run may be online again
+        addrs.truncate(MAX_BOOTSTRAP_ADDRS);
+        self.bootstrap_addrs = addrs;
         for family in self.families() {
-            if self.entrances.iter().all(|at| at.family() != family) {
+            if self.bootstrap_addrs.iter().all(|at| at.family() != family) {
                 continue;
             }
             // Running joins also query the new addresses. Other searches do so only if the routing table is empty.
@@ -53,8 +53,8 @@ impl Kademlia {
             let running = self.searches.keys().copied().filter(|id| is_alone || matches!(id, SearchId::Join(..)));
             for id in running.collect::<Vec<_>>() {
                 if let Some(lookup) = self.searches.get_mut(&id).and_then(|search| search.lookups.get_mut(&family)) {
-                    lookup.enter(self.entrances.iter().copied().filter(|at| at.family() == family));
-                    self.go_on(now, id, out);
+                    lookup.add_bootstrap_addrs(self.bootstrap_addrs.iter().copied().filter(|at| at.family() == family));
+                    self.advance_search(now, id, out);
                 }
             }
             self.join(now, family, out);
@@ -67,7 +67,7 @@ impl Kademlia {
         if self.searches.keys().all(|id| !matches!(id, SearchId::Join(of, _) if *of == family)) {
             self.joins += 1;
             let own = self.networks[&family].id;
-            self.search(now, SearchId::Join(family, self.joins), Search::Nodes(own), now + JOIN, false, out);
+            self.search(now, SearchId::Join(family, self.joins), Search::Nodes(own), now + JOIN_TIMEOUT, false, out);
         }
     }
 
@@ -80,31 +80,31 @@ impl Kademlia {
             out.emit(Event::Alone { family });
         } else if !had_joined {
             out.emit(Event::Bootstrapped { family, nodes });
-            out.set_timer(Timer::Upkeep, SOON);
+            out.set_timer(Timer::Upkeep, BUSY_INTERVAL);
         }
     }
 
     /// Adds a node that has responded to the routing table, and counts its vote on this node's public address. Starts a join if the table
     /// was empty, or if the vote forces this node to change its id.
-    pub(super) fn hear(
+    pub(super) fn record_responder(
         &mut self,
         now: Time,
-        who: Contact,
+        responder: Contact,
         took: Duration,
         you_are: Option<Endpoint>,
         out: &mut Effects<Self>,
     ) {
-        let family = who.at.family();
+        let family = responder.at.family();
         let Some(network) = self.networks.get_mut(&family) else { return };
         let was_alone = network.table.len() == 0;
-        network.table.on_answer(now, who, took);
-        let elected = you_are.and_then(|seen| network.votes.vote(who.at, seen));
+        network.table.on_response(now, responder, took);
+        let elected = you_are.and_then(|seen| network.votes.vote(responder.at, seen));
         if let Some(ip) = elected
             && !network.id.fits(ip)
         {
             let id = self.random_id().for_address(ip);
             if let Some(network) = self.networks.get_mut(&family) {
-                network.rename(id);
+                network.set_id(id);
             }
             out.emit(Event::Renamed { endpoint: Endpoint::new(ip, 0), id });
             self.searches.retain(|id, _| !matches!(id, SearchId::Join(of, _) if *of == family)); // the new id has different neighbours
@@ -115,15 +115,15 @@ impl Kademlia {
     }
 
     /// Pings the nodes listed in a reply for which the routing table has space. Returns true if any node was pinged.
-    pub(super) fn meet_all(&mut self, now: Time, reply: &Reply, from: Endpoint, out: &mut Effects<Self>) -> bool {
+    pub(super) fn ping_new_nodes(&mut self, now: Time, reply: &Reply, from: Endpoint, out: &mut Effects<Self>) -> bool {
         let mut is_any = false;
-        for who in reply.plausible(from) {
-            let Some(network) = self.networks.get_mut(&who.at.family()) else { continue };
+        for node in reply.plausible_nodes(from) {
+            let Some(network) = self.networks.get_mut(&node.at.family()) else { continue };
             if mutant!("dht_closest_from_hearsay") {
-                network.table.on_answer(now, who, Duration::ZERO);
+                network.table.on_response(now, node, Duration::ZERO);
             }
-            if network.table.has_room_for(who) && self.newcomers.allows(now, who.at) {
-                self.ask(now, who.at, Some(who.id), Purpose::Check, out);
+            if network.table.has_room_for(node) && self.newcomers.allows(now, node.at) {
+                self.start_query(now, node.at, Some(node.id), Purpose::Ping, out);
                 is_any = true;
             }
         }
@@ -139,13 +139,19 @@ impl Kademlia {
                 self.deadlines.set(now, at, out);
             }
             for (to, target) in offers {
-                self.ask(now, to.at, Some(to.id), Purpose::Offer { target, is_put: false, again: false }, out);
+                self.start_query(
+                    now,
+                    to.at,
+                    Some(to.id),
+                    Purpose::Offer { target, is_put: false, is_retry: false },
+                    out,
+                );
             }
         }
     }
 
     /// Continues a handover offer after a response. Sends the item if the other node lacks it.
-    pub(super) fn on_offer_answer(
+    pub(super) fn on_offer_response(
         &mut self,
         now: Time,
         to: Endpoint,
@@ -165,20 +171,20 @@ impl Kademlia {
         match reply.filter(|_| !is_put).filter(lacks_item) {
             Some(Reply { id, token: Some(token), .. }) => {
                 network.handovers.set_token(to, target, token.clone());
-                self.ask(now, to, Some(*id), Purpose::Offer { target, is_put: true, again: false }, out);
+                self.start_query(now, to, Some(*id), Purpose::Offer { target, is_put: true, is_retry: false }, out);
             }
             Some(_) | None => network.handovers.end_offer(to, target),
         }
     }
 
-    pub(super) fn keep_up(&mut self, now: Time, out: &mut Effects<Self>) {
+    pub(super) fn run_upkeep(&mut self, now: Time, out: &mut Effects<Self>) {
         self.pace.prune(now);
-        self.absent.prune(now);
-        free_if_empty(&mut self.questions);
+        self.unresponsive.prune(now);
+        free_if_empty(&mut self.queries);
         free_if_empty(&mut self.searches);
         let (mut asks, mut alone) = (Vec::new(), Vec::new());
         for (family, network) in &mut self.networks {
-            network.tokens.turn(now, &mut self.rng);
+            network.tokens.rotate(now, &mut self.rng);
             network.peers.expire(now);
             for target in network.items.expire(now) {
                 out.emit(Event::Expired { target });
@@ -192,21 +198,21 @@ impl Kademlia {
             if self.config.read_only {
                 continue;
             }
-            for _ in 0..FILLS {
-                let Some(target) = network.table.thin(now, &mut self.rng) else { break };
+            for _ in 0..REFRESHES_PER_ROUND {
+                let Some(target) = network.table.next_refresh_target(now, &mut self.rng) else { break };
                 let closest = network.table.closest(target, 1);
-                asks.extend(closest.first().map(|closest| (*closest, Purpose::Fill(target))));
+                asks.extend(closest.first().map(|closest| (*closest, Purpose::Refresh(target))));
             }
-            asks.extend(network.table.stale(now).map(|stale| (stale, Purpose::Check)));
+            asks.extend(network.table.next_stale_node(now).map(|stale| (stale, Purpose::Ping)));
         }
-        out.set_timer(Timer::Upkeep, if asks.is_empty() { LATER } else { SOON });
+        out.set_timer(Timer::Upkeep, if asks.is_empty() { IDLE_INTERVAL } else { BUSY_INTERVAL });
         for family in alone {
-            if self.entrances.iter().any(|at| at.family() == family) {
+            if self.bootstrap_addrs.iter().any(|at| at.family() == family) {
                 self.join(now, family, out);
             }
         }
         for (contact, purpose) in asks {
-            self.ask(now, contact.at, Some(contact.id), purpose, out);
+            self.start_query(now, contact.at, Some(contact.id), purpose, out);
         }
     }
 }

@@ -6,9 +6,9 @@ use std::net::IpAddr;
 use super::endpoint::Endpoint;
 
 /// Only this many of the latest voters count.
-const VOTERS: usize = 16;
+const MAX_VOTERS: usize = 16;
 /// An address needs at least this many votes, and also a majority.
-const ENOUGH: usize = 5;
+const MIN_VOTES: usize = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct Votes {
@@ -23,14 +23,14 @@ impl Votes {
         if voter.is_local() || seen.is_local() {
             return None; // local addresses reveal nothing about the public address
         }
-        let (voter, seen) = (voter.neighbourhood(), seen.ip());
+        let (voter, seen) = (voter.subnet(), seen.ip());
         self.latest.retain(|(other, _)| *other != voter);
-        if self.latest.len() == VOTERS {
+        if self.latest.len() == MAX_VOTERS {
             self.latest.pop_front();
         }
         self.latest.push_back((voter, seen));
         let votes = self.latest.iter().filter(|(_, other)| *other == seen).count();
-        let is_elected = votes >= ENOUGH && 2 * votes > self.latest.len();
+        let is_elected = votes >= MIN_VOTES && 2 * votes > self.latest.len();
         (is_elected && self.elected.replace(seen) != Some(seen)).then_some(seen)
     }
 }

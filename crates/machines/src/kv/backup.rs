@@ -37,7 +37,7 @@ pub const MAGIC: [u8; 8] = *b"netbelt\x1a";
 /// The backup format that this version of netbelt writes.
 pub const FORMAT: u8 = 1;
 
-const HEADER: usize = 30;
+const HEADER_BYTES: usize = 30;
 
 /// Maximum length of a chunk. A chunk can exceed `CHUNK_BYTES` by one record, because records are never split.
 const MAX_CHUNK: usize = CHUNK_BYTES + MAX_KEY_BYTES + MAX_VALUE_BYTES + 1024;
@@ -83,7 +83,7 @@ pub struct Writer {
 impl Writer {
     /// Starts a backup. Returns the writer and the encoded header.
     pub fn begin(header: Header) -> (Self, Bytes) {
-        let mut out = BytesMut::with_capacity(HEADER);
+        let mut out = BytesMut::with_capacity(HEADER_BYTES);
         out.put_slice(&MAGIC);
         out.put_u8(FORMAT);
         out.put_u8(u8::from(header.cluster.is_some()));
@@ -132,11 +132,11 @@ pub struct Reader {
     offset: u64,
     chunks: u64,
     checksum: u32,
-    place: Place,
+    section: Section,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Place {
+enum Section {
     #[default]
     Header,
     Chunks,
@@ -154,11 +154,11 @@ impl Reader {
     /// # Errors
     /// Fails if the bytes are not a valid backup. The reader must not be used after an error.
     pub fn next_part(&mut self) -> Result<Option<Part>, BackupError> {
-        match self.place {
-            Place::Header => self.header(),
-            Place::Chunks => self.chunk(),
-            Place::End if self.buffer.is_empty() => Ok(None),
-            Place::End => Err(BackupError::TooLong(self.offset)),
+        match self.section {
+            Section::Header => self.header(),
+            Section::Chunks => self.chunk(),
+            Section::End if self.buffer.is_empty() => Ok(None),
+            Section::End => Err(BackupError::TooLong(self.offset)),
         }
     }
 
@@ -167,9 +167,9 @@ impl Reader {
     /// # Errors
     /// Fails if the trailer has not been read.
     pub fn finish(&self) -> Result<(), BackupError> {
-        match self.place {
-            Place::Header | Place::Chunks => Err(BackupError::Truncated(self.offset + self.buffer.len() as u64)),
-            Place::End => Ok(()),
+        match self.section {
+            Section::Header | Section::Chunks => Err(BackupError::Truncated(self.offset + self.buffer.len() as u64)),
+            Section::End => Ok(()),
         }
     }
 
@@ -182,17 +182,17 @@ impl Reader {
             Some(&format) if format != FORMAT => return Err(BackupError::Format(format)),
             Some(_) | None => {}
         }
-        if self.buffer.len() < HEADER {
+        if self.buffer.len() < HEADER_BYTES {
             return Ok(None);
         }
-        let mut header = self.take(HEADER);
-        let checksum = crc32c::crc32c(&header[..HEADER - 4]);
+        let mut header = self.take(HEADER_BYTES);
+        let checksum = crc32c::crc32c(&header[..HEADER_BYTES - 4]);
         header.advance(MAGIC.len() + 1);
         let (has_cluster, cluster, version) = (header.get_u8(), header.get_u64(), header.get_u64());
         if header.get_u32() != checksum || has_cluster > 1 {
             return Err(BackupError::Damaged(self.offset));
         }
-        self.place = Place::Chunks;
+        self.section = Section::Chunks;
         Ok(Some(Part::Header(Header { cluster: (has_cluster == 1).then_some(cluster), version })))
     }
 
@@ -215,7 +215,7 @@ impl Reader {
             if chunks != self.chunks || part.get_u32() != checksum {
                 return Err(BackupError::Damaged(self.offset));
             }
-            self.place = Place::End;
+            self.section = Section::End;
             return Ok(Some(Part::End));
         }
         let checksum = part.get_u32();
@@ -296,7 +296,7 @@ mod tests {
     fn missing_chunk_is_detected() {
         let header = Header { cluster: None, version: 1 };
         let [first, both] = [&[vec![1u8]][..], &[vec![1], vec![2]]].map(|chunks| backup(header, chunks));
-        let without = [&first[..HEADER + 9], &both[HEADER + 18..]].concat();
+        let without = [&first[..HEADER_BYTES + 9], &both[HEADER_BYTES + 18..]].concat();
         assert_eq!(read(&without, 64), Err(BackupError::Damaged(without.len() as u64)));
     }
 

@@ -30,7 +30,7 @@ pub struct Changes {
     ring: VecDeque<Change>,
     bytes: usize,
     /// Version of the store before the oldest change in `ring`.
-    before: u64,
+    base_version: u64,
 }
 
 /// Error for a request for changes that have already been discarded.
@@ -44,7 +44,7 @@ pub struct Gone {
 impl Changes {
     /// Creates an empty list for a store that is at `version`.
     pub const fn starting_after(version: u64) -> Self {
-        Self { ring: VecDeque::new(), bytes: 0, before: version }
+        Self { ring: VecDeque::new(), bytes: 0, base_version: version }
     }
 
     /// Appends the change of the next version, and discards the oldest changes that exceed the limits.
@@ -55,13 +55,13 @@ impl Changes {
         while self.ring.len() > MAX_CHANGES || (self.bytes > MAX_CHANGES_BYTES && self.ring.len() > 1) {
             let Some(oldest) = self.ring.pop_front() else { break };
             self.bytes -= oldest.size();
-            self.before = oldest.version;
+            self.base_version = oldest.version;
         }
     }
 
     /// Returns the version of the latest change.
     pub fn latest(&self) -> u64 {
-        self.ring.back().map_or(self.before, |change| change.version)
+        self.ring.back().map_or(self.base_version, |change| change.version)
     }
 
     /// Returns the changes after version `after`, oldest first. The result is empty if this node has not yet reached `after`.
@@ -69,7 +69,9 @@ impl Changes {
     /// # Errors
     /// Fails if some of these changes have been discarded.
     pub fn after(&self, after: u64) -> Result<impl Iterator<Item = &Change>, Gone> {
-        let Some(skip) = after.checked_sub(self.before) else { return Err(Gone { oldest: self.before + 1 }) };
+        let Some(skip) = after.checked_sub(self.base_version) else {
+            return Err(Gone { oldest: self.base_version + 1 });
+        };
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
         Ok(self.ring.range(skip.min(self.ring.len())..))
     }

@@ -128,7 +128,7 @@ pub enum Outcome {
 
 impl Outcome {
     /// Returns true if an operation of this `kind` can produce this outcome.
-    const fn is_of(&self, kind: u8) -> bool {
+    const fn is_possible_for(&self, kind: u8) -> bool {
         match self {
             Self::Set { .. } => kind == SET,
             Self::Deleted { .. } => kind == DELETE,
@@ -233,7 +233,7 @@ impl EncodedRequest {
             0 => (0, 0),
             client => (client, 8),
         };
-        outcome.is_of(self.0[2 + client + sequence])
+        outcome.is_possible_for(self.0[2 + client + sequence])
     }
 
     pub fn into_bytes(self) -> Bytes {
@@ -271,7 +271,7 @@ impl Operation {
 
     /// Returns true if this operation can produce `outcome`.
     pub(super) fn can_have(&self, outcome: &Outcome) -> bool {
-        outcome.is_of(self.kind())
+        outcome.is_possible_for(self.kind())
     }
 
     /// Returns the CRC-32C of the encoded operation. Two different operations collide with a chance of one in four billion.

@@ -36,12 +36,12 @@ impl Forgotten {
     pub(super) fn restore(since: Option<u64>, fingerprints: &[u64]) -> Self {
         let generations = fingerprints.chunks_exact(FORGOTTEN_GENERATION);
         let young = generations.remainder().iter().copied().collect();
-        Self { since, sealed: generations.map(|generation| sealed(generation.iter().copied())).collect(), young }
+        Self { since, sealed: generations.map(|generation| seal(generation.iter().copied())).collect(), young }
     }
 
     /// Records the name of an evicted client. `version` is the current version of the store.
     pub(super) fn add(&mut self, name: &[u8], version: u64) {
-        if let Some(since) = since(name).filter(|since| *since <= version) {
+        if let Some(since) = parse_since(name).filter(|since| *since <= version) {
             self.since = self.since.max(Some(since));
             if since < version {
                 return;
@@ -49,7 +49,7 @@ impl Forgotten {
         }
         self.young.insert(fingerprint(name));
         if self.young.len() == FORGOTTEN_GENERATION {
-            self.sealed.push_back(sealed(std::mem::take(&mut self.young)));
+            self.sealed.push_back(seal(std::mem::take(&mut self.young)));
             if self.sealed.len() > FORGOTTEN_GENERATIONS {
                 self.sealed.pop_front();
             }
@@ -57,12 +57,12 @@ impl Forgotten {
     }
 
     /// Returns true if `name`, which has no session, may belong to an evicted client. `version` is the current version of the store.
-    pub(super) fn may_have(&self, name: &[u8], version: u64) -> bool {
-        if since(name).is_some_and(|since| since < version && Some(since) <= self.since) {
+    pub(super) fn may_contain(&self, name: &[u8], version: u64) -> bool {
+        if parse_since(name).is_some_and(|since| since < version && Some(since) <= self.since) {
             return true;
         }
         let fingerprint = fingerprint(name);
-        self.young.contains(&fingerprint) || self.sealed.iter().any(|generation| is_in(generation, fingerprint))
+        self.young.contains(&fingerprint) || self.sealed.iter().any(|generation| contains(generation, fingerprint))
     }
 
     /// Returns the highest `since` version among the evicted names.
@@ -81,20 +81,20 @@ impl Forgotten {
     }
 }
 
-fn sealed(generation: impl IntoIterator<Item = u64>) -> Bytes {
+fn seal(generation: impl IntoIterator<Item = u64>) -> Bytes {
     let mut bytes = BytesMut::with_capacity(FORGOTTEN_GENERATION * size_of::<u64>());
     generation.into_iter().for_each(|fingerprint| bytes.put_u64(fingerprint));
     bytes.freeze()
 }
 
 /// Returns true if the sealed `generation` contains `fingerprint`.
-fn is_in(generation: &Bytes, fingerprint: u64) -> bool {
+fn contains(generation: &Bytes, fingerprint: u64) -> bool {
     let (fingerprints, _) = generation.as_chunks::<8>();
     fingerprints.binary_search_by_key(&fingerprint, |bytes| u64::from_be_bytes(*bytes)).is_ok()
 }
 
 /// Parses the version in a name of the form `NAME;since=VERSION`.
-fn since(name: &[u8]) -> Option<u64> {
+fn parse_since(name: &[u8]) -> Option<u64> {
     let (_, version) = std::str::from_utf8(name).ok()?.rsplit_once(SINCE)?;
     version.parse().ok().filter(|_| version.bytes().all(|byte| byte.is_ascii_digit()))
 }
@@ -119,10 +119,10 @@ mod tests {
         assert_eq!(forgotten.len(), most - FORGOTTEN_GENERATION, "the oldest generation has gone");
         assert!(forgotten.len() >= 1_000_000);
         for number in (FORGOTTEN_GENERATION..most).step_by(997) {
-            assert!(forgotten.may_have(&name(number), 0), "{number}");
+            assert!(forgotten.may_contain(&name(number), 0), "{number}");
         }
-        assert!((0..FORGOTTEN_GENERATION).step_by(997).all(|number| !forgotten.may_have(&name(number), 0)));
-        assert!((most..2 * most).step_by(997).all(|number| !forgotten.may_have(&name(number), 0)));
+        assert!((0..FORGOTTEN_GENERATION).step_by(997).all(|number| !forgotten.may_contain(&name(number), 0)));
+        assert!((most..2 * most).step_by(997).all(|number| !forgotten.may_contain(&name(number), 0)));
     }
 
     #[test]
@@ -130,13 +130,13 @@ mod tests {
         let mut forgotten = Forgotten::default();
         forgotten.add(b"a;since=7", 9);
         assert_eq!((forgotten.len(), forgotten.since()), (0, Some(7)));
-        assert!(forgotten.may_have(b"a;since=7", 9));
-        assert!(forgotten.may_have(b"b;since=7", 9) && forgotten.may_have(b"b;since=0", 9), "nobody can tell");
-        assert!(!forgotten.may_have(b"a;since=8", 9), "it is a later one");
+        assert!(forgotten.may_contain(b"a;since=7", 9));
+        assert!(forgotten.may_contain(b"b;since=7", 9) && forgotten.may_contain(b"b;since=0", 9), "nobody can tell");
+        assert!(!forgotten.may_contain(b"a;since=8", 9), "it is a later one");
         for plain in
             [&b"a"[..], b"a;since=", b"a;since=-1", b"a;since=+1", b"a;since=1x", b"a@1", b"since=1", b"\xff;since=1"]
         {
-            assert!(!forgotten.may_have(plain, 9), "{plain:?}");
+            assert!(!forgotten.may_contain(plain, 9), "{plain:?}");
         }
     }
 
@@ -144,18 +144,18 @@ mod tests {
     fn names_with_current_since_version_are_distinguished() {
         let mut forgotten = Forgotten::default();
         forgotten.add(b"a;since=7", 7);
-        assert!(forgotten.may_have(b"a;since=7", 7));
-        assert!(!forgotten.may_have(b"b;since=7", 7), "there is no later version to take");
-        assert!(forgotten.may_have(b"b;since=7", 8), "now there is");
-        assert!(forgotten.may_have(b"b;since=6", 7));
+        assert!(forgotten.may_contain(b"a;since=7", 7));
+        assert!(!forgotten.may_contain(b"b;since=7", 7), "there is no later version to take");
+        assert!(forgotten.may_contain(b"b;since=7", 8), "now there is");
+        assert!(forgotten.may_contain(b"b;since=6", 7));
     }
 
     #[test]
     fn name_with_future_since_version_is_treated_as_plain() {
         let mut forgotten = Forgotten::default();
         forgotten.add(b"a;since=18446744073709551615", 7);
-        assert!(forgotten.may_have(b"a;since=18446744073709551615", 8));
+        assert!(forgotten.may_contain(b"a;since=18446744073709551615", 8));
         assert_eq!(forgotten.since(), None, "or nobody else could write");
-        assert!(!forgotten.may_have(b"b;since=7", 8));
+        assert!(!forgotten.may_contain(b"b;since=7", 8));
     }
 }

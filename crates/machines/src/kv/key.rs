@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 
 /// Length of the prefix that a key stores inline.
-const HEAD: usize = 16;
+const HEAD_BYTES: usize = 16;
 
 /// A map key that sorts in the order of its bytes.
 #[derive(Clone, Debug)]
@@ -52,8 +52,8 @@ impl<'a> Probe<'a> {
 }
 
 fn head_of(bytes: &[u8]) -> u128 {
-    let mut head = [0; HEAD];
-    let len = bytes.len().min(HEAD);
+    let mut head = [0; HEAD_BYTES];
+    let len = bytes.len().min(HEAD_BYTES);
     head[..len].copy_from_slice(&bytes[..len]);
     u128::from_be_bytes(head)
 }

@@ -30,7 +30,7 @@ impl Restorer {
     /// # Errors
     /// Fails if chunks are missing, or if two clients have the same name.
     pub fn finish(self) -> Result<State, SnapshotError> {
-        let header = self.reader.whole()?;
+        let header = self.reader.check_complete()?;
         let forgotten = header.forgotten.map(|header| Forgotten::restore(header.since, &self.reader.forgotten));
         let sessions = Sessions::restore(header.clock, self.reader.clients, forgotten);
         if sessions.len() < header.clients {

@@ -22,7 +22,7 @@ use crate::mutant;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sessions {
     /// Always [`MAX_CLIENTS`], except in simulations.
-    most: usize,
+    max_clients: usize,
     clients: BTreeMap<Bytes, Client>,
     /// Client names by `last_used`, so the least recently used client comes first.
     by_age: BTreeMap<u64, Bytes>,
@@ -36,25 +36,25 @@ pub struct Sessions {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Client {
     /// Value of the logical clock at the client's last recorded request.
-    pub(super) heard: u64,
+    pub(super) last_used: u64,
     /// Highest sequence number whose outcome has been discarded.
-    pub(super) forgotten: Option<u64>,
+    pub(super) highest_discarded: Option<u64>,
     /// The latest requests, sorted by sequence number.
-    pub(super) outcomes: Vec<Answered>,
+    pub(super) outcomes: Vec<AppliedRequest>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Answered {
+pub(super) struct AppliedRequest {
     pub(super) sequence: u64,
     /// Checksum of the operation. It detects an id that is reused for a different operation.
     pub(super) checksum: u32,
-    pub(super) outcome: Remembered,
+    pub(super) outcome: StoredOutcome,
 }
 
 /// An outcome without the key's value, which may be large. Failed conditions must be stored too, because a delayed duplicate may arrive
 /// when the condition holds, after the client has already received the failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Remembered {
+pub(super) enum StoredOutcome {
     Set { version: u64 },
     Deleted { existed: bool },
     ConditionFailed,
@@ -80,7 +80,7 @@ pub enum Known {
 impl Default for Sessions {
     fn default() -> Self {
         Self {
-            most: MAX_CLIENTS,
+            max_clients: MAX_CLIENTS,
             clients: BTreeMap::new(),
             by_age: BTreeMap::new(),
             clock: 0,
@@ -91,29 +91,29 @@ impl Default for Sessions {
 
 impl Sessions {
     /// Sets the maximum number of sessions. All nodes must use the same value.
-    pub(super) const fn limit(&mut self, most: usize) {
-        self.most = most;
+    pub(super) const fn set_max_clients(&mut self, most: usize) {
+        self.max_clients = most;
     }
 
-    pub(super) const fn most(&self) -> usize {
-        self.most
+    pub(super) const fn max_clients(&self) -> usize {
+        self.max_clients
     }
 
     /// Looks up the request `id`. `checksum` is the checksum of its operation, and `version` is the current version of the store.
     pub fn look_up(&self, id: &SessionId, checksum: u32, version: u64) -> Known {
         let Some(client) = self.clients.get(&id.client) else {
             let forgotten = self.forgotten.as_ref().filter(|_| !mutant!("forgotten_name_runs_again"));
-            let is_forgotten = forgotten.is_some_and(|forgotten| forgotten.may_have(&id.client, version));
+            let is_forgotten = forgotten.is_some_and(|forgotten| forgotten.may_contain(&id.client, version));
             return if is_forgotten { Known::NameForgotten } else { Known::New };
         };
         match client.outcomes.binary_search_by_key(&id.sequence, |answered| answered.sequence) {
             Ok(place) if client.outcomes[place].checksum != checksum => Known::Taken,
             Ok(place) => match client.outcomes[place].outcome {
-                Remembered::Set { version } => Known::Answered(Outcome::Set { version }),
-                Remembered::Deleted { existed } => Known::Answered(Outcome::Deleted { existed }),
-                Remembered::ConditionFailed => Known::Failed,
+                StoredOutcome::Set { version } => Known::Answered(Outcome::Set { version }),
+                StoredOutcome::Deleted { existed } => Known::Answered(Outcome::Deleted { existed }),
+                StoredOutcome::ConditionFailed => Known::Failed,
             },
-            Err(_) if Some(id.sequence) <= client.forgotten => Known::Forgotten,
+            Err(_) if Some(id.sequence) <= client.highest_discarded => Known::Forgotten,
             Err(_) => Known::New,
         }
     }
@@ -121,10 +121,10 @@ impl Sessions {
     /// Records the outcome of a request that was [`Known::New`]. `version` is the version of the store after the request.
     pub fn remember(&mut self, id: &SessionId, checksum: u32, outcome: &Outcome, version: u64) {
         let outcome = match outcome {
-            Outcome::Set { version } => Remembered::Set { version: *version },
-            Outcome::Deleted { existed } => Remembered::Deleted { existed: *existed },
+            Outcome::Set { version } => StoredOutcome::Set { version: *version },
+            Outcome::Deleted { existed } => StoredOutcome::Deleted { existed: *existed },
             Outcome::ConditionFailed { .. } if mutant!("failed_condition_forgotten") => return,
-            Outcome::ConditionFailed { .. } => Remembered::ConditionFailed,
+            Outcome::ConditionFailed { .. } => StoredOutcome::ConditionFailed,
             Outcome::FailedEarlier
             | Outcome::Forgotten
             | Outcome::NameForgotten
@@ -133,19 +133,19 @@ impl Sessions {
         };
         self.clock += 1;
         let name = match self.clients.get(&id.client) {
-            Some(client) => self.by_age.remove(&client.heard).expect("every client has its place by age"),
+            Some(client) => self.by_age.remove(&client.last_used).expect("every client has its place by age"),
             // Copy the name, because a reference would keep the buffer of the whole batch alive.
             None => Bytes::copy_from_slice(&id.client),
         };
         let client = self.clients.entry(name.clone()).or_default();
         self.by_age.insert(self.clock, name);
-        client.heard = self.clock;
+        client.last_used = self.clock;
         let place = client.outcomes.partition_point(|answered| answered.sequence < id.sequence);
-        client.outcomes.insert(place, Answered { sequence: id.sequence, checksum, outcome });
+        client.outcomes.insert(place, AppliedRequest { sequence: id.sequence, checksum, outcome });
         if client.outcomes.len() > SESSION_WINDOW {
-            client.forgotten = Some(client.outcomes.remove(0).sequence);
+            client.highest_discarded = Some(client.outcomes.remove(0).sequence);
         }
-        if self.clients.len() > self.most
+        if self.clients.len() > self.max_clients
             && let Some((_, name)) = self.by_age.pop_first()
         {
             self.clients.remove(&name);
@@ -182,8 +182,8 @@ impl Sessions {
 
     /// Rebuilds the sessions from the contents of a snapshot.
     pub(super) fn restore(clock: u64, clients: Vec<(Bytes, Client)>, forgotten: Option<Forgotten>) -> Self {
-        let by_age = clients.iter().map(|(name, client)| (client.heard, name.clone())).collect();
-        Self { most: MAX_CLIENTS, clients: clients.into_iter().collect(), by_age, clock, forgotten }
+        let by_age = clients.iter().map(|(name, client)| (client.last_used, name.clone())).collect();
+        Self { max_clients: MAX_CLIENTS, clients: clients.into_iter().collect(), by_age, clock, forgotten }
     }
 
     /// Returns the clients, least recently used first.

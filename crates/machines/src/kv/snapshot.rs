@@ -38,7 +38,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use thiserror::Error;
 
 use super::command::Versioned;
-use super::sessions::{Answered, Client, Remembered, Sessions};
+use super::sessions::{AppliedRequest, Client, Sessions, StoredOutcome};
 use super::store::Store;
 use crate::defaults::{
     FORGOTTEN_GENERATION, FORGOTTEN_GENERATIONS, MAX_CLIENT_BYTES, MAX_CLIENTS, MAX_KEY_BYTES, MAX_VALUE_BYTES,
@@ -142,7 +142,7 @@ impl Reader {
         while !chunk.is_empty() {
             if self.clients.len() < header.clients {
                 let client = take_client(&mut chunk, header.clock)?;
-                if self.clients.last().is_some_and(|(_, before)| before.heard >= client.1.heard) {
+                if self.clients.last().is_some_and(|(_, before)| before.last_used >= client.1.last_used) {
                     return Err(SnapshotError::Bad("order of clients"));
                 }
                 self.clients.push(client);
@@ -174,10 +174,10 @@ impl Reader {
     /// # Errors
     /// Fails if chunks are missing.
     pub fn finish(&self) -> Result<u64, SnapshotError> {
-        self.whole().map(|header| header.keys)
+        self.check_complete().map(|header| header.keys)
     }
 
-    pub(super) fn whole(&self) -> Result<Header, SnapshotError> {
+    pub(super) fn check_complete(&self) -> Result<Header, SnapshotError> {
         let header = self.header.ok_or(SnapshotError::Truncated)?;
         let has_all = self.clients.len() == header.clients && self.forgotten.len() == header.forgotten_names();
         if !has_all || self.keys < header.keys {
@@ -229,16 +229,16 @@ fn take_forgotten_header(from: &mut Bytes, version: u64) -> Result<ForgottenHead
 pub(super) fn put_client(out: &mut BytesMut, name: &Bytes, client: &Client) {
     out.put_u8(u8::try_from(name.len()).expect("a client's name has at most 128 bytes"));
     out.put_slice(name);
-    out.put_u64(client.heard);
-    put_option(out, client.forgotten);
+    out.put_u64(client.last_used);
+    put_option(out, client.highest_discarded);
     out.put_u8(u8::try_from(client.outcomes.len()).expect("there are at most SESSION_WINDOW outcomes"));
-    for Answered { sequence, checksum, outcome } in &client.outcomes {
+    for AppliedRequest { sequence, checksum, outcome } in &client.outcomes {
         out.put_u64(*sequence);
         out.put_u32(*checksum);
         let (kind, detail) = match *outcome {
-            Remembered::Set { version } => (1, version),
-            Remembered::Deleted { existed } => (2, u64::from(existed)),
-            Remembered::ConditionFailed => (3, 0),
+            StoredOutcome::Set { version } => (1, version),
+            StoredOutcome::Deleted { existed } => (2, u64::from(existed)),
+            StoredOutcome::ConditionFailed => (3, 0),
         };
         out.put_u8(kind);
         out.put_u64(detail);
@@ -251,30 +251,30 @@ fn take_client(from: &mut Bytes, clock: u64) -> Result<(Bytes, Client), Snapshot
         return Err(SnapshotError::Bad("length of a client's name"));
     }
     let name = take_copy(from, len)?;
-    let heard = from.try_get_u64()?;
-    if heard == 0 || heard > clock {
+    let last_used = from.try_get_u64()?;
+    if last_used == 0 || last_used > clock {
         return Err(SnapshotError::Bad("clock of a client"));
     }
-    let forgotten = take_option(from)?;
+    let highest_discarded = take_option(from)?;
     let count = usize::from(from.try_get_u8()?);
     if count == 0 || count > SESSION_WINDOW {
         return Err(SnapshotError::Bad("number of outcomes"));
     }
-    let mut outcomes = Vec::<Answered>::with_capacity(count);
+    let mut outcomes = Vec::<AppliedRequest>::with_capacity(count);
     for _ in 0..count {
         let (sequence, checksum) = (from.try_get_u64()?, from.try_get_u32()?);
-        if outcomes.last().is_some_and(|before| before.sequence >= sequence) || Some(sequence) <= forgotten {
+        if outcomes.last().is_some_and(|before| before.sequence >= sequence) || Some(sequence) <= highest_discarded {
             return Err(SnapshotError::Bad("order of sequences"));
         }
         let outcome = match (from.try_get_u8()?, from.try_get_u64()?) {
-            (1, version) => Remembered::Set { version },
-            (2, existed @ (0 | 1)) => Remembered::Deleted { existed: existed == 1 },
-            (3, 0) => Remembered::ConditionFailed,
+            (1, version) => StoredOutcome::Set { version },
+            (2, existed @ (0 | 1)) => StoredOutcome::Deleted { existed: existed == 1 },
+            (3, 0) => StoredOutcome::ConditionFailed,
             _ => return Err(SnapshotError::Bad("outcome")),
         };
-        outcomes.push(Answered { sequence, checksum, outcome });
+        outcomes.push(AppliedRequest { sequence, checksum, outcome });
     }
-    Ok((name, Client { heard, forgotten, outcomes }))
+    Ok((name, Client { last_used, highest_discarded, outcomes }))
 }
 
 /// Appends a key with its value.

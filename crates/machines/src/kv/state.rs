@@ -33,11 +33,11 @@ impl State {
     pub fn apply(&mut self, request: SessionRequest) -> (Outcome, Option<Change>) {
         let SessionRequest { session, operation } = request;
         let session = session.filter(|_| !mutant!("retry_applied_twice"));
-        let Some(id) = session else { return self.carry_out(operation) };
+        let Some(id) = session else { return self.execute(operation) };
         let checksum = operation.checksum();
         match self.sessions.look_up(&id, checksum, self.store.version()) {
             Known::New => {
-                let (outcome, change) = self.carry_out(operation);
+                let (outcome, change) = self.execute(operation);
                 self.sessions.remember(&id, checksum, &outcome, self.store.version());
                 (outcome, change)
             }
@@ -50,9 +50,9 @@ impl State {
         }
     }
 
-    fn carry_out(&mut self, operation: Operation) -> (Outcome, Option<Change>) {
+    fn execute(&mut self, operation: Operation) -> (Outcome, Option<Change>) {
         if let Some(key) = operation.key() {
-            self.views.values_mut().for_each(|view| view.keep(key, &self.store));
+            self.views.values_mut().for_each(|view| view.save_old_value(key, &self.store));
         }
         match operation {
             Operation::Set { key, value, condition } => self.store.set(&key, &value, condition.as_ref()),
@@ -80,7 +80,7 @@ impl State {
 
     /// Undoes the latest change: restores `key` to `before`, and resets the store to `version`.
     pub fn take_back(&mut self, key: &Bytes, before: Option<Versioned>, version: u64) {
-        self.views.values_mut().for_each(|view| view.keep(key, &self.store));
+        self.views.values_mut().for_each(|view| view.save_old_value(key, &self.store));
         self.store.take_back(key, before, version);
     }
 
@@ -127,12 +127,12 @@ impl State {
 
     /// Sets the maximum number of client sessions.
     pub(crate) const fn limit_clients(&mut self, most: usize) {
-        self.sessions.limit(most);
+        self.sessions.set_max_clients(most);
     }
 
     /// Replaces this state with `restored`. All open views are closed, and their ids are not reused.
     pub fn replace(&mut self, mut restored: Self) {
-        restored.limit_clients(self.sessions.most());
+        restored.limit_clients(self.sessions.max_clients());
         *self = Self { next_view: self.next_view, views: BTreeMap::new(), ..restored };
     }
 

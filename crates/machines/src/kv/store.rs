@@ -117,7 +117,7 @@ impl Store {
             Some(after) if after >= prefix => Bound::Excluded(after),
             Some(_) | None => Bound::Included(prefix),
         };
-        self.from(from).take_while(move |(key, _)| key.starts_with(prefix))
+        self.range_from(from).take_while(move |(key, _)| key.starts_with(prefix))
     }
 
     /// Returns one page of the items whose keys start with `prefix` and sort after `after`. A page holds at most `limit` items and about
@@ -136,10 +136,10 @@ impl Store {
 
     /// Returns the items whose keys sort after `key`, in order. Returns all items if `key` is `None`.
     pub(super) fn after(&self, key: Option<&[u8]>) -> impl Iterator<Item = (&Bytes, &Versioned)> {
-        self.from(key.map_or(Bound::Unbounded, Bound::Excluded))
+        self.range_from(key.map_or(Bound::Unbounded, Bound::Excluded))
     }
 
-    fn from(&self, bound: Bound<&[u8]>) -> impl Iterator<Item = (&Bytes, &Versioned)> {
+    fn range_from(&self, bound: Bound<&[u8]>) -> impl Iterator<Item = (&Bytes, &Versioned)> {
         let probe = bound.map(Probe::new);
         let from = probe.as_ref().map(|probe| probe as &dyn Keyed);
         self.map.range::<dyn Keyed, _>((from, Bound::Unbounded)).map(|(key, versioned)| (key.get(), versioned))
@@ -147,7 +147,7 @@ impl Store {
 
     /// Returns the first keys in order, up to a count of `most`.
     pub fn first_keys(&self, most: usize) -> impl Iterator<Item = &Bytes> {
-        self.from(Bound::Unbounded).map(|(key, _)| key).take(most)
+        self.range_from(Bound::Unbounded).map(|(key, _)| key).take(most)
     }
 
     /// Returns the number of keys.

@@ -17,7 +17,7 @@ fn set(key: &str, value: &str) -> Operation {
     Operation::Set { key: Bytes::from(key.to_owned()), value: Bytes::from(value.to_owned()), condition: None }
 }
 
-fn named(client: &str, sequence: u64, operation: Operation) -> SessionRequest {
+fn with_session(client: &str, sequence: u64, operation: Operation) -> SessionRequest {
     SessionRequest { session: Some(SessionId { client: Bytes::from(client.to_owned()), sequence }), operation }
 }
 
@@ -62,7 +62,7 @@ fn request() -> impl Strategy<Value = SessionRequest> {
     ];
     let session = proptest::option::of((0u8..3, 0u64..20));
     (session, command).prop_map(|(session, command)| match session {
-        Some((client, sequence)) => named(&format!("c{client}"), sequence, command),
+        Some((client, sequence)) => with_session(&format!("c{client}"), sequence, command),
         None => SessionRequest::once(command),
     })
 }
@@ -128,7 +128,7 @@ proptest! {
         for (key, sequence, conditional) in requests {
             let condition = conditional.then_some(Condition::Absent);
             let command = Operation::Set { key: Bytes::from(vec![key]), value: Bytes::from(vec![key]), condition };
-            let request = first.entry(sequence).or_insert_with(|| named("c", sequence, command)).clone();
+            let request = first.entry(sequence).or_insert_with(|| with_session("c", sequence, command)).clone();
             let again = applied.iter().find(|(then, _)| *then == request).map(|(_, outcome): &(_, Outcome)| outcome.clone());
             let version = state.store().version();
             let (outcome, change) = state.apply(request.clone());
@@ -179,39 +179,42 @@ fn retry_of_failed_request_fails_even_if_condition_holds() {
         Operation::Set { key: Bytes::from_static(b"k"), value: Bytes::from_static(b"blue"), condition: if_red };
     state.apply(SessionRequest::once(set("k", "green")));
     let failed = Outcome::ConditionFailed { current: state.store().get(b"k").cloned() };
-    assert_eq!(state.apply(named("c", 1, command.clone())).0, failed);
+    assert_eq!(state.apply(with_session("c", 1, command.clone())).0, failed);
     state.apply(SessionRequest::once(set("k", "red")));
-    assert_eq!(state.apply(named("c", 1, command)).0, Outcome::FailedEarlier);
+    assert_eq!(state.apply(with_session("c", 1, command)).0, Outcome::FailedEarlier);
     assert_eq!(state.store().get(b"k").unwrap().value, "red", "the client was told that nothing was done");
 }
 
 /// Returns a state that has evicted the sessions of the clients in `names`, in this order.
-fn forgetful(names: impl IntoIterator<Item = String>) -> State {
+fn state_with_evicted(names: impl IntoIterator<Item = String>) -> State {
     let mut state = State::default();
     state.apply(SessionRequest::once(Operation::InitCluster { cluster: 1, keep_forgotten: true }));
     let others = (0..MAX_CLIENTS).map(|number| format!("other-{number}"));
     for name in names.into_iter().chain(others) {
-        assert_eq!(state.apply(named(&name, 1, set("k", "old"))).0, Outcome::Set { version: state.store().version() });
+        assert_eq!(
+            state.apply(with_session(&name, 1, set("k", "old"))).0,
+            Outcome::Set { version: state.store().version() }
+        );
     }
     state
 }
 
 #[test]
 fn retry_from_evicted_client_does_not_overwrite_newer_value() {
-    let mut state = forgetful(["plain".to_owned(), "versioned;since=0".to_owned()]);
+    let mut state = state_with_evicted(["plain".to_owned(), "versioned;since=0".to_owned()]);
     state.apply(SessionRequest::once(set("k", "new")));
     let (chunks, version) = (snapshot(&mut state), state.store().version());
     for mut state in [restore(chunks).unwrap(), state] {
         for name in ["plain", "versioned;since=0", "another;since=0"] {
-            assert_eq!(state.apply(named(name, 1, set("k", "old"))), (Outcome::NameForgotten, None), "{name}");
-            assert_eq!(state.apply(named(name, 2, set("k", "old"))), (Outcome::NameForgotten, None), "{name}");
+            assert_eq!(state.apply(with_session(name, 1, set("k", "old"))), (Outcome::NameForgotten, None), "{name}");
+            assert_eq!(state.apply(with_session(name, 2, set("k", "old"))), (Outcome::NameForgotten, None), "{name}");
         }
         assert_eq!(state.store().get(b"k").unwrap().value, "new");
         assert!(
-            matches!(state.apply(named("other-0", 1, set("k", "old"))).0, Outcome::Set { version: 3 }),
+            matches!(state.apply(with_session("other-0", 1, set("k", "old"))).0, Outcome::Set { version: 3 }),
             "remembered"
         );
-        let (outcome, _) = state.apply(named(&format!("later;since={version}"), 1, set("k", "later")));
+        let (outcome, _) = state.apply(with_session(&format!("later;since={version}"), 1, set("k", "later")));
         assert_eq!(outcome, Outcome::Set { version: version + 1 });
     }
 }
@@ -227,11 +230,11 @@ fn evicting_clients_at_same_version_does_not_block_new_clients() {
         condition: Some(Condition::Absent),
     };
     for number in 0..=MAX_CLIENTS {
-        let (outcome, _) = state.apply(named(&format!("{number};since=1"), 1, take()));
+        let (outcome, _) = state.apply(with_session(&format!("{number};since=1"), 1, take()));
         assert!(matches!(outcome, Outcome::ConditionFailed { .. }), "{number}: {outcome:?}");
     }
-    assert_eq!(state.apply(named("0;since=1", 1, take())).0, Outcome::NameForgotten);
-    assert!(matches!(state.apply(named("new;since=1", 1, take())).0, Outcome::ConditionFailed { .. }));
+    assert_eq!(state.apply(with_session("0;since=1", 1, take())).0, Outcome::NameForgotten);
+    assert!(matches!(state.apply(with_session("new;since=1", 1, take())).0, Outcome::ConditionFailed { .. }));
 }
 
 /// Some nodes may still run an older netbelt, so its log entries must have the same effect on newer nodes.
@@ -240,7 +243,7 @@ fn old_cluster_uses_old_format_until_keep_forgotten_is_set() {
     let mut state = State::default();
     state.apply(SessionRequest::once(Operation::InitCluster { cluster: 1, keep_forgotten: false }));
     for number in 0..=MAX_CLIENTS {
-        state.apply(named(&number.to_string(), 1, set("k", "old")));
+        state.apply(with_session(&number.to_string(), 1, set("k", "old")));
     }
     let chunks = snapshot(&mut state);
     assert_eq!(chunks[0][0], 1);
@@ -249,10 +252,13 @@ fn old_cluster_uses_old_format_until_keep_forgotten_is_set() {
     let found = Operation::InitCluster { cluster: 2, keep_forgotten: true };
     assert_eq!(restored.apply(SessionRequest::once(found)).0, Outcome::ClusterInitialized { cluster: 1 });
     assert_eq!(snapshot(&mut restored)[0][0], FORMAT);
-    assert!(matches!(restored.apply(named("0", 1, set("k", "old"))).0, Outcome::Set { .. }), "nobody kept its name");
-    assert_eq!(restored.apply(named("1", 1, set("k", "old"))).0, Outcome::NameForgotten, "it had to go for 0");
     assert!(
-        matches!(state.apply(named("1", 1, set("k", "old"))).0, Outcome::Set { version: 2 }),
+        matches!(restored.apply(with_session("0", 1, set("k", "old"))).0, Outcome::Set { .. }),
+        "nobody kept its name"
+    );
+    assert_eq!(restored.apply(with_session("1", 1, set("k", "old"))).0, Outcome::NameForgotten, "it had to go for 0");
+    assert!(
+        matches!(state.apply(with_session("1", 1, set("k", "old"))).0, Outcome::Set { version: 2 }),
         "here it is remembered"
     );
 }
@@ -260,8 +266,8 @@ fn old_cluster_uses_old_format_until_keep_forgotten_is_set() {
 #[test]
 fn id_reused_for_different_operation_is_rejected() {
     let mut state = State::default();
-    state.apply(named("c", 1, set("k", "1")));
-    assert_eq!(state.apply(named("c", 1, set("k", "2"))), (Outcome::NameTaken, None));
+    state.apply(with_session("c", 1, set("k", "1")));
+    assert_eq!(state.apply(with_session("c", 1, set("k", "2"))), (Outcome::NameTaken, None));
     assert_eq!(state.store().get(b"k").unwrap().value, "1");
 }
 
@@ -299,8 +305,8 @@ fn id_reused_for_delete_is_rejected_despite_equal_checksum() {
     let first = set("k", "1");
     let deletion = deletion_with(first.checksum());
     assert_eq!(deletion.checksum(), first.checksum());
-    state.apply(named("c", 1, first));
-    assert_eq!(state.apply(named("c", 1, deletion)), (Outcome::NameTaken, None));
+    state.apply(with_session("c", 1, first));
+    assert_eq!(state.apply(with_session("c", 1, deletion)), (Outcome::NameTaken, None));
 }
 
 #[test]
@@ -367,9 +373,9 @@ fn snapshot_size_does_not_exceed_estimate() {
     let mut state = State::default();
     for number in 0..200 {
         let name = format!("a client with quite a long name, number {number}");
-        state.apply(named(&name, 1, set(&format!("key/{number}"), &"x".repeat(number))));
+        state.apply(with_session(&name, 1, set(&format!("key/{number}"), &"x".repeat(number))));
     }
-    let taken: usize = snapshot(&mut state).iter().map(Bytes::len).sum();
-    let said = state.snapshot_bytes() as usize;
-    assert!(taken <= said && said - taken < 200 * super::snapshot::CLIENT_BYTES, "{taken} of {said}");
+    let actual: usize = snapshot(&mut state).iter().map(Bytes::len).sum();
+    let estimate = state.snapshot_bytes() as usize;
+    assert!(actual <= estimate && estimate - actual < 200 * super::snapshot::CLIENT_BYTES, "{actual} of {estimate}");
 }

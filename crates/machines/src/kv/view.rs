@@ -23,14 +23,14 @@ pub struct ViewId(pub u64);
 pub(super) struct View {
     /// Unread chunks that precede the keys. They hold the header, the clients and the forgotten names.
     head: VecDeque<Bytes>,
-    place: Place,
+    cursor: Cursor,
     /// Old values of the unread keys that changed after the view was opened. `None` means that the key did not exist.
-    kept: BTreeMap<Bytes, Option<Versioned>>,
+    old_values: BTreeMap<Bytes, Option<Versioned>>,
 }
 
 /// How far the keys have been read.
 #[derive(Clone, Debug)]
-enum Place {
+enum Cursor {
     Start,
     After(Bytes),
     End,
@@ -64,18 +64,18 @@ impl View {
             }
             head.extend(Some(chunk.freeze()).filter(|chunk| !chunk.is_empty()));
         }
-        Self { head, place: Place::Start, kept: BTreeMap::new() }
+        Self { head, cursor: Cursor::Start, old_values: BTreeMap::new() }
     }
 
     /// Saves the value of `key` if the view has not read this key yet. Must be called before the key changes in `store`.
-    pub(super) fn keep(&mut self, key: &[u8], store: &Store) {
-        let is_ahead = match &self.place {
-            Place::Start => true,
-            Place::After(last) => key > last,
-            Place::End => false,
+    pub(super) fn save_old_value(&mut self, key: &[u8], store: &Store) {
+        let is_ahead = match &self.cursor {
+            Cursor::Start => true,
+            Cursor::After(last) => key > last,
+            Cursor::End => false,
         };
-        if is_ahead && !self.kept.contains_key(key) {
-            self.kept.insert(Bytes::copy_from_slice(key), store.get(key).cloned());
+        if is_ahead && !self.old_values.contains_key(key) {
+            self.old_values.insert(Bytes::copy_from_slice(key), store.get(key).cloned());
         }
     }
 
@@ -84,21 +84,21 @@ impl View {
         if let Some(chunk) = self.head.pop_front() {
             return Some(chunk);
         }
-        let after = match &self.place {
-            Place::Start => None,
-            Place::After(last) => Some(last.clone()),
-            Place::End => return None,
+        let after = match &self.cursor {
+            Cursor::Start => None,
+            Cursor::After(last) => Some(last.clone()),
+            Cursor::End => return None,
         };
         let mut live = store.after(after.as_deref()).peekable();
         let mut chunk = BytesMut::with_capacity(CHUNK_BYTES);
         let mut last = Cow::default();
         while chunk.len() < CHUNK_BYTES {
-            let changed_first = match (self.kept.first_key_value(), live.peek()) {
+            let changed_first = match (self.old_values.first_key_value(), live.peek()) {
                 (Some((changed, _)), Some((key, _))) => changed <= key,
                 (Some(_), None) => true,
                 (None, Some(_)) => false,
                 (None, None) => {
-                    self.place = Place::End;
+                    self.cursor = Cursor::End;
                     return if chunk.is_empty() { None } else { Some(chunk.freeze()) };
                 }
             };
@@ -106,7 +106,7 @@ impl View {
                 let (key, versioned) = live.next().expect("it has been peeked at");
                 put_item(&mut chunk, key, versioned);
                 last = Cow::Borrowed(&key[..]);
-            } else if let Some((key, old)) = self.kept.pop_first() {
+            } else if let Some((key, old)) = self.old_values.pop_first() {
                 live.next_if(|(live, _)| **live == key);
                 if let Some(versioned) = old {
                     put_item(&mut chunk, &key, &versioned);
@@ -114,7 +114,7 @@ impl View {
                 last = Cow::Owned(key.to_vec());
             }
         }
-        self.place = Place::After(Bytes::copy_from_slice(&last));
+        self.cursor = Cursor::After(Bytes::copy_from_slice(&last));
         Some(chunk.freeze())
     }
 }

@@ -14,11 +14,11 @@ pub(crate) struct Bench<P: Protocol> {
 
 /// The effects of one input, grouped by kind.
 #[derive(Debug)]
-pub(crate) struct Did<P: Protocol> {
+pub(crate) struct StepEffects<P: Protocol> {
     pub(crate) persisted: Vec<P::Record>,
     pub(crate) sent: Vec<(P::Peer, P::Message)>,
     pub(crate) meanwhile: Vec<(P::Peer, P::Message)>,
-    pub(crate) told: Vec<P::Event>,
+    pub(crate) events: Vec<P::Event>,
     /// The kind of each effect in order, for tests that check the order. Timer effects are left out.
     pub(crate) order: Vec<&'static str>,
     /// The timers that were set, with their lengths.
@@ -34,28 +34,28 @@ impl<P: Protocol> Bench<P> {
     }
 
     /// Steps the machine, then reports an instant disk sync. [`Bench::step_with_busy_disk`] reports no sync.
-    pub(crate) fn step(&mut self, input: Input<P>) -> Did<P> {
+    pub(crate) fn step(&mut self, input: Input<P>) -> StepEffects<P> {
         let did = self.step_with_busy_disk(input);
         self.step_with_busy_disk(Input::Synced { took: Duration::ZERO, more: false });
         did
     }
 
-    pub(crate) fn step_with_busy_disk(&mut self, input: Input<P>) -> Did<P> {
-        Did::of(&mut self.machine, self.now, input)
+    pub(crate) fn step_with_busy_disk(&mut self, input: Input<P>) -> StepEffects<P> {
+        StepEffects::from_step(&mut self.machine, self.now, input)
     }
 
-    pub(crate) fn fire(&mut self, timer: P::Timer) -> Did<P> {
+    pub(crate) fn fire(&mut self, timer: P::Timer) -> StepEffects<P> {
         self.step(Input::Elapsed(timer))
     }
 
-    pub(crate) fn pass(&mut self, duration: Duration) {
+    pub(crate) fn advance_time(&mut self, duration: Duration) {
         self.now = self.now + duration;
     }
 }
 
-impl<P: Protocol> Did<P> {
+impl<P: Protocol> StepEffects<P> {
     /// Steps `machine` with `input` and collects the effects.
-    pub(crate) fn of(machine: &mut P, now: Time, input: Input<P>) -> Self {
+    pub(crate) fn from_step(machine: &mut P, now: Time, input: Input<P>) -> Self {
         let mut effects = Effects::new();
         machine.step(now, input, &mut effects);
         let mut did = Self::default();
@@ -75,7 +75,7 @@ impl<P: Protocol> Did<P> {
                 }
                 Effect::Emit(event) | Effect::EmitAtOnce(event) => {
                     did.order.push("emit");
-                    did.told.push(event);
+                    did.events.push(event);
                 }
                 Effect::SetTimer(timer, length) => drop(did.timers.insert(timer, length)),
                 Effect::CancelTimer(_) => {}
@@ -86,13 +86,13 @@ impl<P: Protocol> Did<P> {
 }
 
 // Not derived, because a derived impl would require `P: Default`.
-impl<P: Protocol> Default for Did<P> {
+impl<P: Protocol> Default for StepEffects<P> {
     fn default() -> Self {
         Self {
             persisted: Vec::new(),
             sent: Vec::new(),
             meanwhile: Vec::new(),
-            told: Vec::new(),
+            events: Vec::new(),
             order: Vec::new(),
             timers: BTreeMap::new(),
         }

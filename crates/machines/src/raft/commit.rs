@@ -12,14 +12,17 @@ impl Raft {
     pub(super) fn commit_through(&mut self, index: Index, out: &mut Effects<Self>) {
         if index > self.commit_index {
             self.commit_index = index;
-            self.note_soon(out);
+            self.schedule_commit_persist(out);
             self.apply(out);
         }
     }
 
-    pub(super) fn note_soon(&mut self, out: &mut Effects<Self>) {
-        if !self.config.note_commit.is_zero() && !self.noted.due && self.noted.through < self.commit_index {
-            self.noted.due = true;
+    pub(super) fn schedule_commit_persist(&mut self, out: &mut Effects<Self>) {
+        if !self.config.note_commit.is_zero()
+            && !self.persisted_commit.is_timer_set
+            && self.persisted_commit.through < self.commit_index
+        {
+            self.persisted_commit.is_timer_set = true;
             out.set_timer(Timer::Note, self.config.note_commit..=self.config.note_commit);
         }
     }
@@ -27,21 +30,21 @@ impl Raft {
     /// Persists entries. Adds the current commit index to the same batch, so that the commit index needs no write of its own.
     pub(super) fn persist_append(&mut self, entries: Vec<Entry>, out: &mut Effects<Self>) {
         if !self.config.note_commit.is_zero() {
-            self.note_commit(out);
+            self.persist_commit_index(out);
         }
         out.persist(Record::Append(entries));
     }
 
-    fn note_commit(&mut self, out: &mut Effects<Self>) {
-        if self.commit_index > self.noted.through {
-            self.noted.through = self.commit_index;
+    fn persist_commit_index(&mut self, out: &mut Effects<Self>) {
+        if self.commit_index > self.persisted_commit.through {
+            self.persisted_commit.through = self.commit_index;
             out.persist(Record::Committed(self.commit_index));
         }
     }
 
-    pub(super) fn on_note(&mut self, out: &mut Effects<Self>) {
-        self.noted.due = false;
-        self.note_commit(out);
+    pub(super) fn on_note_timer(&mut self, out: &mut Effects<Self>) {
+        self.persisted_commit.is_timer_set = false;
+        self.persist_commit_index(out);
     }
 
     /// Passes the next batch of committed entries to the application (Raft, Figure 2, all servers). The batch size is limited because the

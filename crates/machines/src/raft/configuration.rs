@@ -98,7 +98,7 @@ impl Configuration {
     }
 
     /// Returns a copy with the change applied.
-    pub(super) fn changed(&self, change: Change) -> Result<Self, Refusal> {
+    pub(super) fn with_change(&self, change: Change) -> Result<Self, Refusal> {
         let mut changed = self.clone();
         match change {
             Change::Add { node, addr } => match changed.members.get_mut(&node) {
@@ -117,7 +117,7 @@ impl Configuration {
     }
 
     /// Returns a copy in which `node` is a voter.
-    pub(super) fn promoted(&self, node: NodeId) -> Self {
+    pub(super) fn with_voter(&self, node: NodeId) -> Self {
         let mut promoted = self.clone();
         promoted.members.entry(node).or_default().voter = true;
         promoted
@@ -141,23 +141,23 @@ mod tests {
     #[test]
     fn learners_do_not_count_towards_majority() {
         let add = Change::Add { node: n(4), addr: "d".to_owned() };
-        let three_and_one = Configuration::of_voters((1..=3).map(n)).changed(add).unwrap();
+        let three_and_one = Configuration::of_voters((1..=3).map(n)).with_change(add).unwrap();
         assert!(three_and_one.is_majority(&BTreeSet::from([n(1), n(3)])));
         assert!(!three_and_one.is_majority(&BTreeSet::from([n(1), n(4)])));
         let match_index = |id: NodeId| if id == n(1) { 5 } else { u64::from(id == n(4)) * 9 };
         assert_eq!(three_and_one.reached_by_majority(match_index), Some(0));
-        assert_eq!(three_and_one.promoted(n(4)).reached_by_majority(match_index), Some(0));
-        assert_eq!(three_and_one.promoted(n(4)).voters().count(), 4);
+        assert_eq!(three_and_one.with_voter(n(4)).reached_by_majority(match_index), Some(0));
+        assert_eq!(three_and_one.with_voter(n(4)).voters().count(), 4);
     }
 
     #[test]
     fn redundant_change_or_removal_of_last_voter_is_rejected() {
         let one = Configuration::of_voters([n(1)]);
-        assert_eq!(one.changed(Change::Remove { node: n(1) }), Err(Refusal::LastVoter));
-        assert_eq!(one.changed(Change::Remove { node: n(2) }), Err(Refusal::NotAMember));
+        assert_eq!(one.with_change(Change::Remove { node: n(1) }), Err(Refusal::LastVoter));
+        assert_eq!(one.with_change(Change::Remove { node: n(2) }), Err(Refusal::NotAMember));
         let again = Change::Add { node: n(1), addr: String::new() };
-        assert_eq!(one.changed(again), Err(Refusal::AlreadyAMember));
-        let moved = one.changed(Change::Add { node: n(1), addr: "b".to_owned() }).unwrap();
+        assert_eq!(one.with_change(again), Err(Refusal::AlreadyAMember));
+        let moved = one.with_change(Change::Add { node: n(1), addr: "b".to_owned() }).unwrap();
         assert_eq!(moved.members()[&n(1)], Member { voter: true, addr: "b".to_owned() });
     }
 }

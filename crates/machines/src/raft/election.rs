@@ -31,7 +31,7 @@ impl Raft {
                 if self.may_campaign() && !self.disk_stands_still(now) =>
             {
                 if !matches!(self.role, Role::Follower(_)) {
-                    self.patience.candidacy_failed();
+                    self.timeouts.on_election_failed();
                 }
                 let ballot = if self.config.pre_vote { Ballot::PreVote } else { Ballot::Vote };
                 self.campaign(now, ballot, false, out);
@@ -156,7 +156,7 @@ impl Raft {
     /// Cancels the pending reads, proposals, installs and transfer of the current role, and reports this to the application.
     pub(super) fn leave_role(&mut self, out: &mut Effects<Self>) {
         if mutant!("questions_counted_anew") {
-            self.next_question = 0;
+            self.next_read_request_id = 0;
         }
         let tickets = match &mut self.role {
             Role::Follower(follower) => follower.reads.take_all(),
@@ -179,7 +179,7 @@ impl Raft {
 
     /// Returns true if the leader made contact within the minimum election timeout (vote stickiness, thesis §4.2.3). A leader counts as its
     /// own active leader, because it would have stepped down without a majority.
-    pub(super) fn hears_a_leader(&self, now: Time) -> bool {
+    pub(super) fn has_active_leader(&self, now: Time) -> bool {
         self.config.check_quorum
             && !mutant!("no_stickiness")
             && match &self.role {

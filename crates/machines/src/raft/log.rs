@@ -56,7 +56,7 @@ impl Log {
     }
 
     pub fn get(&self, index: Index) -> Option<&Entry> {
-        self.entries.get(self.place(index)?)
+        self.entries.get(self.offset(index)?)
     }
 
     /// Returns the term and index of the entry at `index`. Also works for the index of the base.
@@ -71,7 +71,7 @@ impl Log {
 
     /// Clones the entries starting at index `from`, until their total size reaches `max_bytes`. The last entry may exceed the limit.
     pub fn from(&self, from: Index, max_bytes: usize) -> Vec<Entry> {
-        let start = self.place(from).map_or(usize::MAX, |place| place);
+        let start = self.offset(from).map_or(usize::MAX, |place| place);
         let mut bytes = 0;
         let within = self.entries.range(start.min(self.entries.len())..).take_while(|entry| {
             let fits = bytes < max_bytes;
@@ -101,7 +101,7 @@ impl Log {
 
     /// Removes the entry at `index` and all later entries. `index` must be after the base.
     pub fn truncate_from(&mut self, index: Index) {
-        let place = self.place(index).expect("what is gone was applied, hence committed, and stays");
+        let place = self.offset(index).expect("what is gone was applied, hence committed, and stays");
         let gone = self.entries.drain(place.min(self.entries.len())..);
         self.bytes -= gone.map(|entry| entry.size()).sum::<usize>();
         if !mutant!("truncation_keeps_members") {
@@ -158,7 +158,7 @@ impl Log {
     }
 
     /// Converts a log index to an offset into `entries`. The offset may be past the end.
-    fn place(&self, index: Index) -> Option<usize> {
+    fn offset(&self, index: Index) -> Option<usize> {
         usize::try_from(index.0.checked_sub(self.base.index.0 + 1)?).ok()
     }
 }

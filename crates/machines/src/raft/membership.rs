@@ -31,7 +31,7 @@ impl Raft {
     }
 
     pub(super) fn change(&mut self, now: Time, ticket: Ticket, change: Change, out: &mut Effects<Self>) {
-        let changed = self.may_change().and_then(|()| self.configuration().changed(change));
+        let changed = self.may_change().and_then(|()| self.configuration().with_change(change));
         match changed {
             Ok(configuration) => {
                 let position = self.append_configuration(now, configuration, out);
@@ -75,7 +75,7 @@ impl Raft {
         let last = self.log.last();
         for peer in self.peers() {
             if !configuration.contains(peer) {
-                self.give_up_install(peer, out);
+                self.abort_install(peer, out);
             }
         }
         let id = self.config.id;
@@ -102,7 +102,7 @@ impl Raft {
         }
         progress.catching_up = CatchingUp { target: last, since: now };
         if now.since(since) < quick && may_change {
-            let promoted = self.configuration().promoted(learner);
+            let promoted = self.configuration().with_voter(learner);
             self.append_configuration(now, promoted, out);
             self.advance_commit(out);
         }

@@ -40,7 +40,6 @@ pub mod invariants;
 pub mod log;
 mod membership;
 mod message;
-mod patience;
 pub mod progress;
 mod read_index;
 mod reads;
@@ -51,6 +50,7 @@ mod snapshot;
 mod state;
 #[cfg(test)]
 mod tests;
+mod timeouts;
 mod transfer;
 mod types;
 pub mod wire;
@@ -75,13 +75,13 @@ impl Raft {
         // Messages from non-members are accepted, because the sender may have a newer configuration than this node (thesis §4.1).
         let Message { term, body } = message;
         if !self.is_plausible(from, term) {
-            return self.bad_message();
+            return self.count_bad_message();
         }
         let is_prevote =
             matches!(body, Body::RequestVote { ballot: Ballot::PreVote, .. }) && !mutant!("pre_vote_raises_term");
         let is_prevote_grant = matches!(body, Body::Vote { ballot: Ballot::PreVote, granted: true });
 
-        if matches!(body, Body::RequestVote { transfer: false, .. }) && self.hears_a_leader(now) {
+        if matches!(body, Body::RequestVote { transfer: false, .. }) && self.has_active_leader(now) {
             // Ignore the request and its term, so that a node that rejoins after a partition cannot depose the leader (thesis §4.2.3).
             tracing::debug!("no vote for {from} in term {term}: this node has a leader in term {}", self.term());
             return;
@@ -95,7 +95,7 @@ impl Raft {
                 "rejected a message of {from}: it is from term {term}, this node is in term {}",
                 self.term()
             );
-            return self.answer_old_term(from, &body, out);
+            return self.reject_stale_term(from, &body, out);
         }
         match body {
             Body::RequestVote { ballot, last, transfer: _ } => self.on_request_vote(from, term, ballot, last, out),
@@ -103,7 +103,7 @@ impl Raft {
             Body::Append(append) => self.on_append(now, from, append, out),
             Body::Appended { round, outcome } => self.on_appended(now, from, round, outcome, out),
             Body::ReadIndex { question } => self.on_read_index(from, question, out),
-            Body::ReadIndexIs { question, index } => self.on_read_index_is(question, index, out),
+            Body::ReadIndexIs { question, index } => self.on_read_index_response(question, index, out),
             Body::InstallSnapshot(part) => self.on_install_snapshot(now, from, part, out),
             Body::Installing { last, next } => self.on_installing(now, from, last, next, out),
             Body::TimeoutNow => self.on_timeout_now(now, from, out),
@@ -118,7 +118,7 @@ impl Raft {
 
     /// Responds to a request from an old term with the current term, so that a stale leader or candidate steps down (Raft §5.1). Responses
     /// from an old term are ignored.
-    fn answer_old_term(&self, from: NodeId, body: &Body, out: &mut Effects<Self>) {
+    fn reject_stale_term(&self, from: NodeId, body: &Body, out: &mut Effects<Self>) {
         match body {
             Body::RequestVote { ballot, .. } => {
                 self.send(from, Body::Vote { ballot: *ballot, granted: false }, out);
@@ -143,7 +143,7 @@ impl Raft {
     fn flush(&mut self, now: Time, out: &mut Effects<Self>) {
         match &self.role {
             Role::Leader(_) => self.replicate_batch(now, out),
-            Role::Follower(_) => self.ask_read_index(now, out),
+            Role::Follower(_) => self.request_read_index(now, out),
             Role::PreCandidate { .. } | Role::Candidate { .. } => {}
         }
     }
@@ -168,8 +168,8 @@ impl Protocol for Raft {
             Input::Elapsed(Timer::Flush) => self.flush(now, out),
             Input::Elapsed(Timer::Apply) => self.apply(out),
             Input::Elapsed(Timer::Compact) => self.compact(out),
-            Input::Elapsed(Timer::Note) => self.on_note(out),
-            Input::Synced { took, more } => self.patience.synced(now, took, more),
+            Input::Elapsed(Timer::Note) => self.on_note_timer(out),
+            Input::Synced { took, more } => self.timeouts.on_synced(now, took, more),
             Input::Requested(Command::Propose { ticket, command }) => self.propose(ticket, command, out),
             Input::Requested(Command::Read { ticket }) => self.read(ticket, out),
             Input::Requested(Command::Change { ticket, change }) => self.change(now, ticket, change, out),
@@ -177,7 +177,7 @@ impl Protocol for Raft {
             Input::Requested(Command::BeginSnapshot) => self.begin_snapshot(out),
             Input::Requested(Command::SnapshotChunk(data)) => self.snapshot_chunk(data, out),
             Input::Requested(Command::EndSnapshot) => self.end_snapshot(out),
-            Input::Requested(Command::GiveUpInstall) => self.give_up_incoming(),
+            Input::Requested(Command::GiveUpInstall) => self.discard_leader_snapshot(),
             Input::Requested(Command::OfferChunk { to, number, data, done }) => {
                 self.offer_chunk(now, to, number, data, done, out);
             }
@@ -191,7 +191,7 @@ impl Protocol for Raft {
             out.emit(Event::RoleChanged { role, term, leader });
         }
         if out.as_slice().iter().any(|effect| matches!(effect, Effect::Persist(_))) {
-            self.patience.record_given(now);
+            self.timeouts.on_persist(now);
         }
         invariants::check_local(self);
     }

@@ -5,7 +5,7 @@
 //! requests the read index from the leader, and serves the read itself once it has applied the log up to that index.
 
 use super::message::{Body, Event, Round, Ticket};
-use super::reads::{Asked, Reader};
+use super::reads::{ReadIndexRequest, Reader};
 use super::role::Role;
 use super::state::Raft;
 use super::types::Index;
@@ -85,24 +85,28 @@ impl Raft {
     }
 
     /// On a follower, sends one read index request to the leader for all pending reads.
-    pub(super) fn ask_read_index(&mut self, now: Time, out: &mut Effects<Self>) {
+    pub(super) fn request_read_index(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let (Some((leader, _)), reads) = (follower.leader, &mut follower.reads) else { return };
         if reads.pending.is_empty() {
             return;
         }
-        let question = self.next_question;
-        self.next_question = question.wrapping_add(1);
-        reads.asked.push_back(Asked { question, at: now, tickets: std::mem::take(&mut reads.pending) });
+        let question = self.next_read_request_id;
+        self.next_read_request_id = question.wrapping_add(1);
+        reads.in_flight.push_back(ReadIndexRequest {
+            question,
+            sent_at: now,
+            tickets: std::mem::take(&mut reads.pending),
+        });
         self.send(leader, Body::ReadIndex { question }, out);
     }
 
     /// Handles the leader's response to a read index request.
-    pub(super) fn on_read_index_is(&mut self, question: u64, index: Index, out: &mut Effects<Self>) {
+    pub(super) fn on_read_index_response(&mut self, question: u64, index: Index, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let reads = &mut follower.reads;
-        let Some(place) = reads.asked.iter().position(|asked| asked.question == question) else { return };
-        let asked = reads.asked.remove(place).expect("it was found there");
+        let Some(place) = reads.in_flight.iter().position(|asked| asked.question == question) else { return };
+        let asked = reads.in_flight.remove(place).expect("it was found there");
         self.pending_reads.push((index, asked.tickets));
         self.serve_reads(out);
     }
@@ -118,12 +122,12 @@ impl Raft {
     }
 
     /// Retries the read index requests that got no response within the minimum election timeout.
-    pub(super) fn repeat_lost_questions(&mut self, now: Time, out: &mut Effects<Self>) {
+    pub(super) fn retry_read_index_requests(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let reads = &mut follower.reads;
         let patience = *self.config.election_timeout.start();
-        let lost = |asked: &mut Asked| now.since(asked.at) > patience;
-        while let Some(asked) = reads.asked.pop_front_if(lost) {
+        let lost = |asked: &mut ReadIndexRequest| now.since(asked.sent_at) > patience;
+        while let Some(asked) = reads.in_flight.pop_front_if(lost) {
             reads.pending.extend(asked.tickets);
             Self::flush_soon(out);
         }

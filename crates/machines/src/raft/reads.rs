@@ -44,20 +44,20 @@ pub(super) struct FollowerReads {
     /// Reads for which no read index has been requested yet.
     pub(super) pending: Vec<Ticket>,
     /// Read index requests that the leader has not responded to yet, oldest first.
-    pub(super) asked: VecDeque<Asked>,
+    pub(super) in_flight: VecDeque<ReadIndexRequest>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Asked {
+pub(super) struct ReadIndexRequest {
     pub(super) question: u64,
-    pub(super) at: Time,
+    pub(super) sent_at: Time,
     pub(super) tickets: Vec<Ticket>,
 }
 
 impl FollowerReads {
     /// Removes all reads and returns their tickets.
     pub(super) fn take_all(&mut self) -> Vec<Ticket> {
-        let asked = self.asked.drain(..).flat_map(|asked| asked.tickets);
+        let asked = self.in_flight.drain(..).flat_map(|asked| asked.tickets);
         self.pending.drain(..).chain(asked).collect()
     }
 }

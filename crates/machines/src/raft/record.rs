@@ -83,7 +83,7 @@ pub struct Recovery {
     /// `None` if earlier records are missing and no complete snapshot has replaced them yet.
     state: Option<Stored>,
     /// The state that is built from the snapshot in progress. It replaces `state` when the snapshot is complete.
-    begun: Option<Stored>,
+    snapshot_state: Option<Stored>,
     /// The highest commit index found in the records.
     committed: Index,
 }
@@ -117,38 +117,42 @@ impl Recovery {
     /// Starts a recovery. `initial` holds the founding members of the cluster.
     pub fn new(initial: Configuration) -> Self {
         let log = Log::new(Position::ORIGIN, initial);
-        Self { state: Some(Stored { hard_state: HardState::default(), log }), begun: None, committed: Index(0) }
+        Self {
+            state: Some(Stored { hard_state: HardState::default(), log }),
+            snapshot_state: None,
+            committed: Index(0),
+        }
     }
 
     /// Replays the next record.
     pub fn push(&mut self, record: Record) -> Recovered {
         match record {
             Record::HardState(newer) => {
-                for stored in self.state.iter_mut().chain(&mut self.begun) {
+                for stored in self.state.iter_mut().chain(&mut self.snapshot_state) {
                     stored.hard_state = newer;
                 }
             }
             Record::Append(entries) => {
-                self.begun.take_if(|begun| !begun.append(&entries));
+                self.snapshot_state.take_if(|begun| !begun.append(&entries));
                 self.state.take_if(|state| !state.append(&entries));
             }
             Record::SnapshotBegin(Checkpoint { hard_state, last, configuration }) => {
                 let hard_state = if mutant!("snapshot_forgets_vote") { HardState::default() } else { hard_state };
-                self.begun = Some(Stored { hard_state, log: Log::new(last, configuration) });
+                self.snapshot_state = Some(Stored { hard_state, log: Log::new(last, configuration) });
                 if mutant!("snapshot_whole_at_its_beginning") {
-                    self.state.clone_from(&self.begun);
+                    self.state.clone_from(&self.snapshot_state);
                 }
                 return Recovered::Begun;
             }
-            Record::SnapshotTail(entries) => drop(self.begun.take_if(|begun| !begun.append(&entries))),
+            Record::SnapshotTail(entries) => drop(self.snapshot_state.take_if(|begun| !begun.append(&entries))),
             Record::SnapshotChunk(data) => {
-                if self.begun.is_some() {
+                if self.snapshot_state.is_some() {
                     return Recovered::Chunk(data);
                 }
             }
             Record::Committed(index) => self.committed = self.committed.max(index),
             Record::SnapshotEnd => {
-                if let Some(begun) = self.begun.take() {
+                if let Some(begun) = self.snapshot_state.take() {
                     self.state = Some(begun);
                     return Recovered::Whole;
                 }

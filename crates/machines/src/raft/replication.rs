@@ -16,7 +16,7 @@ use crate::protocol::{Effects, Time};
 impl Raft {
     /// Becomes the leader, and announces this to all followers by replicating a no-op entry of the new term (Raft §5.2, §8).
     pub(super) fn become_leader(&mut self, now: Time, out: &mut Effects<Self>) {
-        self.give_up_incoming();
+        self.discard_leader_snapshot();
         let last = self.log.last();
         let noop = Entry { position: Position { term: self.term(), index: last.index.next() }, payload: Payload::Noop };
         self.role = Role::Leader(Leader {
@@ -27,7 +27,7 @@ impl Raft {
             reads: LeaderReads::default(),
             transfer: None,
         });
-        self.patience.leader_found();
+        self.timeouts.reset_failed_elections();
         out.cancel_timer(Timer::Election);
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
         self.append_and_send(vec![noop], out);
@@ -50,7 +50,7 @@ impl Raft {
     /// Sends all pending proposals and reads in one append per follower. Proposals stay queued during a leadership transfer.
     pub(super) fn replicate_batch(&mut self, now: Time, out: &mut Effects<Self>) {
         let new_round = self.open_read_round();
-        let held_back = self.holds_batch_back(now, out);
+        let held_back = self.should_delay_batch(now, out);
         let Role::Leader(leader) = &mut self.role else { return };
         let waits = held_back || leader.transfer.is_some();
         let proposals = if waits { Vec::new() } else { std::mem::take(&mut leader.proposals) };
@@ -85,7 +85,7 @@ impl Raft {
     /// Returns true if the queued proposals should wait until the earlier entries are committed. Proposals that arrive during the wait then
     /// share one append, one disk write and one response per follower (like Nagle's algorithm, RFC 896). The wait lasts at most
     /// [`Config::batch_delay`](super::Config::batch_delay), even if the followers are far away.
-    fn holds_batch_back(&mut self, now: Time, out: &mut Effects<Self>) -> bool {
+    fn should_delay_batch(&mut self, now: Time, out: &mut Effects<Self>) -> bool {
         let Role::Leader(leader) = &mut self.role else { return false };
         if leader.proposals.is_empty() || self.commit_index == self.log.last().index {
             leader.batch_since = None;
@@ -110,7 +110,7 @@ impl Raft {
         for peer in self.peers() {
             self.send_entries(peer, out);
         }
-        for part in in_parts(entries, self.config.max_append_bytes) {
+        for part in split_by_size(entries, self.config.max_append_bytes) {
             self.persist_append(part, out);
         }
     }
@@ -184,19 +184,19 @@ impl Raft {
             return self.become_follower(self.term(), None, out);
         }
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
-        self.end_late_transfer(now, out);
+        self.abort_expired_transfer(now, out);
         for peer in self.peers() {
             self.send_empty_append(peer, out);
             if heard.contains(&peer) {
-                self.repeat_lost_chunk(now, peer, out);
+                self.resend_lost_chunk(now, peer, out);
             } else {
-                self.give_up_install(peer, out);
+                self.abort_install(peer, out);
             }
         }
     }
 
     /// Records that the follower responded.
-    pub(super) fn hear_from(&mut self, now: Time, follower: NodeId) {
+    pub(super) fn record_response(&mut self, now: Time, follower: NodeId) {
         let Role::Leader(leader) = &mut self.role else { return };
         if let Some(progress) = leader.progress.get_mut(&follower) {
             progress.note_answer(now);
@@ -207,7 +207,7 @@ impl Raft {
     pub(super) fn on_heartbeat_reply(&mut self, now: Time, from: NodeId, round: Round, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         if round > leader.reads.round {
-            return self.bad_message();
+            return self.count_bad_message();
         }
         let Some(progress) = leader.progress.get_mut(&from) else { return };
         progress.heard = now;
@@ -230,7 +230,7 @@ impl Raft {
             AppendOutcome::Conflict { prev, first, .. } => prev.index <= last_index && first <= last_index.next(),
         };
         if round > leader.reads.round || !possible {
-            return self.bad_message();
+            return self.count_bad_message();
         }
         let Some(progress) = leader.progress.get_mut(&from) else { return };
         progress.note_answer(now);
@@ -256,7 +256,7 @@ impl Raft {
         self.confirm_reads(out);
         self.send_entries(from, out);
         self.promote(now, from, out);
-        self.go_on_with_transfer(from, out);
+        self.continue_transfer(from, out);
     }
 
     /// Commits the entries that a majority has stored, if the last of them is from the current term. Entries of older terms are committed
@@ -289,7 +289,7 @@ impl Raft {
 impl Raft {
     pub(super) fn on_append(&mut self, now: Time, from: NodeId, append: Append, out: &mut Effects<Self>) {
         if !self.is_well_formed(&append) || !self.follow(now, from, out) {
-            return self.bad_message();
+            return self.count_bad_message();
         }
         let Append { mut prev, mut entries, commit, round } = append;
         let matched = Index(prev.index.0.saturating_add(entries.len() as u64));
@@ -310,9 +310,9 @@ impl Raft {
                 let new = entries.split_off(new);
                 let first = new[0].position.index;
                 if first <= self.commit_index {
-                    return self.bad_message(); // Committed entries must never be overwritten.
+                    return self.count_bad_message(); // Committed entries must never be overwritten.
                 }
-                self.give_up_incoming();
+                self.discard_leader_snapshot();
                 self.log.truncate_from(first);
                 for entry in &new {
                     self.log.push(entry.clone());
@@ -342,13 +342,13 @@ impl Raft {
         if !is_heartbeat || !self.disk_stands_still(now) {
             self.send(from, Body::Appended { round, outcome }, out);
         }
-        self.repeat_lost_questions(now, out);
+        self.retry_read_index_requests(now, out);
     }
 
     /// Handles the heartbeat that a leader sends while its disk is busy.
     pub(super) fn on_leader_heartbeat(&mut self, now: Time, from: NodeId, round: Round, out: &mut Effects<Self>) {
         if !self.follow(now, from, out) {
-            return self.bad_message();
+            return self.count_bad_message();
         }
         let reply = Body::HeartbeatReply { round };
         out.meanwhile(from, Message { term: self.term(), body: reply.clone() });
@@ -370,7 +370,7 @@ impl Raft {
                 self.become_follower(self.term(), Some((from, now)), out);
             }
         }
-        self.patience.leader_found();
+        self.timeouts.reset_failed_elections();
         out.set_timer(Timer::Election, self.election_timeout());
         true
     }
@@ -398,7 +398,7 @@ impl Raft {
 }
 
 /// Splits entries into batches of about `max_bytes` each.
-pub(super) fn in_parts(entries: Vec<Entry>, max_bytes: usize) -> Vec<Vec<Entry>> {
+pub(super) fn split_by_size(entries: Vec<Entry>, max_bytes: usize) -> Vec<Vec<Entry>> {
     let mut parts = Vec::new();
     let mut part = Vec::with_capacity(entries.len());
     let mut bytes = 0;

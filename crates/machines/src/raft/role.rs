@@ -48,5 +48,5 @@ pub(super) struct Transfer {
     /// The leader appends no new entries until this time. After it, the leader abandons the transfer and resumes normal work.
     pub(super) deadline: Time,
     /// True once the successor has all entries and `TimeoutNow` has been sent to it.
-    pub(super) told: bool,
+    pub(super) has_sent_timeout_now: bool,
 }

@@ -15,9 +15,9 @@ use super::log::Log;
 use super::message::{AppendOutcome, Body, Event, InstallSnapshot, Message, Round, Timer};
 use super::progress::{Flow, Install, Unanswered};
 use super::record::{Checkpoint, Record};
-use super::replication::in_parts;
+use super::replication::split_by_size;
 use super::role::Role;
-use super::state::{Incoming, Raft, Source};
+use super::state::{PendingSnapshot, Raft, Source};
 use super::types::{Index, Position, Term};
 use crate::defaults::{APPLY_PAUSE, INSTALL_PATIENCE};
 use crate::mutant;
@@ -25,44 +25,52 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 /// Upper limit on the last index of a received snapshot. No real log is this long, and a larger index could overflow later.
-const MOST_ENTRIES: u64 = 1 << 62;
+const MAX_SNAPSHOT_INDEX: u64 = 1 << 62;
 
 /// Local snapshots and log compaction.
 impl Raft {
     /// Returns true while a snapshot is being written, either a local one or one from the leader.
     pub const fn is_taking_snapshot(&self) -> bool {
-        self.incoming.is_some()
+        self.pending_snapshot.is_some()
     }
 
     pub(super) fn begin_snapshot(&mut self, out: &mut Effects<Self>) {
         let last = self.log.position(self.last_applied).expect("what was applied last is kept, or the base");
         let configuration = self.log.configuration_at(last.index).clone();
-        self.begin_record(last, configuration, Source::Own, out);
+        self.persist_snapshot_begin(last, configuration, Source::Own, out);
     }
 
     pub(super) fn snapshot_chunk(&self, data: Bytes, out: &mut Effects<Self>) {
-        if matches!(self.incoming, Some(Incoming { source: Source::Own, .. })) {
+        if matches!(self.pending_snapshot, Some(PendingSnapshot { source: Source::Own, .. })) {
             out.persist(Record::SnapshotChunk(data));
         }
     }
 
     pub(super) fn end_snapshot(&mut self, out: &mut Effects<Self>) {
-        if let Some(Incoming { last, .. }) = self.incoming.take_if(|incoming| incoming.source == Source::Own) {
+        if let Some(PendingSnapshot { last, .. }) =
+            self.pending_snapshot.take_if(|incoming| incoming.source == Source::Own)
+        {
             out.persist(Record::SnapshotEnd);
             self.snapshot = last;
             self.compact(out);
         }
     }
 
-    fn begin_record(&mut self, last: Position, configuration: Configuration, source: Source, out: &mut Effects<Self>) {
-        self.incoming = Some(Incoming { last, source });
+    fn persist_snapshot_begin(
+        &mut self,
+        last: Position,
+        configuration: Configuration,
+        source: Source,
+        out: &mut Effects<Self>,
+    ) {
+        self.pending_snapshot = Some(PendingSnapshot { last, source });
         out.persist(Record::SnapshotBegin(Checkpoint { hard_state: self.hard_state, last, configuration }));
         // The snapshot makes the older records obsolete, including the stored commit index, so persist the commit index again.
-        self.noted.through = self.noted.through.min(last.index);
-        self.note_soon(out);
+        self.persisted_commit.through = self.persisted_commit.through.min(last.index);
+        self.schedule_commit_persist(out);
         if self.log.contains(last) && !mutant!("snapshot_forgets_tail") {
             let tail = self.log.between(last.index, self.log.last().index);
-            for part in in_parts(tail, self.config.max_append_bytes) {
+            for part in split_by_size(tail, self.config.max_append_bytes) {
                 out.persist(Record::SnapshotTail(part));
             }
         }
@@ -81,7 +89,7 @@ impl Raft {
             bytes += entry.size();
             through = through.prev();
         }
-        let through = self.not_on_its_way(through);
+        let through = self.limit_to_installs(through);
         let base = self.log.base().index;
         let part = through.min(Index(base.0 + self.config.apply_batch));
         if part > base {
@@ -114,14 +122,14 @@ impl Raft {
             bytes += entry.size();
             through = through.next();
         }
-        let through = self.not_on_its_way(through);
+        let through = self.limit_to_installs(through);
         if through > self.log.base().index {
             self.log.compact(through);
         }
     }
 
     /// Lowers the compaction limit `through`, so that the log keeps all entries after any snapshot that is being sent to a follower.
-    fn not_on_its_way(&self, through: Index) -> Index {
+    fn limit_to_installs(&self, through: Index) -> Index {
         let on_their_way =
             self.progress().into_iter().flat_map(BTreeMap::values).filter_map(|progress| match &progress.flow {
                 Flow::Snapshot(install) => install.last.map(|last| last.index),
@@ -174,7 +182,7 @@ impl Raft {
         next: u64,
         out: &mut Effects<Self>,
     ) {
-        self.hear_from(now, from);
+        self.record_response(now, from);
         let Some(install) = self.install_of(from) else { return };
         if install.last != Some(last) || install.unanswered.is_none() || next == install.number {
             return; // The response is stale, or the chunk was lost. A lost chunk is resent after a timeout.
@@ -187,11 +195,11 @@ impl Raft {
 
     /// Resends an unacknowledged chunk after a timeout. Eventually aborts the install, so that a follower that cannot decode the snapshot
     /// does not block log compaction for ever.
-    pub(super) fn repeat_lost_chunk(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
+    pub(super) fn resend_lost_chunk(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let patience = *self.config.election_timeout.start();
         let Some(unanswered) = self.install_of(to).and_then(|install| install.unanswered.as_mut()) else { return };
         if now.since(unanswered.first) >= INSTALL_PATIENCE {
-            self.give_up_install(to, out);
+            self.abort_install(to, out);
         } else if now.since(unanswered.last) >= patience {
             unanswered.last = now;
             let part = unanswered.part.clone();
@@ -200,7 +208,7 @@ impl Raft {
     }
 
     /// Stops sending a snapshot to this follower, if an install is in progress.
-    pub(super) fn give_up_install(&mut self, to: NodeId, out: &mut Effects<Self>) {
+    pub(super) fn abort_install(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&to) else { return };
         if matches!(progress.flow, Flow::Snapshot(_)) {
@@ -222,16 +230,17 @@ impl Raft {
 impl Raft {
     /// Returns true if `message` is a snapshot chunk that this node would persist and pass to the application. The application can use this
     /// to validate the chunk first, and to drop the message if the chunk is invalid.
-    pub fn would_take_part(&self, from: NodeId, message: &Message) -> bool {
+    pub fn would_accept_chunk(&self, from: NodeId, message: &Message) -> bool {
         let Message { term, body: Body::InstallSnapshot(InstallSnapshot { last, number, .. }) } = message else {
             return false;
         };
         let is_leader = *term > self.term() || self.leader().is_none_or(|leader| leader == from);
         let is_heard = self.is_plausible(from, *term) && *term >= self.term() && is_leader;
-        let is_new = is_possible(*last, *term) && last.index > self.commit_index;
-        let next = self.next_part(*last);
+        let is_new = is_plausible_snapshot(*last, *term) && last.index > self.commit_index;
+        let next = self.expected_chunk(*last);
         is_heard && is_new && (*number == next || *number == 0 && next != 1)
     }
+    crate::renamed!(would_take_part(self: &Self, from: NodeId, message: &Message) -> bool => Self::would_accept_chunk);
 
     pub(super) fn on_install_snapshot(
         &mut self,
@@ -240,29 +249,29 @@ impl Raft {
         part: InstallSnapshot,
         out: &mut Effects<Self>,
     ) {
-        if !is_possible(part.last, self.term()) || !self.follow(now, from, out) {
-            return self.bad_message();
+        if !is_plausible_snapshot(part.last, self.term()) || !self.follow(now, from, out) {
+            return self.count_bad_message();
         }
         let InstallSnapshot { last, configuration, number, data, done } = part;
         if last.index <= self.commit_index {
-            self.give_up_incoming();
+            self.discard_leader_snapshot();
             return self.send_matched(from, last.index, out); // This node already has every entry that the snapshot covers.
         }
         // Chunk 0 restarts the install, unless it is a duplicate of the chunk that was just accepted.
-        let mut next = self.next_part(last);
+        let mut next = self.expected_chunk(last);
         if number == 0 && next != 1 {
-            self.begin_record(last, configuration.clone(), Source::Leader { next: 0 }, out);
+            self.persist_snapshot_begin(last, configuration.clone(), Source::Leader { next: 0 }, out);
             next = 0;
         }
         if (number == next || mutant!("install_takes_any_part"))
-            && matches!(self.incoming, Some(Incoming { source: Source::Leader { .. }, .. }))
+            && matches!(self.pending_snapshot, Some(PendingSnapshot { source: Source::Leader { .. }, .. }))
         {
             out.persist(Record::SnapshotChunk(data.clone()));
             out.emit(Event::Chunk { number, data });
             next += 1;
-            self.incoming = Some(Incoming { last, source: Source::Leader { next } });
+            self.pending_snapshot = Some(PendingSnapshot { last, source: Source::Leader { next } });
             if done {
-                self.incoming = None;
+                self.pending_snapshot = None;
                 out.persist(Record::SnapshotEnd);
                 return self.restore(from, last, configuration, out);
             }
@@ -271,16 +280,16 @@ impl Raft {
     }
 
     /// Returns the number of the next expected chunk of the leader's snapshot that ends at `last`.
-    fn next_part(&self, last: Position) -> u64 {
-        match self.incoming {
-            Some(Incoming { last: known, source: Source::Leader { next } }) if known == last => next,
+    fn expected_chunk(&self, last: Position) -> u64 {
+        match self.pending_snapshot {
+            Some(PendingSnapshot { last: known, source: Source::Leader { next } }) if known == last => next,
             Some(_) | None => 0,
         }
     }
 
     /// Discards a partly received snapshot from the leader. A local snapshot in progress is not affected.
-    pub(super) fn give_up_incoming(&mut self) {
-        self.incoming.take_if(|incoming| matches!(incoming.source, Source::Leader { .. }));
+    pub(super) fn discard_leader_snapshot(&mut self) {
+        self.pending_snapshot.take_if(|incoming| matches!(incoming.source, Source::Leader { .. }));
     }
 
     /// Installs the complete snapshot. If the log contains the snapshot's last entry, the later entries are kept. Otherwise the whole log
@@ -305,6 +314,6 @@ impl Raft {
 }
 
 /// Returns true if a correct leader of `term` could send a snapshot that ends at `last`.
-fn is_possible(last: Position, term: Term) -> bool {
-    last.term <= term && last.index.0 < MOST_ENTRIES
+fn is_plausible_snapshot(last: Position, term: Term) -> bool {
+    last.term <= term && last.index.0 < MAX_SNAPSHOT_INDEX
 }

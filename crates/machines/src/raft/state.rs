@@ -8,10 +8,10 @@ use std::time::Duration;
 use super::config::{Config, ConfigError};
 use super::log::Log;
 use super::message::{Body, Message, RoleName, Ticket, Timer};
-use super::patience::Patience;
 use super::progress::Progress;
 use super::record::{HardState, Record, Recovery, Stored};
 use super::role::{Follower, Role};
+use super::timeouts::AdaptiveTimeouts;
 use super::types::{Index, Position, Term};
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
@@ -24,34 +24,34 @@ pub struct Raft {
     pub(super) log: Log,
     /// `last_applied <= commit_index <= log.last().index`.
     pub(super) commit_index: Index,
-    pub(super) noted: Noted,
+    pub(super) persisted_commit: PersistedCommit,
     /// Index of the last entry passed to the application, directly or in a snapshot: `snapshot.index <= last_applied`.
     pub(super) last_applied: Index,
     /// The last entry that the latest complete snapshot replaces. The log may still hold older entries.
     pub(super) snapshot: Position,
     /// The snapshot that is being written to disk, if any.
-    pub(super) incoming: Option<Incoming>,
+    pub(super) pending_snapshot: Option<PendingSnapshot>,
     pub(super) role: Role,
     /// Confirmed reads that wait until their read index has been applied.
     pub(super) pending_reads: Vec<(Index, Vec<Ticket>)>,
     /// Id for the next read index request. The counter is never reset, even when the leader changes.
-    pub(super) next_question: u64,
-    pub(super) patience: Patience,
+    pub(super) next_read_request_id: u64,
+    pub(super) timeouts: AdaptiveTimeouts,
     pub(super) counters: Counters,
 }
 
 /// The commit index as stored on disk, which may lag behind the commit index in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Noted {
+pub(super) struct PersistedCommit {
     /// `through <= commit_index`.
     pub(super) through: Index,
     /// True while [`Timer::Note`] is running.
-    pub(super) due: bool,
+    pub(super) is_timer_set: bool,
 }
 
 /// A snapshot that is being written to this node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Incoming {
+pub(super) struct PendingSnapshot {
     pub(super) last: Position,
     pub(super) source: Source,
 }
@@ -101,20 +101,20 @@ impl Raft {
         let (Stored { hard_state, log }, commit_index) = recovery.finish()?;
         let snapshot = log.base();
         let role = Role::Follower(Follower::default());
-        let (next_question, counters) = (config.boot_nonce, Counters::default());
+        let (next_read_request_id, counters) = (config.boot_nonce, Counters::default());
         Ok(Self {
             config,
             hard_state,
             log,
             commit_index,
-            noted: Noted { through: commit_index, due: false },
+            persisted_commit: PersistedCommit { through: commit_index, is_timer_set: false },
             last_applied: snapshot.index,
             snapshot,
-            incoming: None,
+            pending_snapshot: None,
             role,
             pending_reads: Vec::new(),
-            next_question,
-            patience: Patience::default(),
+            next_read_request_id,
+            timeouts: AdaptiveTimeouts::default(),
             counters,
         })
     }
@@ -186,7 +186,7 @@ impl Raft {
 
     /// Returns true if the disk has stalled: a write has been pending for much longer than is usual for this disk.
     pub fn disk_stands_still(&self, now: Time) -> bool {
-        self.patience.disk_stands_still(now, self.config.disk_patience)
+        self.timeouts.disk_stands_still(now, self.config.disk_patience)
     }
 
     pub(super) const fn term(&self) -> Term {
@@ -195,7 +195,7 @@ impl Raft {
 
     /// Returns the election timeout, extended for a slow disk and for failed elections.
     pub(super) fn election_timeout(&self) -> RangeInclusive<Duration> {
-        self.patience.election_timeout(&self.config.election_timeout)
+        self.timeouts.election_timeout(&self.config.election_timeout)
     }
 
     /// Sends `body` in the current term.
@@ -209,7 +209,7 @@ impl Raft {
     }
 
     /// Counts a message that the caller drops because it violates the protocol.
-    pub(super) const fn bad_message(&mut self) {
+    pub(super) const fn count_bad_message(&mut self) {
         self.counters.bad_messages += 1;
     }
 }

@@ -15,9 +15,9 @@ impl Raft {
             Ok(to) => {
                 let deadline = now + *self.config.election_timeout.end();
                 if let Role::Leader(leader) = &mut self.role {
-                    leader.transfer = Some(Transfer { ticket, to, deadline, told: false });
+                    leader.transfer = Some(Transfer { ticket, to, deadline, has_sent_timeout_now: false });
                 }
-                self.go_on_with_transfer(to, out);
+                self.continue_transfer(to, out);
             }
             Err(why) => out.emit(Event::Refused { ticket, why }),
         }
@@ -55,20 +55,22 @@ impl Raft {
     }
 
     /// Sends `TimeoutNow` to the successor as soon as the successor has every entry.
-    pub(super) fn go_on_with_transfer(&mut self, from: NodeId, out: &mut Effects<Self>) {
+    pub(super) fn continue_transfer(&mut self, from: NodeId, out: &mut Effects<Self>) {
         let last = self.log.last().index;
         let Role::Leader(leader) = &mut self.role else { return };
-        let Some(transfer) = leader.transfer.as_mut().filter(|transfer| transfer.to == from && !transfer.told) else {
+        let Some(transfer) =
+            leader.transfer.as_mut().filter(|transfer| transfer.to == from && !transfer.has_sent_timeout_now)
+        else {
             return;
         };
         if leader.progress.get(&from).is_some_and(|progress| progress.match_index == last) {
-            transfer.told = true;
+            transfer.has_sent_timeout_now = true;
             self.send(from, Body::TimeoutNow, out);
         }
     }
 
     /// Aborts the transfer if the successor has not taken over by the deadline.
-    pub(super) fn end_late_transfer(&mut self, now: Time, out: &mut Effects<Self>) {
+    pub(super) fn abort_expired_transfer(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         if let Some(transfer) = leader.transfer.take_if(|transfer| now >= transfer.deadline) {
             out.emit(Event::Refused { ticket: transfer.ticket, why: Refusal::NotTakenOver });

@@ -24,7 +24,7 @@ impl RaftKv {
         if SessionRequest::is_to_keep_forgotten(&request) {
             return self.on_ready(now, node, term, out);
         }
-        if self.forwards.may_have_taken(term, node, id) {
+        if self.forwards.may_have_seen(term, node, id) {
             return;
         }
         // A correct node forwards only valid requests. An invalid request must not reach the log.
@@ -34,8 +34,8 @@ impl RaftKv {
             Forwarding::NotLeader
         } else {
             // Record the request even if it is rejected below, so that a duplicate cannot be accepted later.
-            self.forwards.take(term, node, id);
-            if self.takes_writes(now) {
+            self.forwards.insert(term, node, id);
+            if self.accepts_writes(now) {
                 return self.propose(now, Origin::Peer { node, id, term }, request, out);
             }
             Forwarding::Overloaded
@@ -54,11 +54,11 @@ impl RaftKv {
         out: &mut Effects<Self>,
     ) {
         let leads = self.raft.role() == RoleName::Leader && self.raft.hard_state().current_term == term;
-        if self.forwards.may_have_taken(term, node, id) {
+        if self.forwards.may_have_seen(term, node, id) {
             return;
         }
         if leads {
-            self.forwards.take(term, node, id);
+            self.forwards.insert(term, node, id);
             return self.administer(now, Origin::Peer { node, id, term }, what, out);
         }
         out.send(node, Message::Forwarded { id, term, result: Forwarding::NotLeader });
@@ -89,7 +89,7 @@ impl RaftKv {
         }
         match result {
             Forwarding::Applied(outcome) => self.answer(id, Ok(Answer::Written(outcome)), out),
-            Forwarding::Overloaded => self.refuse(id, RequestError::Overloaded, out),
+            Forwarding::Overloaded => self.fail_request(id, RequestError::Overloaded, out),
             Forwarding::Done => self.answer(id, Ok(Answer::Done), out),
             Forwarding::Refused(why) => self.answer(id, Err(RequestError::Refused(why)), out),
             Forwarding::NotLeader => {

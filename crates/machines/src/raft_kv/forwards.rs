@@ -12,7 +12,7 @@ use crate::raft::Term;
 #[derive(Debug)]
 pub(super) struct ForwardsSeen {
     /// The ids of this term and all earlier terms are unknown, because the node discarded them or restarted.
-    forgotten: Term,
+    forgotten_term: Term,
     term: Term,
     by_node: BTreeMap<NodeId, (Option<RequestId>, BTreeSet<RequestId>)>,
 }
@@ -20,18 +20,18 @@ pub(super) struct ForwardsSeen {
 impl ForwardsSeen {
     /// Creates an empty set for a node that boots in `term`.
     pub(super) const fn since(term: Term) -> Self {
-        Self { forgotten: term, term, by_node: BTreeMap::new() }
+        Self { forgotten_term: term, term, by_node: BTreeMap::new() }
     }
 
     /// Returns false only if this request has definitely not been seen before.
-    pub(super) fn may_have_taken(&self, term: Term, node: NodeId, id: RequestId) -> bool {
+    pub(super) fn may_have_seen(&self, term: Term, node: NodeId, id: RequestId) -> bool {
         let seen = || self.by_node.get(&node).is_some_and(|(oldest, seen)| *oldest >= Some(id) || seen.contains(&id));
-        term <= self.forgotten || (term == self.term && seen())
+        term <= self.forgotten_term || (term == self.term && seen())
     }
 
-    pub(super) fn take(&mut self, term: Term, node: NodeId, id: RequestId) {
+    pub(super) fn insert(&mut self, term: Term, node: NodeId, id: RequestId) {
         if term > self.term {
-            *self = Self { forgotten: self.term, term, by_node: BTreeMap::new() };
+            *self = Self { forgotten_term: self.term, term, by_node: BTreeMap::new() };
         }
         let (oldest, seen) = self.by_node.entry(node).or_default();
         seen.insert(id);

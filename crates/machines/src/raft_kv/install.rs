@@ -28,7 +28,7 @@ impl RaftKv {
     }
 
     /// Frees the partly received snapshot if Raft has abandoned the install.
-    pub(super) fn forget_incoming(&mut self) {
+    pub(super) fn drop_abandoned_snapshot(&mut self) {
         if !self.raft.is_taking_snapshot() {
             self.snapshots.incoming = None;
         }
@@ -47,7 +47,7 @@ impl RaftKv {
     ///
     /// After an invalid chunk, the node discards the snapshot and ignores all further chunks in this term. Otherwise the leader's retries
     /// would fill the log with useless chunks.
-    pub(super) fn read_part(
+    pub(super) fn validate_chunk(
         &mut self,
         now: Time,
         from: NodeId,
@@ -55,21 +55,21 @@ impl RaftKv {
         out: &mut Effects<Self>,
     ) -> bool {
         let Body::InstallSnapshot(part) = &message.body else { return true };
-        if self.snapshots.refused == Some(message.term) {
+        if self.snapshots.rejected_term == Some(message.term) {
             return false;
         }
-        if !self.raft.would_take_part(from, message) {
+        if !self.raft.would_accept_chunk(from, message) {
             return true;
         }
         if part.number == 0 {
             self.snapshots.incoming = None;
         }
-        match self.snapshots.incoming.get_or_insert_default().take(part) {
+        match self.snapshots.incoming.get_or_insert_default().push_chunk(part) {
             Ok(()) => true,
             Err(why) => {
                 self.step_raft(now, Input::Requested(raft::Command::GiveUpInstall), out);
                 self.snapshots.incoming = None;
-                self.snapshots.refused = Some(message.term);
+                self.snapshots.rejected_term = Some(message.term);
                 out.emit(Event::SnapshotRefused { from, why });
                 false
             }
@@ -81,7 +81,7 @@ impl RaftKv {
         let parts = self.snapshots.incoming.as_ref().map(|incoming| incoming.parts);
         assert_eq!(parts, Some(number + 1), "what Raft takes has been read before");
         if number == 0 {
-            self.give_up_own(out);
+            self.abort_own_snapshot(out);
         }
     }
 
@@ -91,7 +91,7 @@ impl RaftKv {
         let state = state.expect("its last part has come");
         self.state.replace(state);
         self.changes = Changes::starting_after(self.store().version());
-        (self.snapshots.applied, self.snapshots.latest) = (0, bytes);
+        (self.snapshots.applied_bytes, self.snapshots.latest_bytes) = (0, bytes);
         // These installs and backups were reading views of the replaced state.
         self.snapshots.installs.clear();
         self.snapshots.backups.clear();

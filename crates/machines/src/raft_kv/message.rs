@@ -156,7 +156,7 @@ pub enum RequestError {
 impl RequestError {
     /// Returns true if the error depends on no record. Such an error is reported without waiting for the disk, because a slow disk may be
     /// its cause.
-    pub(super) const fn rests_on_nothing(self) -> bool {
+    pub(super) const fn is_independent_of_disk(self) -> bool {
         match self {
             Self::NoLeader | Self::TooLate | Self::OutcomeUnknown | Self::Overloaded => true,
             Self::Refused(_) | Self::ViewClosed => false,

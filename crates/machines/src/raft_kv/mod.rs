@@ -23,6 +23,7 @@ use crate::protocol::{Effects, Input, Protocol, Time};
 use crate::raft::{self, Raft};
 
 mod backups;
+mod cluster_init;
 mod forwarding;
 mod forwards;
 mod install;
@@ -30,7 +31,6 @@ mod message;
 mod node;
 mod own_snapshot;
 mod raft_events;
-mod ready;
 mod recovery;
 mod requests;
 mod snapshots;
@@ -60,7 +60,7 @@ impl Protocol for RaftKv {
                 self.step_raft(now, Input::Started, out);
             }
             Input::Received { from, message: Message::Raft(message) } => {
-                if self.read_part(now, from, &message, out) {
+                if self.validate_chunk(now, from, &message, out) {
                     self.step_raft(now, Input::Received { from, message }, out);
                 }
             }
@@ -76,10 +76,10 @@ impl Protocol for RaftKv {
             Input::Elapsed(Timer::Raft(timer)) => self.step_raft(now, Input::Elapsed(timer), out),
             Input::Synced { took, more } => self.step_raft(now, Input::Synced { took, more }, out),
             Input::Elapsed(Timer::Deadline) => self.on_deadline(now, out),
-            Input::Elapsed(Timer::Snapshot) => self.go_on_with_snapshot(now, out),
+            Input::Elapsed(Timer::Snapshot) => self.continue_snapshot(now, out),
             Input::Requested(command) => self.on_request(now, command, out),
         }
-        self.forget_incoming();
+        self.drop_abandoned_snapshot();
         self.begin_snapshot_if_due(now, out);
     }
 

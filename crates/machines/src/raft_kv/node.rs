@@ -42,7 +42,7 @@ pub struct RaftKv {
     pub(super) deadlines: Deadlines<Timer>,
     pub(super) raft_effects: Effects<Raft>,
     pub(super) counters: Counters,
-    pub(super) ready: Ready,
+    pub(super) ready: UpgradeReadiness,
 }
 
 #[derive(Debug)]
@@ -92,7 +92,7 @@ pub(super) enum Stage {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Origin {
     /// The machine created the request itself, and needs no response.
-    Own,
+    Internal,
     Local(RequestId),
     Peer {
         node: NodeId,
@@ -103,7 +103,7 @@ pub(super) enum Origin {
 
 /// The members that have reported to the leader of `term` that they are ready for the upgrade (see the `cluster_init` module).
 #[derive(Debug, Default)]
-pub(super) struct Ready {
+pub(super) struct UpgradeReadiness {
     pub(super) term: Term,
     pub(super) members: BTreeSet<NodeId>,
     pub(super) proposed: bool,
@@ -126,7 +126,7 @@ impl RaftKv {
             deadlines: Deadlines::on(Timer::Deadline),
             raft_effects: Effects::new(),
             counters: Counters::default(),
-            ready: Ready::default(),
+            ready: UpgradeReadiness::default(),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::message::{Answer, Event, RequestError, RequestId, Timer};
 use super::node::RaftKv;
-use super::snapshots::Own;
+use super::snapshots::OwnSnapshot;
 use crate::defaults::SNAPSHOT_PAUSE;
 use crate::protocol::{Effects, Input, Time};
 use crate::raft;
@@ -15,15 +15,15 @@ impl RaftKv {
     }
 
     fn begin_snapshot(&mut self, now: Time, waiting: Vec<RequestId>, out: &mut Effects<Self>) {
-        self.snapshots.applied = 0;
+        self.snapshots.applied_bytes = 0;
         self.step_raft(now, Input::Requested(raft::Command::BeginSnapshot), out);
         let view = self.state.open_view();
-        self.snapshots.own = Some(Own { view, bytes: 0, waiting });
+        self.snapshots.own = Some(OwnSnapshot { view, bytes: 0, waiting });
         out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
     }
 
     /// Handles a request for a snapshot. If a local snapshot is already in progress, the request waits for that snapshot.
-    pub(super) fn ask_snapshot(&mut self, now: Time, id: RequestId, out: &mut Effects<Self>) {
+    pub(super) fn on_snapshot_request(&mut self, now: Time, id: RequestId, out: &mut Effects<Self>) {
         match &mut self.snapshots.own {
             Some(own) => own.waiting.push(id),
             None if self.raft.is_taking_snapshot() => {
@@ -33,7 +33,7 @@ impl RaftKv {
         }
     }
 
-    pub(super) fn go_on_with_snapshot(&mut self, now: Time, out: &mut Effects<Self>) {
+    pub(super) fn continue_snapshot(&mut self, now: Time, out: &mut Effects<Self>) {
         let Some(own) = &mut self.snapshots.own else { return };
         match self.state.next_chunk(own.view) {
             Some(chunk) => {
@@ -43,9 +43,9 @@ impl RaftKv {
             }
             None => {
                 self.step_raft(now, Input::Requested(raft::Command::EndSnapshot), out);
-                if let Some(Own { view, bytes, waiting }) = self.snapshots.own.take() {
+                if let Some(OwnSnapshot { view, bytes, waiting }) = self.snapshots.own.take() {
                     self.state.close_view(view);
-                    self.snapshots.latest = bytes;
+                    self.snapshots.latest_bytes = bytes;
                     waiting.into_iter().for_each(|id| out.emit(Event::Answered { id, answer: Ok(Answer::Done) }));
                 }
             }
@@ -53,7 +53,7 @@ impl RaftKv {
     }
 
     /// Aborts the local snapshot, because the leader is sending a newer one.
-    pub(super) fn give_up_own(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn abort_own_snapshot(&mut self, out: &mut Effects<Self>) {
         if let Some(own) = self.snapshots.own.take() {
             self.state.close_view(own.view);
             own.waiting

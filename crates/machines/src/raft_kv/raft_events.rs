@@ -9,7 +9,7 @@ use crate::raft::{self, Entry, Payload, Position, Raft, Refusal, RoleName, Ticke
 
 /// Work that is deferred until all effects of one Raft step have been handled.
 #[derive(Default)]
-struct Next {
+struct DeferredWork {
     init_cluster: bool,
     submit: bool,
     /// Snapshot chunks to send, as pairs of follower and chunk number.
@@ -21,7 +21,7 @@ impl RaftKv {
     pub(super) fn step_raft(&mut self, now: Time, input: Input<Raft>, out: &mut Effects<Self>) {
         let mut effects = std::mem::take(&mut self.raft_effects);
         self.raft.step(now, input, &mut effects);
-        let mut next = Next::default();
+        let mut next = DeferredWork::default();
         for effect in effects.drain() {
             match effect {
                 Effect::Persist(record) => out.persist(record),
@@ -44,7 +44,7 @@ impl RaftKv {
         }
     }
 
-    fn on_raft_event(&mut self, now: Time, event: raft::Event, next: &mut Next, out: &mut Effects<Self>) {
+    fn on_raft_event(&mut self, now: Time, event: raft::Event, next: &mut DeferredWork, out: &mut Effects<Self>) {
         match event {
             raft::Event::Committed(entries) => next.init_cluster |= self.apply(entries, out),
             raft::Event::Proposed { ticket, position } => self.on_proposed(ticket, position, out),
@@ -59,7 +59,7 @@ impl RaftKv {
             raft::Event::Restored { last } => self.restore(last, out),
             raft::Event::RoleChanged { role, term, leader } => {
                 out.emit(Event::RoleChanged { role, term, leader });
-                self.give_up_forwarded(term, leader, out);
+                self.on_leader_change(term, leader, out);
                 next.submit |= leader.is_some();
             }
         }
@@ -85,7 +85,7 @@ impl RaftKv {
             Some(Origin::Peer { node, id, term }) => {
                 out.send(node, Message::Forwarded { id, term, result: Forwarding::Refused(why) });
             }
-            Some(Origin::Own) | None => {}
+            Some(Origin::Internal) | None => {}
         }
     }
 
@@ -93,12 +93,12 @@ impl RaftKv {
     pub(super) fn apply(&mut self, entries: Vec<Entry>, out: &mut Effects<Self>) -> bool {
         let (before, mut init, mut tell) = (self.store().version(), false, false);
         for entry in entries {
-            tell |= Self::is_time_to_tell(entry.position.index.0, matches!(entry.payload, Payload::Noop));
+            tell |= Self::should_report_ready(entry.position.index.0, matches!(entry.payload, Payload::Noop));
             let outcome = match entry.payload {
                 Payload::Noop => {
                     // At a leader's no-op, all earlier entries have been applied, so the leader knows whether the cluster is initialised.
                     let is_ours = entry.position.term == self.raft.hard_state().current_term;
-                    init |= is_ours && self.raft.role() == RoleName::Leader && self.is_to_init_cluster();
+                    init |= is_ours && self.raft.role() == RoleName::Leader && self.should_init_cluster();
                     None
                 }
                 Payload::Configuration(_) => None,
@@ -109,14 +109,14 @@ impl RaftKv {
                     let request = SessionRequest::decode(bytes);
                     let request = request.unwrap_or_else(|e| panic!("cannot apply {:?}: {e}", entry.position));
                     let (outcome, change) = self.state.apply(request);
-                    self.snapshots.applied(size);
+                    self.snapshots.count_applied(size);
                     change.into_iter().for_each(|change| self.changes.push(change));
                     Some(outcome)
                 }
             };
             let Some((position, origin)) = self.proposed.remove(&entry.position.index) else { continue };
             match (position == entry.position, outcome, origin) {
-                (true, _, Origin::Own) => {}
+                (true, _, Origin::Internal) => {}
                 (true, Some(outcome), Origin::Local(id)) => self.answer(id, Ok(Answer::Written(outcome)), out),
                 (true, Some(outcome), Origin::Peer { node, id, term }) => {
                     out.send(node, Message::Forwarded { id, term, result: Forwarding::Applied(outcome) });
@@ -134,7 +134,7 @@ impl RaftKv {
             out.emit(Event::Changed { through });
         }
         if tell {
-            self.tell_ready(out);
+            self.report_ready(out);
         }
         init
     }
@@ -162,11 +162,11 @@ impl RaftKv {
     /// Handles a request that will never take effect. A local request is queued for a retry; a forwarded request gets `NotLeader`.
     pub(super) fn on_lost(&mut self, origin: Origin, out: &mut Effects<Self>) {
         match origin {
-            Origin::Own => {} // The next leader will initialise the cluster.
+            Origin::Internal => {} // The next leader will initialise the cluster.
             Origin::Local(id) => {
                 if let Some(request) = self.requests.get_mut(&id) {
                     request.stage = Stage::Waiting { after: None };
-                    self.look_again_soon(out);
+                    self.schedule_retry(out);
                 }
             }
             Origin::Peer { node, id, term } => {

@@ -20,13 +20,13 @@ pub struct Recovery {
     raft: raft::Recovery,
     state: State,
     /// Sequence number of the snapshot to restore, starting at 1.
-    kept: usize,
-    begun: usize,
+    snapshot_to_restore: usize,
+    snapshots_seen: usize,
     parts: Vec<Bytes>,
     /// Size of the snapshot to restore.
     bytes: u64,
     /// Sequence number of the latest complete snapshot.
-    whole: Option<usize>,
+    latest_complete: Option<usize>,
 }
 
 /// The reason why a node cannot be recovered from its records.
@@ -44,12 +44,20 @@ impl Recovery {
     /// Starts a recovery that restores the first snapshot in the records. `initial` holds the founding members of the cluster.
     pub fn new(initial: raft::Configuration) -> Self {
         let raft = raft::Recovery::new(initial);
-        Self { raft, state: State::default(), kept: 1, begun: 0, parts: Vec::new(), bytes: 0, whole: None }
+        Self {
+            raft,
+            state: State::default(),
+            snapshot_to_restore: 1,
+            snapshots_seen: 0,
+            parts: Vec::new(),
+            bytes: 0,
+            latest_complete: None,
+        }
     }
 
     /// Starts a second pass, which restores the snapshot whose number [`Recovery::lacks`] returned.
     pub fn keeping(initial: raft::Configuration, snapshot: usize) -> Self {
-        Self { kept: snapshot, ..Self::new(initial) }
+        Self { snapshot_to_restore: snapshot, ..Self::new(initial) }
     }
 
     /// Replays the next record.
@@ -60,18 +68,18 @@ impl Recovery {
         match self.raft.push(record) {
             Recovered::Nothing => {}
             Recovered::Begun => {
-                self.begun += 1;
+                self.snapshots_seen += 1;
                 self.parts.clear(); // Discard the chunks of an incomplete snapshot.
             }
             Recovered::Chunk(data) => {
-                if self.begun == self.kept {
+                if self.snapshots_seen == self.snapshot_to_restore {
                     self.bytes += data.len() as u64;
                     self.parts.push(data);
                 }
             }
             Recovered::Whole => {
-                self.whole = Some(self.begun);
-                if self.begun == self.kept {
+                self.latest_complete = Some(self.snapshots_seen);
+                if self.snapshots_seen == self.snapshot_to_restore {
                     let mut restorer = Restorer::default();
                     std::mem::take(&mut self.parts).into_iter().try_for_each(|part| restorer.push(part))?;
                     self.state = restorer.finish()?;
@@ -84,7 +92,7 @@ impl Recovery {
     /// Returns the number of the latest complete snapshot if this pass did not restore it. The caller must then replay all records again
     /// with `keeping`. Call this after the last record.
     pub fn lacks(&self) -> Option<usize> {
-        self.whole.filter(|whole| *whole != self.kept)
+        self.latest_complete.filter(|whole| *whole != self.snapshot_to_restore)
     }
 
     /// Returns the recovered node, which writes a snapshot after at least `snapshot_every` applied bytes.
@@ -97,7 +105,7 @@ impl Recovery {
     pub fn finish(self, config: Config, snapshot_every: u64) -> Result<RaftKv, RecoverError> {
         assert_eq!(self.lacks(), None, "the state is another snapshot");
         let raft = Raft::recovered(config, self.raft)?;
-        let latest = self.whole.map_or(0, |_| self.bytes);
+        let latest = self.latest_complete.map_or(0, |_| self.bytes);
         Ok(RaftKv::new(raft, self.state, Snapshots::new(snapshot_every, latest)))
     }
 }

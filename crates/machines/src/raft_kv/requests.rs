@@ -13,7 +13,7 @@ impl RaftKv {
     pub(super) fn on_request(&mut self, now: Time, command: Command, out: &mut Effects<Self>) {
         let Command { id, ask, timeout } = command;
         let is_write = matches!(ask, Ask::Write(_) | Ask::Administer(_));
-        let has_no_room = if is_write { !self.takes_writes(now) } else { self.is_overloaded() };
+        let has_no_room = if is_write { !self.accepts_writes(now) } else { self.is_overloaded() };
         if has_no_room && !matches!(ask, Ask::CloseView(_)) {
             return out.emit_at_once(Event::Answered { id, answer: Err(RequestError::Overloaded) });
         }
@@ -37,7 +37,7 @@ impl RaftKv {
                 let answer = self.open_backup(now, out);
                 return out.emit(Event::Answered { id, answer });
             }
-            Ask::Snapshot => return self.ask_snapshot(now, id, out),
+            Ask::Snapshot => return self.on_snapshot_request(now, id, out),
             Ask::NextChunk(view) => return self.next_chunk(now, id, view, out),
             Ask::CloseView(view) => return self.close_backup(id, view, out),
         };
@@ -54,7 +54,7 @@ impl RaftKv {
 
     /// Returns false if the node is overloaded, its disk has stalled, or too many bytes are uncommitted. Without the last two checks,
     /// writes would pile up behind a stalled disk, because clients time out and then send new writes.
-    pub(super) fn takes_writes(&self, now: Time) -> bool {
+    pub(super) fn accepts_writes(&self, now: Time) -> bool {
         !self.is_overloaded()
             && !self.raft.disk_stands_still(now)
             && self.raft.uncommitted_bytes() <= MAX_UNCOMMITTED_BYTES
@@ -116,7 +116,7 @@ impl RaftKv {
     }
 
     pub(super) fn propose(&mut self, now: Time, origin: Origin, request: EncodedRequest, out: &mut Effects<Self>) {
-        self.counters.proposals += u64::from(!matches!(origin, Origin::Own));
+        self.counters.proposals += u64::from(!matches!(origin, Origin::Internal));
         let ticket = self.take_ticket(origin);
         let command = request.into_bytes();
         self.step_raft(now, Input::Requested(raft::Command::Propose { ticket, command }), out);
@@ -129,7 +129,7 @@ impl RaftKv {
     pub(super) fn on_deadline(&mut self, now: Time, out: &mut Effects<Self>) {
         let requests = self.requests.iter().map(|(id, request)| (*id, request.deadline));
         for id in self.deadlines.take_due(now, requests, out) {
-            self.give_up(id, out);
+            self.time_out_request(id, out);
         }
         self.submit_waiting(now, out);
         for (view, _) in self.snapshots.backups.extract_if(.., |_, deadline| *deadline <= now) {
@@ -140,7 +140,7 @@ impl RaftKv {
     }
 
     /// Fails a request whose deadline has passed.
-    pub(super) fn give_up(&mut self, id: RequestId, out: &mut Effects<Self>) {
+    pub(super) fn time_out_request(&mut self, id: RequestId, out: &mut Effects<Self>) {
         let Some(request) = self.requests.get(&id) else { return };
         let error = match request.stage {
             Stage::Waiting { .. } => RequestError::NoLeader,
@@ -148,12 +148,12 @@ impl RaftKv {
             Stage::InRaft if !request.is_write() => RequestError::TooLate,
             Stage::InRaft | Stage::Proposed | Stage::Forwarded(_) => RequestError::OutcomeUnknown,
         };
-        self.refuse(id, error, out);
+        self.fail_request(id, error, out);
     }
 
     /// Resolves or retries the requests that were given to an earlier leader, whose outcome this node cannot know. Writes without a session
     /// that this node proposed itself stay pending, because the new leader's commits will reveal their outcome.
-    pub(super) fn give_up_forwarded(&mut self, term: Term, leader: Option<NodeId>, out: &mut Effects<Self>) {
+    pub(super) fn on_leader_change(&mut self, term: Term, leader: Option<NodeId>, out: &mut Effects<Self>) {
         if leader.is_none() {
             return; // The old leader may still come back and respond.
         }
@@ -183,7 +183,7 @@ impl RaftKv {
             Some(request) if request.has_session() => {
                 request.may_be_done = true;
                 request.stage = Stage::Waiting { after: None };
-                self.look_again_soon(out);
+                self.schedule_retry(out);
             }
             Some(_) | None => self.answer(id, Err(RequestError::OutcomeUnknown), out),
         }
@@ -191,12 +191,12 @@ impl RaftKv {
 
     /// Schedules a retry of the waiting requests. Raft may report a lost request when the new leader is already known, so the retry cannot
     /// wait for the next role change.
-    pub(super) fn look_again_soon(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn schedule_retry(&mut self, out: &mut Effects<Self>) {
         self.deadlines.ring_soon(out);
     }
 
     /// Fails the request with `error`, or with `OutcomeUnknown` if an earlier attempt may have succeeded.
-    pub(super) fn refuse(&mut self, id: RequestId, error: RequestError, out: &mut Effects<Self>) {
+    pub(super) fn fail_request(&mut self, id: RequestId, error: RequestError, out: &mut Effects<Self>) {
         let may_be_done = self.requests.get(&id).is_some_and(|request| request.may_be_done);
         self.answer(id, Err(if may_be_done { RequestError::OutcomeUnknown } else { error }), out);
     }
@@ -206,7 +206,7 @@ impl RaftKv {
         let is_forgotten = matches!(&answer, Ok(Answer::Written(Outcome::Forgotten | Outcome::NameForgotten)));
         // The cluster has forgotten this session request, so it cannot determine whether an earlier attempt succeeded.
         let answer = if is_forgotten && request.may_be_done { Err(RequestError::OutcomeUnknown) } else { answer };
-        if answer.as_ref().is_err_and(|error| error.rests_on_nothing()) {
+        if answer.as_ref().is_err_and(|error| error.is_independent_of_disk()) {
             out.emit_at_once(Event::Answered { id, answer });
         } else {
             out.emit(Event::Answered { id, answer });

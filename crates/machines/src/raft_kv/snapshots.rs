@@ -22,24 +22,24 @@ use crate::raft::{InstallSnapshot, Term};
 #[derive(Debug)]
 pub(super) struct Snapshots {
     /// Minimum number of bytes to apply between two local snapshots.
-    pub(super) every: u64,
-    pub(super) applied: u64,
+    pub(super) interval_bytes: u64,
+    pub(super) applied_bytes: u64,
     /// Size of the latest snapshot.
-    pub(super) latest: u64,
-    pub(super) own: Option<Own>,
+    pub(super) latest_bytes: u64,
+    pub(super) own: Option<OwnSnapshot>,
     /// Snapshots that are being sent to followers.
     pub(super) installs: BTreeMap<NodeId, Install>,
     /// The snapshot that is being received from the leader.
     pub(super) incoming: Option<Incoming>,
     /// The last term in which this node rejected a snapshot from the leader.
-    pub(super) refused: Option<Term>,
+    pub(super) rejected_term: Option<Term>,
     /// The open backup views, each with the time at which it expires unless it is read again.
     pub(super) backups: BTreeMap<ViewId, Time>,
 }
 
 /// A local snapshot that is being written to the log.
 #[derive(Debug)]
-pub(super) struct Own {
+pub(super) struct OwnSnapshot {
     pub(super) view: ViewId,
     pub(super) bytes: u64,
     /// Requests that wait for this snapshot to complete.
@@ -65,7 +65,7 @@ pub(super) struct Incoming {
 }
 
 impl Incoming {
-    pub(super) fn take(&mut self, part: &InstallSnapshot) -> Result<(), SnapshotError> {
+    pub(super) fn push_chunk(&mut self, part: &InstallSnapshot) -> Result<(), SnapshotError> {
         self.parts += 1;
         self.bytes += part.data.len() as u64;
         self.restorer.push(part.data.clone())?;
@@ -77,25 +77,25 @@ impl Incoming {
 }
 
 impl Snapshots {
-    pub(super) const fn new(every: u64, latest: u64) -> Self {
+    pub(super) const fn new(interval_bytes: u64, latest_bytes: u64) -> Self {
         Self {
-            every,
-            applied: 0,
-            latest,
+            interval_bytes,
+            applied_bytes: 0,
+            latest_bytes,
             own: None,
             installs: BTreeMap::new(),
             incoming: None,
-            refused: None,
+            rejected_term: None,
             backups: BTreeMap::new(),
         }
     }
 
     /// Counts an applied command of `size` bytes towards the next snapshot.
-    pub(super) const fn applied(&mut self, size: usize) {
-        self.applied += size as u64;
+    pub(super) const fn count_applied(&mut self, size: usize) {
+        self.applied_bytes += size as u64;
     }
 
     pub(super) fn is_due(&self) -> bool {
-        self.applied >= self.every.max(self.latest / 2)
+        self.applied_bytes >= self.interval_bytes.max(self.latest_bytes / 2)
     }
 }

@@ -8,30 +8,30 @@ use crate::defaults::MAX_REQUESTS;
 use crate::kv::command::{EncodedRequest, Operation, Outcome, SessionId, SessionRequest};
 use crate::kv::state::State;
 use crate::protocol::Effect;
-use crate::protocol::testing::Did;
+use crate::protocol::testing::StepEffects;
 use crate::raft::{Ballot, Body, Config, Entry, HardState, Index, Payload, Position, Record, RoleName, Term};
 
-const LIFE: u64 = 77;
+const BOOT_NONCE: u64 = 77;
 
 /// Returns n1 as the leader of term 2 in a cluster of three. The node was restarted in term 1.
 fn leader() -> RaftKv {
     let hard_state = HardState { current_term: Term(1), voted_for: None };
-    let config = Config::new(NodeId::numbered(1), LIFE, (1..=3).map(NodeId::numbered));
+    let config = Config::new(NodeId::numbered(1), BOOT_NONCE, (1..=3).map(NodeId::numbered));
     let mut node = RaftKv::recover(config, u64::MAX, [Record::HardState(hard_state)]).unwrap();
     step(&mut node, Input::Started);
     step(&mut node, Input::Elapsed(Timer::Raft(raft::Timer::Election)));
     for ballot in [Ballot::PreVote, Ballot::Vote] {
-        hear(&mut node, Message::Raft(raft::Message { term: Term(2), body: Body::Vote { ballot, granted: true } }));
+        receive(&mut node, Message::Raft(raft::Message { term: Term(2), body: Body::Vote { ballot, granted: true } }));
     }
     assert_eq!(node.raft().role(), RoleName::Leader);
     node
 }
 
 fn step(node: &mut RaftKv, input: Input<RaftKv>) -> Vec<Message> {
-    Did::of(node, Time::ZERO, input).sent.into_iter().map(|(_, message)| message).collect()
+    StepEffects::from_step(node, Time::ZERO, input).sent.into_iter().map(|(_, message)| message).collect()
 }
 
-fn hear(node: &mut RaftKv, message: Message) -> Vec<Message> {
+fn receive(node: &mut RaftKv, message: Message) -> Vec<Message> {
     step(node, Input::Received { from: NodeId::numbered(2), message })
 }
 
@@ -52,7 +52,7 @@ fn refusal(id: u64, term: u64) -> Vec<Message> {
     vec![Message::Forwarded { id: RequestId(id), term: Term(term), result: Forwarding::NotLeader }]
 }
 
-fn entries(node: &mut RaftKv) -> usize {
+fn flush_and_count_entries(node: &mut RaftKv) -> usize {
     step(node, Input::Elapsed(Timer::Raft(raft::Timer::Flush)));
     node.raft().log().len()
 }
@@ -62,22 +62,22 @@ fn entries(node: &mut RaftKv) -> usize {
 #[test]
 fn duplicate_of_accepted_forward_is_ignored_not_rejected() {
     let mut node = leader();
-    hear(&mut node, forward(7, 2));
-    assert_eq!(entries(&mut node), 2, "the leader's own and the forwarded one");
-    assert!(hear(&mut node, forward(7, 2)).is_empty());
-    assert_eq!(entries(&mut node), 2, "it is not taken twice");
+    receive(&mut node, forward(7, 2));
+    assert_eq!(flush_and_count_entries(&mut node), 2, "the leader's own and the forwarded one");
+    assert!(receive(&mut node, forward(7, 2)).is_empty());
+    assert_eq!(flush_and_count_entries(&mut node), 2, "it is not taken twice");
     let vote = Body::Vote { ballot: Ballot::Vote, granted: false };
-    hear(&mut node, Message::Raft(raft::Message { term: Term(3), body: vote }));
+    receive(&mut node, Message::Raft(raft::Message { term: Term(3), body: vote }));
     assert_eq!(node.raft().role(), RoleName::Follower);
-    assert!(hear(&mut node, forward(7, 2)).is_empty(), "nor refused");
-    assert_eq!(hear(&mut node, forward(8, 2)), refusal(8, 2), "what never came before is refused for certain");
+    assert!(receive(&mut node, forward(7, 2)).is_empty(), "nor refused");
+    assert_eq!(receive(&mut node, forward(8, 2)), refusal(8, 2), "what never came before is refused for certain");
 }
 
 #[test]
 fn forward_for_term_before_restart_is_ignored_not_rejected() {
     let mut node = leader();
-    assert!(hear(&mut node, forward(7, 1)).is_empty());
-    assert_eq!(hear(&mut node, forward(7, 9)), refusal(7, 9));
+    assert!(receive(&mut node, forward(7, 1)).is_empty());
+    assert_eq!(receive(&mut node, forward(7, 9)), refusal(7, 9));
 }
 
 /// A sole voter commits immediately, so Raft must report `Proposed` before `Committed`.
@@ -116,7 +116,7 @@ fn recovery_uses_later_of_two_complete_snapshots() {
     let mut node = leader();
     let mut records = vec![Record::HardState(node.raft().hard_state())];
     let mut persist = |node: &mut RaftKv, input| {
-        records.extend(Did::of(node, Time::ZERO, input).persisted);
+        records.extend(StepEffects::from_step(node, Time::ZERO, input).persisted);
     };
     persist(&mut node, Input::Elapsed(Timer::Raft(raft::Timer::Flush)));
     for id in 0..2 {
@@ -144,8 +144,8 @@ fn recovery_uses_later_of_two_complete_snapshots() {
 fn undecodable_forwarded_command_is_not_appended() {
     let mut node = leader();
     let rubbish = Message::Forward { id: RequestId(1), term: Term(2), request: Bytes::from_static(b"rubbish") };
-    assert!(hear(&mut node, rubbish).is_empty());
-    assert_eq!(entries(&mut node), 1);
+    assert!(receive(&mut node, rubbish).is_empty());
+    assert_eq!(flush_and_count_entries(&mut node), 1);
 }
 
 #[test]
@@ -153,18 +153,18 @@ fn evicted_forward_ids_still_count_as_seen() {
     let mut seen = ForwardsSeen::since(Term(0));
     let node = NodeId::numbered(2);
     for id in 0..=MAX_REQUESTS as u64 {
-        assert!(!seen.may_have_taken(Term(1), node, RequestId(id + 5)));
-        seen.take(Term(1), node, RequestId(id + 5));
+        assert!(!seen.may_have_seen(Term(1), node, RequestId(id + 5)));
+        seen.insert(Term(1), node, RequestId(id + 5));
     }
-    assert!(seen.may_have_taken(Term(1), node, RequestId(5)) && seen.may_have_taken(Term(1), node, RequestId(3)));
-    assert!(!seen.may_have_taken(Term(2), node, RequestId(5)), "a new term begins anew");
+    assert!(seen.may_have_seen(Term(1), node, RequestId(5)) && seen.may_have_seen(Term(1), node, RequestId(3)));
+    assert!(!seen.may_have_seen(Term(2), node, RequestId(5)), "a new term begins anew");
 }
 
 /// Delivers an acknowledgement from n2 for the node's whole log.
 fn acknowledge(node: &mut RaftKv, term: u64) -> Vec<Message> {
     let index = node.raft().log().last().index;
     let body = Body::Appended { round: raft::Round::default(), outcome: raft::AppendOutcome::Matched(index) };
-    hear(node, Message::Raft(raft::Message { term: Term(term), body }))
+    receive(node, Message::Raft(raft::Message { term: Term(term), body }))
 }
 
 #[test]
@@ -172,14 +172,14 @@ fn cluster_id_is_set_by_first_leader_and_never_changes() {
     let mut node = leader();
     assert_eq!(node.state().cluster(), None);
     acknowledge(&mut node, 2);
-    assert_eq!(entries(&mut node), 2, "its own entry is committed: now the id is proposed");
+    assert_eq!(flush_and_count_entries(&mut node), 2, "its own entry is committed: now the id is proposed");
     acknowledge(&mut node, 2);
-    assert_eq!(node.state().cluster(), Some(LIFE));
+    assert_eq!(node.state().cluster(), Some(BOOT_NONCE));
     acknowledge(&mut node, 2);
-    assert_eq!(entries(&mut node), 2);
-    let other = SessionRequest::once(Operation::InitCluster { cluster: LIFE + 1, keep_forgotten: false });
+    assert_eq!(flush_and_count_entries(&mut node), 2);
+    let other = SessionRequest::once(Operation::InitCluster { cluster: BOOT_NONCE + 1, keep_forgotten: false });
     let (outcome, _) = node.state.apply(other);
-    assert_eq!(outcome, Outcome::ClusterInitialized { cluster: LIFE });
+    assert_eq!(outcome, Outcome::ClusterInitialized { cluster: BOOT_NONCE });
 }
 
 /// The upgrade command would crash any member that still runs an older netbelt.
@@ -188,13 +188,14 @@ fn old_cluster_is_upgraded_once_all_members_are_ready() {
     let mut node = leader();
     node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }));
     acknowledge(&mut node, 2);
-    assert_eq!(entries(&mut node), 1, "n2 and n3 have not said that they know");
-    let request =
-        SessionRequest::once(Operation::InitCluster { cluster: LIFE, keep_forgotten: true }).encode().into_bytes();
+    assert_eq!(flush_and_count_entries(&mut node), 1, "n2 and n3 have not said that they know");
+    let request = SessionRequest::once(Operation::InitCluster { cluster: BOOT_NONCE, keep_forgotten: true })
+        .encode()
+        .into_bytes();
     let ready = |term| Message::Forward { id: RequestId(0), term: Term(term), request: request.clone() };
     let hear = |node: &mut RaftKv, from, message| {
         step(node, Input::Received { from: NodeId::numbered(from), message });
-        entries(node)
+        flush_and_count_entries(node)
     };
     assert_eq!(hear(&mut node, 2, ready(1)), 1, "said to an earlier leader");
     assert_eq!(hear(&mut node, 2, ready(2)), 1);
@@ -211,14 +212,15 @@ fn readiness_report_is_recognised_by_its_prefix() {
     let mut node = leader();
     node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }));
     acknowledge(&mut node, 2);
-    let whole =
-        SessionRequest::once(Operation::InitCluster { cluster: LIFE, keep_forgotten: true }).encode().into_bytes();
+    let whole = SessionRequest::once(Operation::InitCluster { cluster: BOOT_NONCE, keep_forgotten: true })
+        .encode()
+        .into_bytes();
     for from in 2..=3 {
         let request = whole.slice(..3);
         let message = Message::Forward { id: RequestId(0), term: Term(2), request };
         step(&mut node, Input::Received { from: NodeId::numbered(from), message });
     }
-    assert_eq!(entries(&mut node), 2);
+    assert_eq!(flush_and_count_entries(&mut node), 2);
 }
 
 #[test]
@@ -232,7 +234,7 @@ fn follower_in_old_cluster_reports_upgrade_readiness() {
             commit: Index(1),
             round: raft::Round::default(),
         };
-        let sent = hear(&mut node, Message::Raft(raft::Message { term: Term(3), body: Body::Append(append) }));
+        let sent = receive(&mut node, Message::Raft(raft::Message { term: Term(3), body: Body::Append(append) }));
         let is_ready = |message: &&Message| matches!(message, Message::Forward { term: Term(3), request, .. } if SessionRequest::is_to_keep_forgotten(request));
         assert_eq!(sent.iter().filter(is_ready).count(), told, "{sent:?}");
     }
@@ -261,12 +263,13 @@ fn response_of_wrong_kind_to_forwarded_request_is_ignored() {
     ];
     for (ask, others, fitting) in asks {
         let mut node = leader();
-        hear(&mut node, heartbeat(3));
+        receive(&mut node, heartbeat(3));
         step(&mut node, Input::Requested(Command { id: RequestId(1), ask, timeout: Duration::from_secs(5) }));
         let mut answered = |result: &Forwarding| {
             let message = Message::Forwarded { id: RequestId(1), term: Term(3), result: result.clone() };
-            let did = Did::of(&mut node, Time::ZERO, Input::Received { from: NodeId::numbered(2), message });
-            did.told.into_iter().find_map(answer)
+            let did =
+                StepEffects::from_step(&mut node, Time::ZERO, Input::Received { from: NodeId::numbered(2), message });
+            did.events.into_iter().find_map(answer)
         };
         for other in others {
             assert_eq!(answered(other), None, "{other:?}");
@@ -281,7 +284,7 @@ fn write_is_retried_with_new_leader_only_if_it_has_session() {
     let expected = [(Some(session), Some(4)), (None, None)];
     for (session, sent_again_in) in expected {
         let mut node = leader();
-        hear(&mut node, heartbeat(3));
+        receive(&mut node, heartbeat(3));
         assert_eq!(node.raft().leader(), Some(NodeId::numbered(2)));
         let ask = Ask::Write(write(session));
         let sent =
@@ -289,13 +292,13 @@ fn write_is_retried_with_new_leader_only_if_it_has_session() {
         assert!(matches!(sent[..], [Message::Forward { term: Term(3), .. }]));
 
         let from = NodeId::numbered(3);
-        let heard = Did::of(&mut node, Time::ZERO, Input::Received { from, message: heartbeat(4) });
-        let woken = Did::of(&mut node, Time::ZERO, Input::Elapsed(Timer::Deadline));
+        let heard = StepEffects::from_step(&mut node, Time::ZERO, Input::Received { from, message: heartbeat(4) });
+        let woken = StepEffects::from_step(&mut node, Time::ZERO, Input::Elapsed(Timer::Deadline));
         let forwarded = heard.sent.iter().chain(&woken.sent).find_map(|(to, message)| match message {
             Message::Forward { term, .. } => Some((*to, *term)),
             Message::Raft(_) | Message::Administer { .. } | Message::Forwarded { .. } => None,
         });
-        let answered = heard.told.into_iter().chain(woken.told).find_map(answer);
+        let answered = heard.events.into_iter().chain(woken.events).find_map(answer);
         assert_eq!(forwarded, sent_again_in.map(|term: u64| (from, Term(term))));
         assert_eq!(answered, sent_again_in.is_none().then_some(Err(RequestError::OutcomeUnknown)));
         if sent_again_in.is_some() {
@@ -319,7 +322,7 @@ struct Straggler {
 
 impl Straggler {
     fn new() -> Self {
-        let config = Config::new(NodeId::numbered(1), LIFE, (1..=3).map(NodeId::numbered));
+        let config = Config::new(NodeId::numbered(1), BOOT_NONCE, (1..=3).map(NodeId::numbered));
         let node = RaftKv::recover(config, u64::MAX, []).unwrap();
         Self { node, records: Vec::new(), refused: Vec::new() }
     }
@@ -330,10 +333,11 @@ impl Straggler {
         let configuration = raft::Configuration::of_voters((1..=3).map(NodeId::numbered));
         let part = raft::InstallSnapshot { last, configuration, number, data: data.clone(), done };
         let message = Message::Raft(raft::Message { term: Term(term), body: Body::InstallSnapshot(part) });
-        let did = Did::of(&mut self.node, Time::ZERO, Input::Received { from: NodeId::numbered(2), message });
+        let did =
+            StepEffects::from_step(&mut self.node, Time::ZERO, Input::Received { from: NodeId::numbered(2), message });
         self.records.extend(did.persisted);
         let refused = |event| if let Event::SnapshotRefused { why, .. } = event { Some(why.to_string()) } else { None };
-        self.refused.extend(did.told.into_iter().filter_map(refused));
+        self.refused.extend(did.events.into_iter().filter_map(refused));
         !did.sent.is_empty()
     }
 
@@ -344,7 +348,7 @@ impl Straggler {
 }
 
 /// Returns the chunks of a snapshot that is large enough to need at least three.
-fn parts() -> Vec<Bytes> {
+fn snapshot_chunks() -> Vec<Bytes> {
     let mut state = State::default();
     for number in 0..20 {
         let (key, value) = (Bytes::from(format!("k{number:02}")), Bytes::from(vec![b'v'; 40_000]));
@@ -358,7 +362,7 @@ fn parts() -> Vec<Bytes> {
 
 #[test]
 fn damaged_snapshot_chunk_is_rejected_and_state_is_unchanged() {
-    let parts = parts();
+    let parts = snapshot_chunks();
     let last = parts.len() as u64 - 1;
     let whole = |straggler: &mut Straggler, term| {
         for (number, part) in (0..).zip(&parts) {

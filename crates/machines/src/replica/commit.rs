@@ -20,8 +20,8 @@ impl Replica {
         let Role::Leader(leader) = &self.role else { return };
         let reached = match self.config.replication {
             Replication::Async => self.log.last().offset,
-            Replication::SemiSync => self.has_copies(self.config.min_replicas),
-            Replication::Sync => self.has_all_copies(now),
+            Replication::SemiSync => self.offset_on_followers(self.config.min_replicas),
+            Replication::Sync => self.offset_on_in_sync_set(now),
         };
         if reached < leader.first || reached <= self.commit {
             return;
@@ -29,14 +29,14 @@ impl Replica {
         self.commit = reached;
         self.apply(now, out);
         let Role::Leader(leader) = &mut self.role else { return };
-        if !std::mem::replace(&mut leader.note_set, true) {
+        if !std::mem::replace(&mut leader.is_note_timer_set, true) {
             out.set_timer(Timer::Note, self.config.note..=self.config.note);
         }
-        self.go_on_with_transfer(out);
+        self.continue_transfer(out);
     }
 
     /// Returns the highest offset that at least `replicas` followers have.
-    fn has_copies(&self, replicas: usize) -> Offset {
+    fn offset_on_followers(&self, replicas: usize) -> Offset {
         let Role::Leader(leader) = &self.role else { return Offset(0) };
         let mut matched: Vec<_> = leader.followers.values().map(|progress| progress.matched).collect();
         matched.sort_unstable_by(|a, b| b.cmp(a));
@@ -48,27 +48,27 @@ impl Replica {
 
     /// Returns the highest offset that all nodes of the in-sync set have. After a change of the set, the old set also counts until all
     /// nodes of the new set have the `InSync` entry.
-    fn has_all_copies(&self, now: Time) -> Offset {
+    fn offset_on_in_sync_set(&self, now: Time) -> Offset {
         let (since, nodes) = self.log.in_sync();
         if nodes.len() < self.config.min_in_sync() {
             return Offset(0); // the set is incomplete because some peers are still unnamed
         }
-        let reached = self.all_have(nodes);
+        let reached = self.offset_on_all(nodes);
         if mutant!("replica_shrinks_after_acknowledging") {
-            let near: BTreeSet<_> = nodes.iter().copied().filter(|node| !self.is_late(*node, now)).collect();
+            let near: BTreeSet<_> = nodes.iter().copied().filter(|node| !self.is_lagging(*node, now)).collect();
             if near.len() >= self.config.min_in_sync() {
-                return self.all_have(&near);
+                return self.offset_on_all(&near);
             }
         }
         if reached >= since {
             return reached;
         }
         let before = self.log.in_sync_at(since.prev());
-        reached.min(self.all_have(before)).min(since.prev())
+        reached.min(self.offset_on_all(before)).min(since.prev())
     }
 
     /// Returns the highest offset that all `nodes` have.
-    fn all_have(&self, nodes: &BTreeSet<NodeId>) -> Offset {
+    fn offset_on_all(&self, nodes: &BTreeSet<NodeId>) -> Offset {
         let Role::Leader(leader) = &self.role else { return Offset(0) };
         let others = nodes.iter().filter(|node| **node != self.config.id);
         let matched = others.map(|node| leader.followers.get(node).map_or(Offset(0), |progress| progress.matched));
@@ -91,17 +91,17 @@ impl Replica {
     }
 
     /// Returns the number of followers whose lag is below the lag timeout.
-    pub(super) fn close_followers(&self, now: Time) -> usize {
+    pub(super) fn followers_within_lag(&self, now: Time) -> usize {
         let Role::Leader(leader) = &self.role else { return 0 };
         let timeout = self.config.sync_timeout();
-        let behind = leader.followers.keys().filter_map(|id| self.behind(leader, *id, now));
+        let behind = leader.followers.keys().filter_map(|id| self.follower_lag(leader, *id, now));
         behind.filter(|behind| *behind < timeout).count()
     }
 
-    fn is_late(&self, node: NodeId, now: Time) -> bool {
+    fn is_lagging(&self, node: NodeId, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let Some(progress) = leader.followers.get(&node) else { return node != self.config.id };
-        let behind = self.behind(leader, node, now).unwrap_or(now.since(progress.began));
+        let behind = self.follower_lag(leader, node, now).unwrap_or(now.since(progress.created_at));
         behind >= self.config.sync_timeout()
     }
 
@@ -118,7 +118,7 @@ impl Replica {
         {
             return;
         }
-        let late = nodes.iter().filter(|node| self.is_late(**node, now));
+        let late = nodes.iter().filter(|node| self.is_lagging(**node, now));
         let most = nodes.len().saturating_sub(self.config.min_in_sync());
         let leave: BTreeSet<_> = late.copied().take(most).collect();
         if !leave.is_empty() {
@@ -127,7 +127,7 @@ impl Replica {
     }
 
     /// Adds `node` to the in-sync set again if it has caught up.
-    pub(super) fn welcome(&mut self, now: Time, node: NodeId, out: &mut Effects<Self>) {
+    pub(super) fn readmit_if_caught_up(&mut self, now: Time, node: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &self.role else { return };
         let (since, nodes) = self.log.in_sync();
         let has_all = leader.followers.get(&node).is_some_and(|progress| {

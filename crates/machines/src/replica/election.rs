@@ -15,16 +15,16 @@ use crate::quorum::majority;
 impl Replica {
     /// Starts the node as a follower without a leader, and announces it to all peers.
     pub(super) fn start(&mut self, now: Time, out: &mut Effects<Self>) {
-        self.started = now;
-        self.tell_all(&Body::Alive { last: self.standing(), leader: None }, out);
+        self.started_at = now;
+        self.broadcast(&Body::Alive { last: self.election_position(), leader: None }, out);
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
         out.set_timer(Timer::Election, self.config.election_timeout.clone());
-        self.begin_if_all_are_here(now, out);
+        self.elect_if_all_peers_are_up(now, out);
     }
 
     /// Returns the position by which nodes are ranked in an election. With votes, this is the last entry, as in Raft. Without votes, it is
     /// the last client write. Each new leader appends an entry, so an isolated leader would otherwise outrank nodes that accepted writes.
-    pub(super) fn standing(&self) -> Position {
+    pub(super) fn election_position(&self) -> Position {
         if self.config.rule == Rule::Vote { self.log.last() } else { self.log.last_write() }
     }
 
@@ -44,23 +44,23 @@ impl Replica {
             {
                 objection.is_overruled = true;
             }
-            self.begin_if_all_are_here(now, out);
+            self.elect_if_all_peers_are_up(now, out);
         } else if !matches!(self.role, Role::Leader(_)) {
             // A candidate ignores heartbeats and keeps waiting for votes.
-        } else if self.config.rule != Rule::Vote && (leader.is_none() || other.is_some()) && self.has_more(from) {
+        } else if self.config.rule != Rule::Vote && (leader.is_none() || other.is_some()) && self.is_peer_ahead(from) {
             // The peer has later writes. Step down, so that a leader that lost its data or was isolated does not overwrite them.
             self.send(from, Body::TakeOver, out);
             self.step_down(now, Reason::Behind, out);
         } else if term > self.term() {
             self.on_newer_term(now, other, out);
         } else if self.config.rule != Rule::Vote && leader.is_none() {
-            self.send(from, Body::Alive { last: self.standing(), leader: Some(self.config.id) }, out);
+            self.send(from, Body::Alive { last: self.election_position(), leader: Some(self.config.id) }, out);
         }
     }
 
     /// Returns true if the position that `peer` last reported is ahead of this node's position.
-    fn has_more(&self, peer: NodeId) -> bool {
-        let own = self.standing().reach();
+    fn is_peer_ahead(&self, peer: NodeId) -> bool {
+        let own = self.election_position().reach();
         self.peers.get(&peer).is_some_and(|peer| peer.last.reach() > own)
     }
 
@@ -71,19 +71,19 @@ impl Replica {
             self.step_down(now, Reason::OtherLeader, out);
         } else {
             self.step_down(now, Reason::HigherTerm, out);
-            self.lead(now, Reason::HigherTerm, out);
+            self.become_leader(now, Reason::HigherTerm, out);
         }
     }
 
     /// Skips the first election timeout if all peers are up, no peer has a leader, and this node is the best candidate.
-    fn begin_if_all_are_here(&mut self, now: Time, out: &mut Effects<Self>) {
+    fn elect_if_all_peers_are_up(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let just_started = follower.leader.is_none() && follower.reason == Reason::Start;
-        let all_are_here = self.unnamed == 0 && self.peers.values().all(|peer| peer.alive && peer.leader.is_none());
-        if just_started && all_are_here && self.is_best() && self.may_stand() {
+        let all_are_here = self.unnamed == 0 && self.peers.values().all(|peer| peer.is_alive && peer.leader.is_none());
+        if just_started && all_are_here && self.is_best_candidate() && self.may_start_election() {
             match self.config.rule {
-                Rule::Vote => self.canvass(now, Reason::Start, out),
-                Rule::Lowest | Rule::Highest => self.lead(now, Reason::Start, out),
+                Rule::Vote => self.start_pre_vote(now, Reason::Start, out),
+                Rule::Lowest | Rule::Highest => self.become_leader(now, Reason::Start, out),
             }
         }
     }
@@ -96,7 +96,7 @@ impl Replica {
                 let reason = follower.reason;
                 if follower.leader.take().is_some() {
                     follower.diverged = None;
-                    follower.kept = None;
+                    follower.resync_fork = None;
                     follower.incoming = None;
                     self.emit_role(reason, out);
                 }
@@ -105,45 +105,45 @@ impl Replica {
             Role::Candidate(candidate) => candidate.reason,
             Role::Leader(_) => return out.cancel_timer(Timer::Election),
         };
-        self.note_silent_peers(now, out);
-        if !self.may_stand() {
+        self.mark_timed_out_peers(now, out);
+        if !self.may_start_election() {
             return;
         }
         match self.config.rule {
-            Rule::Vote => self.canvass(now, reason, out),
-            Rule::Lowest | Rule::Highest if self.is_promoted() && self.ahead().is_none() => {
-                self.lead(now, Reason::Promoted, out);
+            Rule::Vote => self.start_pre_vote(now, reason, out),
+            Rule::Lowest | Rule::Highest if self.has_pending_promotion() && self.peer_furthest_ahead().is_none() => {
+                self.become_leader(now, Reason::Promoted, out);
             }
             // Only the best reachable node becomes the leader. All other nodes keep waiting.
-            Rule::Lowest | Rule::Highest if self.is_best() => self.lead(now, reason, out),
+            Rule::Lowest | Rule::Highest if self.is_best_candidate() => self.become_leader(now, reason, out),
             Rule::Lowest | Rule::Highest => {}
         }
     }
 
     /// Returns true if all peers are up, or if an election timeout has passed since this node started.
-    pub(super) fn has_listened(&self, now: Time) -> bool {
-        let all_are_here = self.unnamed == 0 && self.peers.values().all(|peer| peer.alive);
-        all_are_here || now.since(self.started) >= self.config.timeout()
+    pub(super) fn has_waited_for_peers(&self, now: Time) -> bool {
+        let all_are_here = self.unnamed == 0 && self.peers.values().all(|peer| peer.is_alive);
+        all_are_here || now.since(self.started_at) >= self.config.timeout()
     }
 
     /// Returns true if this node is eligible to become the leader.
     ///
     /// In `sync` mode without votes, the node must reach enough peers to overlap with every possible in-sync set. `is_best_candidate` then
     /// ensures that no write is lost. This check is skipped with votes, because the voters compare logs, and if `min_replicas` is 0.
-    pub(super) fn may_stand(&self) -> bool {
+    pub(super) fn may_start_election(&self) -> bool {
         let is_free = self.config.replication != Replication::Sync || self.config.rule == Rule::Vote;
-        let heard = 1 + self.peers.values().filter(|peer| peer.alive).count();
+        let reachable = 1 + self.peers.values().filter(|peer| peer.is_alive).count();
         let is_in_sync = is_free
             || self.config.min_replicas == 0
-            || heard + self.config.min_in_sync() > self.config.nodes()
+            || reachable + self.config.min_in_sync() > self.config.nodes()
             || mutant!("replica_leads_out_of_sync");
-        is_in_sync && !self.differs && !self.relearns
+        is_in_sync && !self.has_hash_mismatch && !self.is_rejoining
     }
 
     /// Returns true if no live peer is ahead of this node, or is equally up to date and has a preferred id.
-    pub(super) fn is_best(&self) -> bool {
-        let own = self.standing().reach();
-        self.peers.iter().filter(|(_, peer)| peer.alive).all(|(id, peer)| {
+    pub(super) fn is_best_candidate(&self) -> bool {
+        let own = self.election_position().reach();
+        self.peers.iter().filter(|(_, peer)| peer.is_alive).all(|(id, peer)| {
             let theirs = peer.last.reach();
             let is_behind = theirs > own && !mutant!("replica_leads_while_behind");
             let is_rival = theirs == own || mutant!("replica_leads_while_behind");
@@ -152,67 +152,67 @@ impl Replica {
     }
 
     /// Returns the live peer that is furthest ahead of this node, if any peer is ahead.
-    pub(super) fn ahead(&self) -> Option<(NodeId, Position)> {
-        let own = self.standing().reach();
-        let ahead = self.peers.iter().filter(|(_, peer)| peer.alive && peer.last.reach() > own);
+    pub(super) fn peer_furthest_ahead(&self) -> Option<(NodeId, Position)> {
+        let own = self.election_position().reach();
+        let ahead = self.peers.iter().filter(|(_, peer)| peer.is_alive && peer.last.reach() > own);
         ahead.map(|(id, peer)| (*id, peer.last)).max_by_key(|(_, last)| last.reach())
     }
 
     /// Starts a pre-vote. A pre-vote does not raise the term, so a partitioned node cannot disrupt the cluster when it returns.
-    pub(super) fn canvass(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
+    pub(super) fn start_pre_vote(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         let was_candidate = matches!(self.role, Role::Candidate(_));
-        self.role = Role::Candidate(Candidate { reason, stage: Stage::Canvassing { willing: BTreeSet::new() } });
+        self.role = Role::Candidate(Candidate { reason, stage: Stage::PreVote { grants: BTreeSet::new() } });
         if !was_candidate {
             self.counters.elections += 1;
             self.emit_role(reason, out);
         }
         out.set_timer(Timer::Election, self.config.retry());
-        self.tell_all(&Body::Canvass { last: self.log.last() }, out);
-        self.count_willing(now, out);
+        self.broadcast(&Body::Canvass { last: self.log.last() }, out);
+        self.count_pre_vote_grants(now, out);
     }
 
-    pub(super) fn on_canvass(&mut self, now: Time, from: NodeId, last: Position, out: &mut Effects<Self>) {
+    pub(super) fn on_pre_vote(&mut self, now: Time, from: NodeId, last: Position, out: &mut Effects<Self>) {
         match &self.role {
-            Role::Leader(_) => self.greet(now, from, out),
+            Role::Leader(_) => self.send_heartbeat(now, from, out),
             Role::Follower(_) | Role::Candidate(_) => {
-                if !self.relearns && !self.hears_leader(now) && last.reach() >= self.log.last().reach() {
+                if !self.is_rejoining && !self.has_live_leader(now) && last.reach() >= self.log.last().reach() {
                     self.send(from, Body::Willing, out);
                 }
             }
         }
     }
 
-    pub(super) fn on_willing(&mut self, now: Time, from: NodeId, out: &mut Effects<Self>) {
-        if let Role::Candidate(Candidate { stage: Stage::Canvassing { willing }, .. }) = &mut self.role {
-            willing.insert(from);
-            self.count_willing(now, out);
+    pub(super) fn on_pre_vote_grant(&mut self, now: Time, from: NodeId, out: &mut Effects<Self>) {
+        if let Role::Candidate(Candidate { stage: Stage::PreVote { grants }, .. }) = &mut self.role {
+            grants.insert(from);
+            self.count_pre_vote_grants(now, out);
         }
     }
 
-    fn count_willing(&mut self, now: Time, out: &mut Effects<Self>) {
-        let Role::Candidate(Candidate { stage: Stage::Canvassing { willing }, reason }) = &self.role else { return };
+    fn count_pre_vote_grants(&mut self, now: Time, out: &mut Effects<Self>) {
+        let Role::Candidate(Candidate { stage: Stage::PreVote { grants }, reason }) = &self.role else { return };
         let reason = *reason;
-        if self.is_majority(willing.len() + 1) {
-            self.claim(now, reason, false, out);
+        if self.is_majority(grants.len() + 1) {
+            self.request_votes(now, reason, false, out);
         }
     }
 
     /// Starts the next term, votes for this node, and sends a vote request to all peers.
-    pub(super) fn claim(&mut self, now: Time, reason: Reason, transfer: bool, out: &mut Effects<Self>) {
+    pub(super) fn request_votes(&mut self, now: Time, reason: Reason, transfer: bool, out: &mut Effects<Self>) {
         let was_candidate = matches!(self.role, Role::Candidate(_));
-        self.make_promise(Promise { term: self.seen.next(), to: Some(self.config.id) }, out);
-        self.role = Role::Candidate(Candidate { reason, stage: Stage::Claiming { promised: BTreeSet::new() } });
+        self.record_vote(Promise { term: self.highest_term.next(), to: Some(self.config.id) }, out);
+        self.role = Role::Candidate(Candidate { reason, stage: Stage::Vote { votes: BTreeSet::new() } });
         if !was_candidate {
             self.emit_role(reason, out);
         }
         out.set_timer(Timer::Election, self.config.retry());
-        self.tell_all(&Body::Claim { last: self.log.last(), transfer }, out);
-        self.count_promises(now, out);
+        self.broadcast(&Body::Claim { last: self.log.last(), transfer }, out);
+        self.count_votes(now, out);
     }
 
     /// Handles a vote request. Grants at most one vote per term, and only if the candidate's log is up to date (Raft §5.4.1). Rejects the
     /// request while this node has a live leader, except in a leadership transfer (Raft thesis §4.2.3).
-    pub(super) fn on_claim(
+    pub(super) fn on_vote_request(
         &mut self,
         now: Time,
         from: NodeId,
@@ -221,45 +221,45 @@ impl Replica {
         transfer: bool,
         out: &mut Effects<Self>,
     ) {
-        let promise = Promise { term, to: Some(from) };
-        if promise == self.promise {
+        let vote = Promise { term, to: Some(from) };
+        if vote == self.vote {
             return self.send(from, Body::Promise, out); // repeats the vote, because the first response may be lost
         }
-        let has_enough = last.reach() >= self.log.last().reach() || mutant!("replica_promises_to_who_has_less");
-        let is_new = term > self.promise.term || (mutant!("replica_two_promises_a_term") && term == self.term());
-        if self.relearns || !is_new || !has_enough || self.hears_leader(now) && !transfer {
-            return self.greet(now, from, out); // informs the candidate of the current term and leader
+        let is_up_to_date = last.reach() >= self.log.last().reach() || mutant!("replica_promises_to_who_has_less");
+        let is_new = term > self.vote.term || (mutant!("replica_two_promises_a_term") && term == self.term());
+        if self.is_rejoining || !is_new || !is_up_to_date || self.has_live_leader(now) && !transfer {
+            return self.send_heartbeat(now, from, out); // informs the candidate of the current term and leader
         }
         if matches!(self.role, Role::Leader(_)) {
             self.step_down(now, Reason::HandedOver, out);
         }
-        self.make_promise(promise, out);
-        self.follow_nobody(Reason::HeartbeatTimeout, out);
+        self.record_vote(vote, out);
+        self.wait_for_leader(Reason::HeartbeatTimeout, out);
         self.send(from, Body::Promise, out);
     }
 
-    pub(super) fn on_promise(&mut self, now: Time, from: NodeId, term: Term, out: &mut Effects<Self>) {
-        let is_claimed = term == self.term();
-        if let Role::Candidate(Candidate { stage: Stage::Claiming { promised }, .. }) = &mut self.role
-            && is_claimed
+    pub(super) fn on_vote(&mut self, now: Time, from: NodeId, term: Term, out: &mut Effects<Self>) {
+        let is_current_term = term == self.term();
+        if let Role::Candidate(Candidate { stage: Stage::Vote { votes }, .. }) = &mut self.role
+            && is_current_term
         {
-            promised.insert(from);
-            self.count_promises(now, out);
+            votes.insert(from);
+            self.count_votes(now, out);
         }
     }
 
-    fn count_promises(&mut self, now: Time, out: &mut Effects<Self>) {
-        let Role::Candidate(Candidate { stage: Stage::Claiming { promised }, reason }) = &self.role else { return };
+    fn count_votes(&mut self, now: Time, out: &mut Effects<Self>) {
+        let Role::Candidate(Candidate { stage: Stage::Vote { votes }, reason }) = &self.role else { return };
         let reason = *reason;
-        if self.is_majority(promised.len() + 1) {
-            self.lead(now, reason, out);
+        if self.is_majority(votes.len() + 1) {
+            self.become_leader(now, reason, out);
         }
     }
 
     /// Records a vote and writes it to disk. Later effects wait until the vote is durable.
-    pub(super) fn make_promise(&mut self, promise: Promise, out: &mut Effects<Self>) {
-        self.promise = promise;
-        self.seen = self.seen.max(promise.term);
+    pub(super) fn record_vote(&mut self, promise: Promise, out: &mut Effects<Self>) {
+        self.vote = promise;
+        self.highest_term = self.highest_term.max(promise.term);
         if !mutant!("replica_promise_not_persisted") {
             out.persist(Record::Promise(promise));
         }
@@ -270,10 +270,10 @@ impl Replica {
     }
 
     /// Returns true if this node is the leader, or has received a message from its leader within the election timeout.
-    pub(super) fn hears_leader(&self, now: Time) -> bool {
+    pub(super) fn has_live_leader(&self, now: Time) -> bool {
         match &self.role {
             Role::Follower(follower) => {
-                follower.leader.is_some_and(|leadership| now.since(leadership.heard) < self.config.timeout())
+                follower.leader.is_some_and(|leadership| now.since(leadership.last_contact) < self.config.timeout())
             }
             Role::Candidate(_) => false,
             Role::Leader(_) => true,

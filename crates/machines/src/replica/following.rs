@@ -22,7 +22,7 @@ impl Replica {
             return; // ignore appends until the diverged writes are saved in a file
         }
         if !self.log.had(prev) || self.differs() {
-            return self.tell_histories(from, epoch, out);
+            return self.send_histories(from, epoch, out);
         }
         let has = |entry: &Entry| self.log.had(entry.position);
         let known = entries.iter().position(|entry| !has(entry)).unwrap_or(entries.len());
@@ -39,30 +39,30 @@ impl Replica {
             }
         }
         if mutant!("replica_acknowledges_before_durable") {
-            self.tell_matched(from, epoch, matched.offset, out);
+            self.send_appended(from, epoch, matched.offset, out);
         }
         if !new.is_empty() {
             out.persist(Record::Append(new.to_vec()));
-            self.write_commit(out);
+            self.persist_commit(out);
         }
         let commit = commit.min(matched.offset);
         if commit > self.commit {
             self.commit = commit;
         }
         if matched.offset >= last {
-            self.lag.level_at = Some(now); // set before `apply`, because the reads that it serves report the lag
+            self.lag.caught_up_at = Some(now); // set before `apply`, because the reads that it serves report the lag
         }
         self.apply(now, out);
         if let Role::Follower(follower) = &mut self.role {
             // Drop an incoming full copy if the appends have already brought the state that far.
             follower.incoming.take_if(|incoming| incoming.base.at.offset <= self.applied);
         }
-        self.tell_matched(from, epoch, matched.offset, out);
+        self.send_appended(from, epoch, matched.offset, out);
     }
 
     /// Returns the send time of the newest message from the leader. Responses carry this time, so that the leader knows how recent they
     /// are.
-    pub(super) fn heard_of_leader(&self) -> Time {
+    pub(super) fn leader_send_time(&self) -> Time {
         match &self.role {
             Role::Follower(follower) => follower.leader.map_or(Time::ZERO, |leadership| leadership.sent),
             Role::Candidate(_) | Role::Leader(_) => Time::ZERO,
@@ -70,15 +70,15 @@ impl Replica {
     }
 
     /// Reports to the leader that all entries up to `matched` are on this node's disk.
-    pub(super) fn tell_matched(&self, to: NodeId, epoch: Epoch, matched: Offset, out: &mut Effects<Self>) {
-        self.send(to, Body::Appended { epoch, sent: self.heard_of_leader(), matched }, out);
+    pub(super) fn send_appended(&self, to: NodeId, epoch: Epoch, matched: Offset, out: &mut Effects<Self>) {
+        self.send(to, Body::Appended { epoch, sent: self.leader_send_time(), matched }, out);
     }
 
     /// Sends the epochs of this log to the leader, so that the leader can find the fork.
-    pub(super) fn tell_histories(&self, to: NodeId, epoch: Epoch, out: &mut Effects<Self>) {
+    pub(super) fn send_histories(&self, to: NodeId, epoch: Epoch, out: &mut Effects<Self>) {
         let body = Body::Histories {
             epoch,
-            sent: self.heard_of_leader(),
+            sent: self.leader_send_time(),
             histories: self.log.histories().to_vec(),
             base: self.log.base().at.offset,
             last: self.log.last().offset,
@@ -92,8 +92,8 @@ impl Replica {
     /// leader's state.
     pub(super) fn diverge(&mut self, now: Time, fork: Position, out: &mut Effects<Self>) {
         let complete = fork.offset >= self.log.base().at.offset;
-        let writes: Vec<_> = self.log.after(fork.offset).filter_map(|entry| self.rejected(entry)).collect();
-        if !(writes.is_empty() && complete) && self.objects(out) {
+        let writes: Vec<_> = self.log.after(fork.offset).filter_map(|entry| self.rejected_write(entry)).collect();
+        if !(writes.is_empty() && complete) && self.object_to_rollback(out) {
             return;
         }
         let Role::Follower(follower) = &mut self.role else { return };
@@ -108,19 +108,20 @@ impl Replica {
     /// Reports this node's last write to the leader before a rollback, because a leader without writes of its own must step down. Returns
     /// true while the rollback must wait for the response. The wait ends after an election timeout, because leaders of older versions do
     /// not respond. Always returns false with `Rule::Vote`.
-    fn objects(&mut self, out: &mut Effects<Self>) -> bool {
-        let (timeout, standing) = (self.config.timeout(), self.standing());
+    fn object_to_rollback(&mut self, out: &mut Effects<Self>) -> bool {
+        let (timeout, standing) = (self.config.timeout(), self.election_position());
         let Role::Follower(follower) = &mut self.role else { return false };
-        let Some(Leadership { leader, heard, .. }) = follower.leader else { return false };
-        let objection = *follower.objection.get_or_insert(Objection { since: heard, is_overruled: false });
-        let waits = self.config.rule != Rule::Vote && !objection.is_overruled && heard.since(objection.since) < timeout;
+        let Some(Leadership { leader, last_contact, .. }) = follower.leader else { return false };
+        let objection = *follower.objection.get_or_insert(Objection { since: last_contact, is_overruled: false });
+        let waits =
+            self.config.rule != Rule::Vote && !objection.is_overruled && last_contact.since(objection.since) < timeout;
         if waits {
             self.send(leader, Body::Alive { last: standing, leader: None }, out);
         }
         waits
     }
 
-    pub(super) fn rejected(&self, entry: &Entry) -> Option<RejectedWrite> {
+    pub(super) fn rejected_write(&self, entry: &Entry) -> Option<RejectedWrite> {
         let Payload::Write(request) = &entry.payload else { return None };
         let SessionRequest { operation, .. } = SessionRequest::decode(request.clone()).ok()?;
         let acknowledged = if entry.position.offset <= self.commit { Some(true) } else { None };
@@ -137,7 +138,7 @@ impl Replica {
         follower.diverged = None;
         let leadership = follower.leader;
         if let Some(incoming) = follower.incoming.as_mut()
-            && let Some(state) = incoming.whole.take()
+            && let Some(state) = incoming.complete_state.take()
             && let Some(Leadership { leader, epoch, .. }) = leadership
         {
             let base = incoming.base.clone();
@@ -152,21 +153,21 @@ impl Replica {
         } else {
             // A rollback is impossible, so a full copy must replace the state.
             if let Role::Follower(follower) = &mut self.role {
-                follower.kept = Some(fork);
-                follower.is_unsaved = fork.offset < self.log.base().at.offset;
+                follower.resync_fork = Some(fork);
+                follower.has_unsaved_writes = fork.offset < self.log.base().at.offset;
             }
         }
         let entries = last.since(self.log.last().offset);
-        self.lag.level_at = None;
-        if self.noted > self.commit {
-            self.noted = self.commit;
+        self.lag.caught_up_at = None;
+        if self.persisted_commit > self.commit {
+            self.persisted_commit = self.commit;
             out.persist(Record::Committed(self.commit));
         }
         if entries > 0 {
             out.emit(Event::Cut { fork, last: self.log.last(), entries });
         }
         if let Some(leadership) = leadership {
-            self.tell_histories(leadership.leader, leadership.epoch, out);
+            self.send_histories(leadership.leader, leadership.epoch, out);
         }
     }
 
@@ -175,7 +176,7 @@ impl Replica {
         if self.applied.since(offset) > self.undo.len() {
             return false;
         }
-        self.give_up_what_rests_on(offset);
+        self.invalidate_views_after(offset);
         while self.applied > offset
             && let Some(undo) = self.undo.take_latest()
         {

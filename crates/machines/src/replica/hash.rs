@@ -6,7 +6,7 @@ use sha2::{Digest, Sha256};
 
 use super::message::{Answer, Body, Event, Reason, RequestError, RequestId, Timer};
 use super::node::Replica;
-use super::parts::{Running, Work};
+use super::parts::{RunningHash, Work};
 use super::role::Role;
 use super::types::{Offset, Payload, Position, StateHash};
 use crate::defaults::REPLICA_HASH_PAUSE;
@@ -21,23 +21,23 @@ impl Replica {
         }
         let at = self.log.position(at).expect("it has just been applied");
         let view = self.state.open_view();
-        self.hashing.running = Some(Running { at, view, hasher: Sha256::new() });
+        self.hashing.running = Some(RunningHash { at, view, hasher: Sha256::new() });
         out.set_timer(Timer::Hash, REPLICA_HASH_PAUSE..=REPLICA_HASH_PAUSE);
     }
 
-    pub(super) fn go_on_with_hash(&mut self, now: Time, out: &mut Effects<Self>) {
+    pub(super) fn continue_hash(&mut self, now: Time, out: &mut Effects<Self>) {
         let Some(running) = &mut self.hashing.running else { return };
         if let Some(chunk) = self.state.next_chunk(running.view) {
             running.hasher.update(&chunk);
             return out.set_timer(Timer::Hash, REPLICA_HASH_PAUSE..=REPLICA_HASH_PAUSE);
         }
-        let Some(Running { at, view, hasher }) = self.hashing.running.take() else { return };
+        let Some(RunningHash { at, view, hasher }) = self.hashing.running.take() else { return };
         self.state.close_view(view);
         let hash = StateHash(hasher.finalize().into());
         self.hashing.own = Some((at, hash));
         match &self.role {
             Role::Leader(_) => {
-                self.hashing.waits_since = Some(now);
+                self.hashing.waiting_since = Some(now);
                 self.settle_hash(now, out);
             }
             Role::Follower(_) | Role::Candidate(_) => {
@@ -52,24 +52,24 @@ impl Replica {
     /// Appends the leader's hash to the log once all live followers have reported theirs, or after one heartbeat interval. If a majority
     /// agrees on a different hash, the leader steps down instead, so that no follower copies its wrong state.
     pub(super) fn settle_hash(&mut self, now: Time, out: &mut Effects<Self>) {
-        let (Some((at, hash)), Some(since)) = (self.hashing.own, self.hashing.waits_since) else { return };
+        let (Some((at, hash)), Some(since)) = (self.hashing.own, self.hashing.waiting_since) else { return };
         if !matches!(self.role, Role::Leader(_)) {
             return;
         }
-        let (of, told) = &self.hashing.told;
+        let (of, told) = &self.hashing.follower_hashes;
         let told = if *of == at { told.clone() } else { BTreeMap::new() };
-        let living = self.peers.iter().filter(|(_, peer)| peer.alive);
-        let all_have_told = living.into_iter().all(|(id, _)| told.contains_key(id));
-        if !all_have_told && now.since(since) < self.config.heartbeat {
+        let living = self.peers.iter().filter(|(_, peer)| peer.is_alive);
+        let all_have_reported = living.into_iter().all(|(id, _)| told.contains_key(id));
+        if !all_have_reported && now.since(since) < self.config.heartbeat {
             return;
         }
-        self.hashing.waits_since = None;
+        self.hashing.waiting_since = None;
         let agreeing = |theirs: StateHash| told.values().filter(|told| **told == theirs).count();
         let mut others = told.values().copied().filter(|theirs| *theirs != hash);
         if let Some(theirs) = others.find(|theirs| self.is_majority(agreeing(*theirs))) {
             self.counters.hashes += 1;
             self.counters.differing += 1;
-            self.differs = true;
+            self.has_hash_mismatch = true;
             out.emit(Event::Differs { at: at.offset, own: hash, leader: theirs });
             return self.step_down(now, Reason::Differs, out);
         }
@@ -92,9 +92,9 @@ impl Replica {
         }
         self.hashing.expected = None;
         self.counters.hashes += 1;
-        if own != leader && !self.differs {
+        if own != leader && !self.has_hash_mismatch {
             self.counters.differing += 1;
-            self.differs = true;
+            self.has_hash_mismatch = true;
             out.emit(Event::Differs { at, own, leader });
         }
     }
@@ -108,7 +108,7 @@ impl Replica {
         hash: StateHash,
         out: &mut Effects<Self>,
     ) {
-        let told = &mut self.hashing.told;
+        let told = &mut self.hashing.follower_hashes;
         if !self.log.contains(at) || at.reach() < told.0.reach() {
             return; // the hash is from another epoch, or is stale
         }
@@ -127,7 +127,7 @@ impl Replica {
             return out.emit(Event::Answered { id, answer: Err(error) });
         }
         let at = self.log.last().offset.next();
-        self.wait(now, id, Work::Verify { at: Some(at) }, deadline, out);
+        self.add_pending(now, id, Work::Verify { at: Some(at) }, deadline, out);
         self.append(now, vec![Payload::HashDue], out);
         self.advance_commit(now, out);
     }
@@ -135,25 +135,25 @@ impl Replica {
     /// Responds to the pending `Verify` requests once all live followers have reported their hashes.
     fn end_verifications(&mut self, out: &mut Effects<Self>) {
         let Some((known, _)) = self.hashing.own else { return };
-        let living = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(id, _)| *id);
-        let all_have_told =
-            self.hashing.told.0 == known && living.into_iter().all(|id| self.hashing.told.1.contains_key(&id));
-        let none_lives = self.peers.values().all(|peer| !peer.alive);
-        if !all_have_told && !none_lives {
+        let living = self.peers.iter().filter(|(_, peer)| peer.is_alive).map(|(id, _)| *id);
+        let all_have_reported = self.hashing.follower_hashes.0 == known
+            && living.into_iter().all(|id| self.hashing.follower_hashes.1.contains_key(&id));
+        let none_lives = self.peers.values().all(|peer| !peer.is_alive);
+        if !all_have_reported && !none_lives {
             return;
         }
         for (id, at) in self.verifications() {
             if at <= known.offset
                 && let Some(verdict) = self.verdict(Some(known.offset))
             {
-                self.answer(id, Ok(verdict), out);
+                self.respond(id, Ok(verdict), out);
             }
         }
     }
 
-    pub(super) fn give_up_verifications(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn reject_verifications(&mut self, out: &mut Effects<Self>) {
         for (id, _) in self.verifications() {
-            self.refuse_as_not_leader(id, out);
+            self.reject_as_not_leader(id, out);
         }
     }
 
@@ -171,7 +171,11 @@ impl Replica {
     /// Returns the result of the latest hash comparison, unless it is older than offset `at`.
     pub(super) fn verdict(&self, at: Option<Offset>) -> Option<Answer> {
         let (known, hash) = self.hashing.own.filter(|(known, _)| Some(known.offset) >= at)?;
-        let told = if self.hashing.told.0 == known { self.hashing.told.1.clone() } else { BTreeMap::new() };
+        let told = if self.hashing.follower_hashes.0 == known {
+            self.hashing.follower_hashes.1.clone()
+        } else {
+            BTreeMap::new()
+        };
         let followers = told.into_iter().map(|(id, theirs)| (id, theirs == hash)).collect();
         Some(Answer::Verified { at: known.offset, hash, followers })
     }

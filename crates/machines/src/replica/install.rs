@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::log::in_parts;
+use super::log::split_by_size;
 use super::message::{Base, Body, Chunk, Event, Rejected, RejectedWrite};
 use super::node::Replica;
 use super::parts::UndoList;
@@ -22,7 +22,7 @@ impl Replica {
     /// Starts to send a full copy to the follower `to`. Does nothing if the follower is down.
     pub(super) fn begin_install(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let last = self.log.last().offset;
-        if !self.peers.get(&to).is_some_and(|peer| peer.alive) {
+        if !self.peers.get(&to).is_some_and(|peer| peer.is_alive) {
             return;
         }
         let Role::Leader(leader) = &mut self.role else { return };
@@ -36,8 +36,8 @@ impl Replica {
         let data = self.state.next_chunk(view).unwrap_or_default();
         let chunk = Chunk { epoch, sent: now, base, later: Vec::new(), last, number: 0, data, done: false };
         progress.flow = Flow::Install(Box::new(Install { view, chunk, since: now }));
-        progress.moved = now;
-        progress.recovers = true;
+        progress.resend_timeout_start = now;
+        progress.is_recovering = true;
         self.counters.whole_sent += 1;
         self.send_chunk(now, to, out);
         self.resend_soon(out);
@@ -56,7 +56,7 @@ impl Replica {
     fn resend_soon(&mut self, out: &mut Effects<Self>) {
         let resend = self.config.resend;
         let Role::Leader(leader) = &mut self.role else { return };
-        if !std::mem::replace(&mut leader.resend_set, true) {
+        if !std::mem::replace(&mut leader.is_resend_timer_set, true) {
             out.set_timer(super::message::Timer::Resend, resend..=resend);
         }
     }
@@ -75,8 +75,8 @@ impl Replica {
         if !matches!(&progress.flow, Flow::Install(install) if install.chunk.base.at == at) {
             return;
         }
-        progress.on_answer(sent, now);
-        progress.moved = now;
+        progress.on_response(sent, now);
+        progress.resend_timeout_start = now;
         let Flow::Install(install) = &mut progress.flow else { return };
         if next == 0 && install.chunk.number > 0 {
             return self.begin_install(now, from, out); // the follower has lost the earlier chunks
@@ -100,9 +100,9 @@ impl Replica {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.followers.get_mut(&to) else { return };
         let Flow::Install(install) = &progress.flow else { return };
-        let silent = progress.heard.is_none_or(|heard| now.since(heard) >= self.config.timeout());
+        let silent = progress.acked_send_time.is_none_or(|heard| now.since(heard) >= self.config.timeout());
         if silent && now.since(install.since) >= self.config.timeout() {
-            if let Some(view) = progress.give_up_copy() {
+            if let Some(view) = progress.abandon_copy() {
                 self.state.close_view(view);
             }
             return;
@@ -114,7 +114,7 @@ impl Replica {
     /// could be compacted during each copy, and the follower would need another copy.
     pub(super) fn needed_by_copies(&self) -> Option<Offset> {
         let Role::Leader(leader) = &self.role else { return None };
-        let recovering = leader.followers.values().filter(|progress| progress.recovers);
+        let recovering = leader.followers.values().filter(|progress| progress.is_recovering);
         let needed = recovering.map(|progress| match &progress.flow {
             Flow::Install(install) => install.chunk.base.at.offset,
             Flow::Probe { .. } | Flow::Stream { .. } => progress.matched,
@@ -124,17 +124,17 @@ impl Replica {
 
     /// Abandons full copies that are too slow, before the log that is kept for them exhausts the memory. The limit for the log is the size
     /// of the state plus four backlogs.
-    pub(super) fn give_up_slow_copies(&mut self) {
+    pub(super) fn abandon_slow_copies(&mut self) {
         let most = self.config.backlog.saturating_mul(4).saturating_add(self.store().bytes() as u64);
         // Uncommitted entries do not count towards the limit. They must be kept anyway, and in `sync` mode they may wait for this copy.
         let log = self.log_memory() - self.undo.bytes();
-        let is_copying = |role: &Role| matches!(role, Role::Leader(leader) if leader.followers.values().any(|progress| progress.recovers));
+        let is_copying = |role: &Role| matches!(role, Role::Leader(leader) if leader.followers.values().any(|progress| progress.is_recovering));
         if log <= most || !is_copying(&self.role) || log - self.memory_after(self.commit) <= most {
             return;
         }
         let Role::Leader(leader) = &mut self.role else { return };
-        for progress in leader.followers.values_mut().filter(|progress| progress.recovers) {
-            if let Some(view) = progress.give_up_copy() {
+        for progress in leader.followers.values_mut().filter(|progress| progress.is_recovering) {
+            if let Some(view) = progress.abandon_copy() {
                 self.state.close_view(view);
             }
         }
@@ -159,16 +159,16 @@ impl Replica {
         let cannot_go_back = common.offset < last && common.offset < self.log.base().at.offset;
         if self.log.had(base.at) && self.applied >= base.at.offset && !differs && !cannot_go_back {
             follower.incoming.take_if(|incoming| incoming.base == base);
-            return self.tell_matched(from, epoch, base.at.offset, out); // this node already has the state in the copy
+            return self.send_appended(from, epoch, base.at.offset, out); // this node already has the state in the copy
         }
-        let is_given_up = follower.kept.is_some();
+        let is_given_up = follower.resync_fork.is_some();
         if self.log.had(base.at) && base.at.offset < self.log.base().at.offset && !is_given_up && !cannot_go_back {
             return; // stale copy: installing it would lose entries that were acknowledged later
         }
         if follower.incoming.as_ref().is_some_and(|incoming| incoming.base.at.offset > base.at.offset) {
             return; // chunk of an older copy
         }
-        let expected = follower.incoming.as_ref().filter(|incoming| incoming.base == base).map_or(0, |i| i.next);
+        let expected = follower.incoming.as_ref().filter(|incoming| incoming.base == base).map_or(0, |i| i.next_chunk);
         if number == 0 && expected == 0 {
             return self.begin_copy(now, from, base, (common, last), data, out);
         }
@@ -178,9 +178,9 @@ impl Replica {
         {
             if incoming.restorer.push(data.clone()).is_err() {
                 follower.incoming = None;
-                return self.tell_taken(from, at, 0, out);
+                return self.send_chunk_taken(from, at, 0, out);
             }
-            incoming.next += 1;
+            incoming.next_chunk += 1;
             out.persist(Record::SnapshotChunk(data));
             if done {
                 return self.end_copy(now, from, epoch, out);
@@ -190,15 +190,15 @@ impl Replica {
             Role::Follower(follower) => {
                 let same = follower.incoming.as_ref().filter(|incoming| incoming.base.at == at);
                 // A gap in the chunk numbers means that this node has lost chunks, so it requests the copy from chunk 0.
-                same.map_or(0, |incoming| incoming.next).min(if number > expected { 0 } else { u64::MAX })
+                same.map_or(0, |incoming| incoming.next_chunk).min(if number > expected { 0 } else { u64::MAX })
             }
             Role::Candidate(_) | Role::Leader(_) => 0,
         };
-        self.tell_taken(from, at, next, out);
+        self.send_chunk_taken(from, at, next, out);
     }
 
-    fn tell_taken(&self, to: NodeId, at: Position, next: u64, out: &mut Effects<Self>) {
-        self.send(to, Body::ChunkTaken { sent: self.heard_of_leader(), at, next }, out);
+    fn send_chunk_taken(&self, to: NodeId, at: Position, next: u64, out: &mut Effects<Self>) {
+        self.send(to, Body::ChunkTaken { sent: self.leader_send_time(), at, next }, out);
     }
 
     /// Handles the first chunk of a full copy. If this node has entries that the leader lacks, it starts their rollback instead.
@@ -213,7 +213,7 @@ impl Replica {
     ) {
         // If this log contains the leader's `last` entry, any later entries came from the leader after it sent this chunk.
         let has_nothing_else = common.offset == last || self.log.last().offset <= common.offset;
-        let kept = |follower: &Follower| follower.kept.is_some_and(|kept| kept.offset <= common.offset);
+        let kept = |follower: &Follower| follower.resync_fork.is_some_and(|kept| kept.offset <= common.offset);
         let is_kept = matches!(&self.role, Role::Follower(follower) if kept(follower));
         if !has_nothing_else && !is_kept {
             return self.diverge(now, common, out);
@@ -224,16 +224,16 @@ impl Replica {
             self.counters.bad_messages += 1;
             return;
         }
-        self.give_up_own_snapshot(out);
-        out.persist(Record::SnapshotBegin { promise: self.promise, base: base.clone() });
+        self.abandon_own_snapshot(out);
+        out.persist(Record::SnapshotBegin { promise: self.vote, base: base.clone() });
         out.persist(Record::SnapshotChunk(data));
         if mutant!("replica_resync_drops_the_old_state") {
             self.state.replace(State::default());
         }
         out.emit(Event::Resync { at, done: false });
         let Role::Follower(follower) = &mut self.role else { return };
-        follower.incoming = Some(Box::new(Incoming { base, next: 1, restorer, whole: None }));
-        self.tell_taken(from, at, 1, out);
+        follower.incoming = Some(Box::new(Incoming { base, next_chunk: 1, restorer, complete_state: None }));
+        self.send_chunk_taken(from, at, 1, out);
     }
 
     /// Handles the last chunk. If a snapshot has replaced writes that the leader lacks, the values that are missing from the copy are saved
@@ -241,15 +241,15 @@ impl Replica {
     fn end_copy(&mut self, now: Time, from: NodeId, epoch: Epoch, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let Some(mut incoming) = follower.incoming.take() else { return };
-        let fork = follower.kept.filter(|_| follower.is_unsaved);
+        let fork = follower.resync_fork.filter(|_| follower.has_unsaved_writes);
         let Ok(state) = std::mem::take(&mut incoming.restorer).finish() else {
             self.counters.bad_messages += 1;
-            return self.tell_taken(from, incoming.base.at, 0, out);
+            return self.send_chunk_taken(from, incoming.base.at, 0, out);
         };
         let Some(fork) = fork else { return self.install(now, (from, epoch), incoming.base, state, out) };
         let mut writes = self.values_without(&state);
-        writes.extend(self.log.after(fork.offset).filter_map(|entry| self.rejected(entry)));
-        incoming.whole = Some(state);
+        writes.extend(self.log.after(fork.offset).filter_map(|entry| self.rejected_write(entry)));
+        incoming.complete_state = Some(state);
         if let Role::Follower(follower) = &mut self.role {
             follower.incoming = Some(incoming);
             follower.diverged = Some(Diverged { fork });
@@ -283,33 +283,33 @@ impl Replica {
     ) {
         let at = base.at;
         // If this log contains the last entry of the copy, keep the later entries up to the fork, because the leader has them too.
-        let fork = if let Role::Follower(follower) = &self.role { follower.kept } else { None };
+        let fork = if let Role::Follower(follower) = &self.role { follower.resync_fork } else { None };
         let is_common = |entry: &&Entry| fork.is_none_or(|fork| entry.position.offset <= fork.offset);
         let tail: Vec<_> = match self.log.contains(at) {
             true => self.log.after(at.offset).take_while(is_common).cloned().collect(),
             false => Vec::new(),
         };
-        for part in in_parts(&tail, self.config.max_append_bytes) {
+        for part in split_by_size(&tail, self.config.max_append_bytes) {
             out.persist(Record::SnapshotTail(part));
         }
         out.persist(Record::SnapshotEnd);
-        self.give_up_what_rests_on(Offset(0));
+        self.invalidate_views_after(Offset(0));
         self.state.replace(state);
         self.undo = UndoList::default();
-        self.snapshot.is(&base, &self.undo);
+        self.snapshot.set_latest(&base, &self.undo);
         self.log = super::log::Log::new(base);
         tail.into_iter().for_each(|entry| self.log.push(entry));
         self.commit = self.commit.clamp(at.offset, self.log.last().offset);
         self.applied = at.offset;
-        self.noted = self.commit;
+        self.persisted_commit = self.commit;
         out.persist(Record::Committed(self.commit));
-        self.differs = false;
+        self.has_hash_mismatch = false;
         if let Role::Follower(follower) = &mut self.role {
-            follower.kept = None;
+            follower.resync_fork = None;
         }
         self.counters.whole_resyncs += 1;
         self.apply(now, out);
         out.emit(Event::Resync { at, done: true });
-        self.tell_matched(from, epoch, at.offset, out);
+        self.send_appended(from, epoch, at.offset, out);
     }
 }

@@ -20,10 +20,10 @@ pub fn check_local(node: &Replica) {
         node.commit
     );
     assert!(node.undo.len() <= node.applied.since(base), "the undo list is longer than the list of applied entries");
-    assert!(node.promise.term <= node.seen, "the node voted in a term that it does not know");
+    assert!(node.vote.term <= node.highest_term, "the node voted in a term that it does not know");
     if let Role::Leader(leader) = &node.role {
-        assert_eq!(leader.epoch.term, node.promise.term, "a leader leads the term in which it voted last");
-        assert_eq!(node.promise.to, Some(node.config.id), "a leader voted for itself");
+        assert_eq!(leader.epoch.term, node.vote.term, "a leader leads the term in which it voted last");
+        assert_eq!(node.vote.to, Some(node.config.id), "a leader voted for itself");
         assert!(leader.first <= last.next(), "the first entry of a leader is in its log");
     }
 }

@@ -16,10 +16,10 @@ use crate::protocol::{Effects, Time};
 
 impl Replica {
     /// Makes this node the leader. It appends a `Begin` entry, which announces the new epoch to all peers.
-    pub(super) fn lead(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
+    pub(super) fn become_leader(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         if self.config.rule != Rule::Vote {
             self.counters.elections += 1;
-            self.make_promise(Promise { term: self.seen.next(), to: Some(self.config.id) }, out);
+            self.record_vote(Promise { term: self.highest_term.next(), to: Some(self.config.id) }, out);
         }
         let epoch = Epoch { term: self.term(), history: self.rng.next_u64() };
         let last = self.log.last().offset;
@@ -30,9 +30,9 @@ impl Replica {
             proposals: Vec::new(),
             writes: BTreeMap::new(),
             transfer: None,
-            since_hash: 0,
-            resend_set: false,
-            note_set: false,
+            writes_since_hash: 0,
+            is_resend_timer_set: false,
+            is_note_timer_set: false,
         });
         out.cancel_timer(Timer::Election);
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
@@ -43,7 +43,7 @@ impl Replica {
         }
         self.append(now, payloads, out);
         self.advance_commit(now, out);
-        self.end_promotions(out);
+        self.complete_promotions(out);
     }
 
     /// Returns the in-sync set for a new leader: the latest set plus the leader, or all nodes if there is no set yet. Returns `None` if no
@@ -68,18 +68,18 @@ impl Replica {
             return;
         };
         for (id, _) in leader.proposals {
-            self.refuse_as_not_leader(id, out);
+            self.reject_as_not_leader(id, out);
         }
         for id in leader.writes.into_values() {
-            self.answer(id, Err(RequestError::OutcomeUnknown), out);
+            self.respond(id, Err(RequestError::OutcomeUnknown), out);
         }
-        self.give_up_verifications(out);
+        self.reject_verifications(out);
         for progress in leader.followers.into_values() {
             if let Flow::Install(install) = progress.flow {
                 self.state.close_view(install.view);
             }
         }
-        self.lag.level_at = Some(now); // a leader has no lag
+        self.lag.caught_up_at = Some(now); // a leader has no lag
         out.cancel_timer(Timer::Note);
         out.cancel_timer(Timer::Resend);
         out.set_timer(Timer::Election, self.config.election_timeout.clone());
@@ -87,7 +87,7 @@ impl Replica {
     }
 
     /// Becomes a follower without a leader, and restarts the election timer.
-    pub(super) fn follow_nobody(&mut self, reason: Reason, out: &mut Effects<Self>) {
+    pub(super) fn wait_for_leader(&mut self, reason: Reason, out: &mut Effects<Self>) {
         let had = (self.role(), self.leader());
         self.role = Role::follower(reason);
         out.set_timer(Timer::Election, self.config.election_timeout.clone());
@@ -108,7 +108,7 @@ impl Replica {
     ) -> bool {
         let term = epoch.term;
         if term < self.term() && !mutant!("replica_follows_a_lower_term") {
-            self.greet(now, from, out); // informs the stale leader of the current term and leader
+            self.send_heartbeat(now, from, out); // informs the stale leader of the current term and leader
             return false;
         }
         let rival = match &self.role {
@@ -119,24 +119,24 @@ impl Replica {
         let is_equal = term == self.term() && rival.is_some_and(|rival| rival != from);
         let is_worse = is_equal && !self.config.rule.prefers(from, rival.unwrap_or(from));
         if is_worse && !mutant!("replica_equal_term_deposes") {
-            self.greet(now, from, out); // informs the sender of the preferred leader
+            self.send_heartbeat(now, from, out); // informs the sender of the preferred leader
             return false;
         }
         if matches!(self.role, Role::Leader(_)) {
             self.step_down(now, Reason::OtherLeader, out);
         }
         if term > self.term() {
-            let to = Some(from).filter(|_| !self.relearns);
-            self.make_promise(Promise { term, to }, out);
+            let to = Some(from).filter(|_| !self.is_rejoining);
+            self.record_vote(Promise { term, to }, out);
         }
         if let Role::Follower(follower) = &mut self.role
             && let Some(leadership) = &mut follower.leader
             && (leadership.leader, leadership.epoch) == (from, epoch)
         {
-            leadership.heard = now;
+            leadership.last_contact = now;
             leadership.sent = sent.max(leadership.sent);
         } else {
-            self.begin_to_follow(Leadership { leader: from, epoch, heard: now, sent }, out);
+            self.begin_to_follow(Leadership { leader: from, epoch, last_contact: now, sent }, out);
         }
         out.set_timer(Timer::Election, self.config.election_timeout.clone());
         true
@@ -153,37 +153,37 @@ impl Replica {
         self.emit_role(Reason::LeaderHeard, out);
         let handed_over = self.requests.iter().filter(|(_, pending)| matches!(pending.work, Work::StepDown));
         for id in handed_over.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.answer(id, Ok(Answer::HandedOver { to: leadership.leader }), out);
+            self.respond(id, Ok(Answer::HandedOver { to: leadership.leader }), out);
         }
     }
 
     /// Sends heartbeats to all peers and runs the periodic checks.
-    pub(super) fn beat(&mut self, now: Time, out: &mut Effects<Self>) {
+    pub(super) fn on_heartbeat_timer(&mut self, now: Time, out: &mut Effects<Self>) {
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
-        self.note_silent_peers(now, out);
+        self.mark_timed_out_peers(now, out);
         if self.has_lost_its_majority(now) {
             self.step_down(now, Reason::LostMajority, out);
         }
         for peer in self.peers.keys() {
-            self.greet(now, *peer, out);
+            self.send_heartbeat(now, *peer, out);
         }
         self.review_followers(now, out);
         self.settle_hash(now, out);
-        self.ask_successors_again(out);
-        self.ask_to_lead(out);
+        self.resend_take_over(out);
+        self.request_leadership(out);
     }
 
-    pub(super) fn note_silent_peers(&mut self, now: Time, out: &mut Effects<Self>) {
+    pub(super) fn mark_timed_out_peers(&mut self, now: Time, out: &mut Effects<Self>) {
         let timeout = self.config.timeout();
         for (id, peer) in &mut self.peers {
-            if peer.alive && peer.heard.is_none_or(|heard| now.since(heard) >= timeout) {
-                peer.alive = false;
+            if peer.is_alive && peer.last_contact.is_none_or(|heard| now.since(heard) >= timeout) {
+                peer.is_alive = false;
                 peer.leader = None;
                 out.emit(Event::PeerDown { peer: *id });
                 // Abandon any full copy to this peer. When the peer returns, the leader probes it and starts a new copy if needed.
                 if let Role::Leader(leader) = &mut self.role
                     && let Some(progress) = leader.followers.get_mut(id)
-                    && let Some(view) = progress.give_up_copy()
+                    && let Some(view) = progress.abandon_copy()
                 {
                     self.state.close_view(view);
                 }
@@ -196,7 +196,7 @@ impl Replica {
     pub(super) fn has_lost_its_majority(&self, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         // A new leader is exempt for one election timeout, because its followers have had no time to respond.
-        let is_new = leader.followers.values().any(|progress| now.since(progress.began) < self.config.timeout());
+        let is_new = leader.followers.values().any(|progress| now.since(progress.created_at) < self.config.timeout());
         !is_new && !self.is_followed_by_a_majority(now) && !mutant!("replica_no_step_down")
     }
 
@@ -204,23 +204,29 @@ impl Replica {
     /// vote for another node until a timeout after they received the message. Without votes, every leader passes this check.
     pub(super) fn is_followed_by_a_majority(&self, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        let follows = |progress: &&Progress| progress.heard.is_some_and(|said| now.since(said) < self.config.timeout());
+        let follows =
+            |progress: &&Progress| progress.acked_send_time.is_some_and(|said| now.since(said) < self.config.timeout());
         self.config.rule != Rule::Vote || self.is_majority(leader.followers.values().filter(follows).count() + 1)
     }
 
     /// Asks the leader to hand over if this follower has a preferred id and all entries. Does nothing with `Rule::Vote` or `sticky`.
-    fn ask_to_lead(&self, out: &mut Effects<Self>) {
+    fn request_leadership(&self, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let Some(leadership) = follower.leader else { return };
         let is_preferred = self.config.rule.prefers(self.config.id, leadership.leader);
-        let is_level = self.log.last().offset >= self.lag.last && follower.diverged.is_none();
-        if self.config.rule != Rule::Vote && !self.config.sticky && is_preferred && is_level && self.may_stand() {
+        let is_caught_up = self.log.last().offset >= self.lag.last && follower.diverged.is_none();
+        if self.config.rule != Rule::Vote
+            && !self.config.sticky
+            && is_preferred
+            && is_caught_up
+            && self.may_start_election()
+        {
             self.send(leadership.leader, Body::HandOver, out);
         }
     }
 
     /// Returns the current term if this node is the leader.
-    pub(super) fn leads_term(&self) -> Option<Term> {
+    pub(super) fn term_if_leader(&self) -> Option<Term> {
         match &self.role {
             Role::Leader(leader) => Some(leader.epoch.term),
             Role::Follower(_) | Role::Candidate(_) => None,

@@ -78,12 +78,12 @@ impl Log {
 
     /// Returns the size of the entries after `offset`.
     pub fn bytes_after(&self, offset: Offset) -> u64 {
-        let from = self.place(offset.next()).unwrap_or(0);
+        let from = self.index_of(offset.next()).unwrap_or(0);
         self.entries.range(from.min(self.entries.len())..).map(|entry| entry.size() as u64).sum()
     }
 
     pub fn get(&self, offset: Offset) -> Option<&Entry> {
-        self.entries.get(self.place(offset)?)
+        self.entries.get(self.index_of(offset)?)
     }
 
     /// Returns the position of the entry at `offset`. Also works for the offset of the base.
@@ -111,7 +111,7 @@ impl Log {
     /// Returns the entries from `offset` on, up to a total of `max_bytes`. The first entry is included even if it is larger.
     pub fn from(&self, offset: Offset, max_bytes: usize) -> Vec<Entry> {
         let mut bytes = 0;
-        let Some(place) = self.place(offset) else { return Vec::new() };
+        let Some(place) = self.index_of(offset) else { return Vec::new() };
         let rest = self.entries.range(place.min(self.entries.len())..);
         let fits = |entry: &&Entry| {
             let first = bytes == 0;
@@ -122,7 +122,7 @@ impl Log {
     }
 
     pub fn after(&self, offset: Offset) -> impl DoubleEndedIterator<Item = &Entry> {
-        let place = self.place(offset.next()).unwrap_or(0);
+        let place = self.index_of(offset.next()).unwrap_or(0);
         self.entries.range(place.min(self.entries.len())..)
     }
 
@@ -236,13 +236,13 @@ impl Log {
         self.replay(&entries[known..])
     }
 
-    fn place(&self, offset: Offset) -> Option<usize> {
+    fn index_of(&self, offset: Offset) -> Option<usize> {
         usize::try_from(offset.0.checked_sub(self.base.at.offset.0 + 1)?).ok()
     }
 }
 
 /// Splits `entries` into groups of at most `max_bytes`. A larger entry forms a group of its own.
-pub(super) fn in_parts(entries: &[Entry], max_bytes: usize) -> Vec<Vec<Entry>> {
+pub(super) fn split_by_size(entries: &[Entry], max_bytes: usize) -> Vec<Vec<Entry>> {
     let mut parts: Vec<Vec<Entry>> = Vec::new();
     let mut bytes = usize::MAX;
     for entry in entries {

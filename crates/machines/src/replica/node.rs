@@ -25,12 +25,12 @@ use crate::protocol::Time;
 pub struct Replica {
     pub(super) config: Config,
     /// Current term and vote. They are stored on disk before any message depends on them.
-    pub(super) promise: Promise,
+    pub(super) vote: Promise,
     /// True while the node may lack votes and entries because it has lost its data (`Rule::Vote` only). The node does not vote until its
     /// log is as up to date as the log of every peer. Until then, its vote record names no node.
-    pub(super) relearns: bool,
+    pub(super) is_rejoining: bool,
     /// Highest term that this node has seen. Never less than `vote.term`.
-    pub(super) seen: Term,
+    pub(super) highest_term: Term,
     pub(super) log: Log,
     pub(super) state: State,
     pub(super) undo: UndoList,
@@ -38,19 +38,19 @@ pub struct Replica {
     pub(super) applied: Offset,
     pub(super) commit: Offset,
     /// Last commit offset that was written to disk.
-    pub(super) noted: Offset,
+    pub(super) persisted_commit: Offset,
     pub(super) role: Role,
     pub(super) peers: BTreeMap<NodeId, Peer>,
     /// Number of peers whose names are not known yet.
     pub(super) unnamed: usize,
     pub(super) lag: Lag,
-    pub(super) started: Time,
+    pub(super) started_at: Time,
     pub(super) requests: BTreeMap<RequestId, Pending>,
     pub(super) deadlines: Deadlines<Timer>,
     pub(super) snapshot: OwnSnapshot,
     pub(super) hashing: Hashing,
     /// True if a hash comparison has shown that this node's state is wrong.
-    pub(super) differs: bool,
+    pub(super) has_hash_mismatch: bool,
     pub(super) rng: ChaCha8Rng,
     pub(super) counters: Counters,
 }
@@ -58,8 +58,8 @@ pub struct Replica {
 /// The latest information about a peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Peer {
-    pub(super) heard: Option<Time>,
-    pub(super) alive: bool,
+    pub(super) last_contact: Option<Time>,
+    pub(super) is_alive: bool,
     pub(super) last: Position,
     pub(super) leader: Option<NodeId>,
 }
@@ -69,7 +69,7 @@ pub(super) struct Peer {
 pub(super) struct Lag {
     pub(super) last: Offset,
     pub(super) bytes: u64,
-    pub(super) level_at: Option<Time>,
+    pub(super) caught_up_at: Option<Time>,
 }
 
 /// Statistics since the start of the node, for operators.
@@ -143,24 +143,24 @@ impl Replica {
         let base = stored.log.base().clone();
         let last = stored.log.last();
         let mut replica = Self {
-            promise: stored.promise,
-            relearns: false,
-            seen: stored.promise.term,
+            vote: stored.vote,
+            is_rejoining: false,
+            highest_term: stored.vote.term,
             state: stored.state,
             undo: UndoList::default(),
             applied: base.at.offset,
             commit: base.at.offset,
-            noted: stored.committed,
+            persisted_commit: stored.committed,
             role: Role::follower(super::message::Reason::Start),
             peers: config.peers.iter().map(|peer| (*peer, Peer::default())).collect(),
             unnamed: config.unnamed,
             lag: Lag::default(),
-            started: Time::ZERO,
+            started_at: Time::ZERO,
             requests: BTreeMap::new(),
             deadlines: Deadlines::on(Timer::Deadline),
             snapshot: OwnSnapshot::after(&base),
             hashing: Hashing::default(),
-            differs: false,
+            has_hash_mismatch: false,
             rng: ChaCha8Rng::seed_from_u64(config.seed),
             counters: Counters::default(),
             log: stored.log,
@@ -169,7 +169,7 @@ impl Replica {
         // In `async` mode, every entry on this disk may already have been acknowledged, so all entries count as committed.
         let own_disk_is_enough = replica.config.replication == Replication::Async;
         replica.commit = if own_disk_is_enough { last.offset } else { stored.committed };
-        replica.apply_quietly();
+        replica.apply_after_restart();
         Ok(replica)
     }
 
@@ -178,7 +178,7 @@ impl Replica {
     /// up with their logs.
     #[must_use]
     pub fn without_memory(mut self) -> Self {
-        self.relearns = self.config.rule == Rule::Vote && self.promise.to.is_none() && self.config.nodes() > 1;
+        self.is_rejoining = self.config.rule == Rule::Vote && self.vote.to.is_none() && self.config.nodes() > 1;
         self
     }
 
@@ -192,12 +192,12 @@ impl Replica {
 
     /// Returns the current term, which is the term of the latest vote.
     pub const fn term(&self) -> Term {
-        self.promise.term
+        self.vote.term
     }
 
     /// Returns the latest vote.
     pub const fn promise(&self) -> Promise {
-        self.promise
+        self.vote
     }
 
     /// Returns the current leader, if known.
@@ -239,7 +239,7 @@ impl Replica {
 
     /// Returns each named peer, with true if a message from that peer arrived within the election timeout.
     pub fn peers(&self) -> impl Iterator<Item = (NodeId, bool)> {
-        self.peers.iter().map(|(id, peer)| (*id, peer.alive))
+        self.peers.iter().map(|(id, peer)| (*id, peer.is_alive))
     }
 
     /// Returns the number of peers whose names are not known yet.
@@ -249,7 +249,7 @@ impl Replica {
 
     /// Returns true if this node's state is wrong. The node then rejects reads until it has a full copy.
     pub const fn differs(&self) -> bool {
-        self.differs || matches!(&self.role, Role::Follower(follower) if follower.kept.is_some())
+        self.has_hash_mismatch || matches!(&self.role, Role::Follower(follower) if follower.resync_fork.is_some())
     }
 
     /// Returns true while this node receives a full copy.
@@ -266,7 +266,7 @@ impl Replica {
     pub fn lag(&self, now: Time) -> Option<Duration> {
         match self.role {
             Role::Leader(_) => Some(Duration::ZERO),
-            Role::Follower(_) | Role::Candidate(_) => self.lag.level_at.map(|at| now.since(at)),
+            Role::Follower(_) | Role::Candidate(_) => self.lag.caught_up_at.map(|at| now.since(at)),
         }
     }
 
@@ -293,7 +293,7 @@ impl Replica {
         let Role::Leader(leader) = &self.role else { return Vec::new() };
         let (last, in_sync) = (self.log.last().offset, self.log.in_sync().1);
         let status = |(id, progress): (&NodeId, &super::role::Progress)| {
-            let behind = self.behind(leader, *id, now);
+            let behind = self.follower_lag(leader, *id, now);
             FollowerStatus {
                 id: *id,
                 matched: progress.matched,
@@ -301,7 +301,7 @@ impl Replica {
                 bytes: if progress.matched >= self.log.base().at.offset {
                     self.log.bytes_after(progress.matched)
                 } else {
-                    self.log.bytes() - progress.bytes
+                    self.log.bytes() - progress.matched_bytes
                 },
                 behind,
                 in_sync: match self.config.replication {
@@ -337,9 +337,9 @@ impl Replica {
 
     /// Returns how long the follower has been behind or unresponsive, whichever is longer. Gaps between responses count only if they reach
     /// the election timeout. Returns `None` if the follower has never responded.
-    pub(super) fn behind(&self, leader: &Leader, id: NodeId, now: Time) -> Option<Duration> {
+    pub(super) fn follower_lag(&self, leader: &Leader, id: NodeId, now: Time) -> Option<Duration> {
         let progress = leader.followers.get(&id)?;
-        let silent = now.since(progress.heard?);
+        let silent = now.since(progress.acked_send_time?);
         let silent = if silent < self.config.timeout() { Duration::ZERO } else { silent };
         Some(progress.behind_since.map_or(Duration::ZERO, |since| now.since(since)).max(silent))
     }

@@ -111,12 +111,12 @@ pub(super) struct OwnSnapshot {
     /// Size of the log up to `at`.
     pub(super) bytes: u64,
     /// Value of [`UndoList::total`] when the latest snapshot was complete.
-    pub(super) undone: u64,
-    pub(super) taking: Option<Taking>,
+    pub(super) undo_total: u64,
+    pub(super) in_progress: Option<SnapshotInProgress>,
 }
 
 #[derive(Debug)]
-pub(super) struct Taking {
+pub(super) struct SnapshotInProgress {
     pub(super) view: ViewId,
     pub(super) base: Base,
 }
@@ -124,31 +124,31 @@ pub(super) struct Taking {
 impl OwnSnapshot {
     /// Creates the state of a node whose latest snapshot ends at `base`.
     pub(super) const fn after(base: &Base) -> Self {
-        Self { at: base.at.offset, bytes: base.bytes, undone: 0, taking: None }
+        Self { at: base.at.offset, bytes: base.bytes, undo_total: 0, in_progress: None }
     }
 
     /// Records that the latest complete snapshot ends at `base`.
-    pub(super) const fn is(&mut self, base: &Base, undo: &UndoList) {
-        (self.at, self.bytes, self.undone) = (base.at.offset, base.bytes, undo.total());
+    pub(super) const fn set_latest(&mut self, base: &Base, undo: &UndoList) {
+        (self.at, self.bytes, self.undo_total) = (base.at.offset, base.bytes, undo.total());
     }
 }
 
 /// State of the consistency check: the hash that is being computed, and the finished hashes.
 #[derive(Debug, Default)]
 pub(super) struct Hashing {
-    pub(super) running: Option<Running>,
+    pub(super) running: Option<RunningHash>,
     /// Latest hash of this node's state.
     pub(super) own: Option<(Position, StateHash)>,
     /// Latest hash of the leader's state, from a `Hash` entry in the log.
     pub(super) expected: Option<(Offset, StateHash)>,
     /// Time when the leader finished its own hash and started to wait for the followers' hashes.
-    pub(super) waits_since: Option<Time>,
+    pub(super) waiting_since: Option<Time>,
     /// The hashes that followers have reported to this leader, and the position at which they were computed.
-    pub(super) told: (Position, BTreeMap<NodeId, StateHash>),
+    pub(super) follower_hashes: (Position, BTreeMap<NodeId, StateHash>),
 }
 
 #[derive(Debug)]
-pub(super) struct Running {
+pub(super) struct RunningHash {
     pub(super) at: Position,
     pub(super) view: ViewId,
     pub(super) hasher: Sha256,
@@ -160,7 +160,7 @@ impl Hashing {
     }
 
     /// Discards the hashes of all states after `offset`. Returns the view that the caller must close.
-    pub(super) fn give_up(&mut self, offset: Offset) -> Option<ViewId> {
+    pub(super) fn discard_after(&mut self, offset: Offset) -> Option<ViewId> {
         self.own.take_if(|(at, _)| at.offset > offset);
         self.expected.take_if(|(at, _)| *at > offset);
         self.running.take_if(|running| running.at.offset > offset).map(|running| running.view)

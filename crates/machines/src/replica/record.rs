@@ -90,7 +90,7 @@ pub enum RecoverError {
 /// The durable state that recovery has rebuilt from the records.
 #[derive(Debug)]
 pub(super) struct Stored {
-    pub(super) promise: Promise,
+    pub(super) vote: Promise,
     pub(super) log: Log,
     /// Key-value state at the base of the log.
     pub(super) state: State,
@@ -100,29 +100,29 @@ pub(super) struct Stored {
 /// Rebuilds a node's durable state by replaying its records.
 #[derive(Debug)]
 pub struct Recovery {
-    promise: Promise,
+    vote: Promise,
     /// `None` if earlier entries are missing and no complete snapshot has replaced them yet.
     log: Option<Log>,
     state: State,
-    begun: Option<Begun>,
+    pending_snapshot: Option<PendingSnapshot>,
     committed: Offset,
 }
 
 #[derive(Debug)]
-struct Begun {
+struct PendingSnapshot {
     log: Log,
     restorer: Restorer,
     /// First error in a chunk. A snapshot with an error is discarded.
-    broken: Option<SnapshotError>,
+    error: Option<SnapshotError>,
 }
 
 impl Default for Recovery {
     fn default() -> Self {
         Self {
-            promise: Promise::default(),
+            vote: Promise::default(),
             log: Some(Log::new(Base::default())),
             state: State::default(),
-            begun: None,
+            pending_snapshot: None,
             committed: Offset(0),
         }
     }
@@ -132,36 +132,37 @@ impl Recovery {
     /// Replays the next record.
     pub fn push(&mut self, record: Record) {
         match record {
-            Record::Promise(promise) => self.promise = promise,
+            Record::Promise(promise) => self.vote = promise,
             Record::Append(entries) => {
-                self.begun.take_if(|begun| !begun.log.replay_after_base(&entries));
+                self.pending_snapshot.take_if(|begun| !begun.log.replay_after_base(&entries));
                 self.log.take_if(|log| !log.replay(&entries));
             }
             Record::Committed(offset) => self.committed = offset,
             Record::SnapshotBegin { promise, base } => {
-                if promise.term >= self.promise.term {
-                    self.promise = promise;
+                if promise.term >= self.vote.term {
+                    self.vote = promise;
                 }
-                self.begun = Some(Begun { log: Log::new(base), restorer: Restorer::default(), broken: None });
+                self.pending_snapshot =
+                    Some(PendingSnapshot { log: Log::new(base), restorer: Restorer::default(), error: None });
             }
-            Record::SnapshotTail(entries) => drop(self.begun.take_if(|begun| !begun.log.replay(&entries))),
+            Record::SnapshotTail(entries) => drop(self.pending_snapshot.take_if(|begun| !begun.log.replay(&entries))),
             Record::SnapshotChunk(data) => {
-                if let Some(begun) = &mut self.begun
-                    && begun.broken.is_none()
+                if let Some(begun) = &mut self.pending_snapshot
+                    && begun.error.is_none()
                 {
-                    begun.broken = begun.restorer.push(data).err();
+                    begun.error = begun.restorer.push(data).err();
                 }
             }
             Record::SnapshotEnd => {
-                if let Some(begun) = self.begun.take() {
+                if let Some(begun) = self.pending_snapshot.take() {
                     self.finish_snapshot(begun);
                 }
             }
         }
     }
 
-    fn finish_snapshot(&mut self, Begun { log, restorer, broken }: Begun) {
-        let state = broken.map_or_else(|| restorer.finish(), Err);
+    fn finish_snapshot(&mut self, PendingSnapshot { log, restorer, error }: PendingSnapshot) {
+        let state = error.map_or_else(|| restorer.finish(), Err);
         if let Ok(state) = state {
             self.committed = self.committed.max(log.base().at.offset);
             (self.log, self.state) = (Some(log), state);
@@ -171,6 +172,6 @@ impl Recovery {
     pub(super) fn finish(self) -> Result<Stored, RecoverError> {
         let log = self.log.ok_or(RecoverError::Incomplete)?;
         let committed = self.committed.clamp(log.base().at.offset, log.last().offset);
-        Ok(Stored { promise: self.promise, log, state: self.state, committed })
+        Ok(Stored { vote: self.vote, log, state: self.state, committed })
     }
 }

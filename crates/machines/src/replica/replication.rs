@@ -13,7 +13,7 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 /// A follower's description of its log: its epochs, its base offset and its last offset.
-pub(super) type Known = (Vec<(Epoch, Offset)>, Offset, Offset);
+pub(super) type LogSummary = (Vec<(Epoch, Offset)>, Offset, Offset);
 
 impl Replica {
     /// Appends all pending writes together, so that they share one record and one message per follower.
@@ -33,9 +33,9 @@ impl Replica {
             leader.writes.insert(offset, id);
             payloads.push(Payload::Write(request.into_bytes()));
         }
-        leader.since_hash += payloads.len() as u64;
+        leader.writes_since_hash += payloads.len() as u64;
         self.counters.writes += payloads.len() as u64;
-        let due = leader.since_hash >= self.config.hash_every && self.config.hash_every > 0;
+        let due = leader.writes_since_hash >= self.config.hash_every && self.config.hash_every > 0;
         if due && !self.hashing.is_running() {
             payloads.push(Payload::HashDue);
         }
@@ -52,7 +52,7 @@ impl Replica {
         let first = self.log.last().offset.next();
         for payload in payloads {
             if payload == Payload::HashDue {
-                leader.since_hash = 0;
+                leader.writes_since_hash = 0;
             }
             let offset = self.log.last().offset.next();
             self.log.push(Entry { position: Position { epoch: leader.epoch, offset }, payload });
@@ -68,12 +68,12 @@ impl Replica {
             next = part.last().map_or(last.next(), |entry| entry.position.offset.next());
             out.persist(Record::Append(part));
         }
-        self.write_commit(out);
+        self.persist_commit(out);
     }
 
     /// Sends a live follower the entries that it lacks, until its window is full.
     pub(super) fn send_entries(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
-        if !self.peers.get(&to).is_some_and(|peer| peer.alive) {
+        if !self.peers.get(&to).is_some_and(|peer| peer.is_alive) {
             return;
         }
         let (commit, last, bytes) = (self.commit, self.log.last().offset, self.log.bytes());
@@ -94,8 +94,8 @@ impl Replica {
                     if in_flight.iter().map(|(_, bytes)| bytes).sum::<usize>() < self.config.window => {}
                 Flow::Probe { sent: true } | Flow::Stream { .. } | Flow::Install(_) => break,
             }
-            if !progress.awaits() {
-                progress.moved = now;
+            if !progress.has_in_flight() {
+                progress.resend_timeout_start = now;
             }
             let entries = self.log.from(progress.next, self.config.max_append_bytes);
             let Some(end) = entries.last().map(|entry| entry.position.offset) else { break };
@@ -109,12 +109,12 @@ impl Replica {
                 }
                 Flow::Install(_) => {}
             }
-            progress.told = commit;
+            progress.sent_commit = commit;
             sent = true;
             let append = Append { epoch, sent: now, prev, entries, commit, last, bytes };
             out.send(to, super::message::Message { term: epoch.term, body: Body::Append(append) });
         }
-        if sent && !std::mem::replace(&mut leader.resend_set, true) {
+        if sent && !std::mem::replace(&mut leader.is_resend_timer_set, true) {
             out.set_timer(Timer::Resend, self.config.resend..=self.config.resend);
         }
     }
@@ -138,13 +138,13 @@ impl Replica {
     }
 
     /// Sends the commit offset to the followers that have not received it yet.
-    pub(super) fn note_commit(&mut self, now: Time, out: &mut Effects<Self>) {
+    pub(super) fn announce_commit(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
-        leader.note_set = false;
+        leader.is_note_timer_set = false;
         let mut uninformed = Vec::new();
         for (id, progress) in &mut leader.followers {
-            if progress.told < self.commit && matches!(progress.flow, Flow::Stream { .. }) {
-                progress.told = self.commit;
+            if progress.sent_commit < self.commit && matches!(progress.flow, Flow::Stream { .. }) {
+                progress.sent_commit = self.commit;
                 uninformed.push(*id);
             }
         }
@@ -155,9 +155,9 @@ impl Replica {
 
     /// Persists the commit offset if it has advanced. Called only together with other records, because it is not worth a disk write of its
     /// own.
-    pub(super) fn write_commit(&mut self, out: &mut Effects<Self>) {
-        if self.noted < self.commit {
-            self.noted = self.commit;
+    pub(super) fn persist_commit(&mut self, out: &mut Effects<Self>) {
+        if self.persisted_commit < self.commit {
+            self.persisted_commit = self.commit;
             out.persist(Record::Committed(self.commit));
         }
     }
@@ -171,7 +171,7 @@ impl Replica {
         matched: Offset,
         out: &mut Effects<Self>,
     ) {
-        if !self.is_answer_to_this_leadership(now, epoch, term, out) {
+        if !self.is_response_for_this_epoch(now, epoch, term, out) {
             return;
         }
         let last = self.log.last().offset;
@@ -181,7 +181,7 @@ impl Replica {
             return;
         }
         let progress = leader.followers.entry(from).or_insert_with(|| Progress::new(last, now));
-        progress.on_answer(sent, now);
+        progress.on_response(sent, now);
         if let Flow::Install(install) = &progress.flow {
             if matched < install.chunk.base.at.offset {
                 return; // the follower has not installed the full copy yet
@@ -194,8 +194,8 @@ impl Replica {
         progress.on_matched(matched, last, now);
         self.advance_commit(now, out);
         self.send_entries(now, from, out);
-        self.welcome(now, from, out);
-        self.go_on_with_transfer(out);
+        self.readmit_if_caught_up(now, from, out);
+        self.continue_transfer(out);
     }
 
     /// Handles a rejected append. Resends from the last common entry, or starts a full copy if that entry is not available.
@@ -204,18 +204,18 @@ impl Replica {
         now: Time,
         from: NodeId,
         (epoch, term, sent): (Epoch, Term, Time),
-        (histories, base, theirs): &Known,
+        (histories, base, theirs): &LogSummary,
         whole: bool,
         out: &mut Effects<Self>,
     ) {
-        if !self.is_answer_to_this_leadership(now, epoch, term, out) {
+        if !self.is_response_for_this_epoch(now, epoch, term, out) {
             return;
         }
         let last = self.log.last().offset;
         let common = if whole { None } else { self.log.common(histories, *theirs).filter(|at| at.offset >= *base) };
         let Role::Leader(leader) = &mut self.role else { return };
         let progress = leader.followers.entry(from).or_insert_with(|| Progress::new(last, now));
-        progress.on_answer(sent, now);
+        progress.on_response(sent, now);
         if matches!(progress.flow, Flow::Install(_)) {
             return;
         }
@@ -225,10 +225,10 @@ impl Replica {
             // Move `matched` back at most once per resend interval. Otherwise each stale rejection would resend a whole window.
             Some(at)
                 if at.offset < progress.matched
-                    && progress.fell_back.is_some_and(|then| now.since(then) < self.config.resend) => {}
+                    && progress.last_regression.is_some_and(|then| now.since(then) < self.config.resend) => {}
             Some(at) => {
                 if at.offset < progress.matched {
-                    progress.fell_back = Some(now);
+                    progress.last_regression = Some(now);
                 }
                 // The follower can have fewer entries than it acknowledged, if its disk was wiped or its log was truncated.
                 progress.matched = progress.matched.min(at.offset);
@@ -247,7 +247,7 @@ impl Replica {
     }
 
     /// Returns true if the response belongs to this leader's epoch. A response with a higher term ends the epoch.
-    fn is_answer_to_this_leadership(&mut self, now: Time, epoch: Epoch, term: Term, out: &mut Effects<Self>) -> bool {
+    fn is_response_for_this_epoch(&mut self, now: Time, epoch: Epoch, term: Term, out: &mut Effects<Self>) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         if term > leader.epoch.term {
             self.on_newer_term(now, None, out);
@@ -260,21 +260,21 @@ impl Replica {
     pub(super) fn resend(&mut self, now: Time, out: &mut Effects<Self>) {
         let (resend, longest) = (self.config.resend, self.config.timeout() / 2);
         let Role::Leader(leader) = &mut self.role else { return };
-        leader.resend_set = false;
+        leader.is_resend_timer_set = false;
         let mut late = Vec::new();
         let mut waits = false;
         for (id, progress) in &mut leader.followers {
-            if !progress.awaits() {
+            if !progress.has_in_flight() {
                 continue;
             }
             waits = true; // keep the timer even if the follower is down, because it may return
-            let is_alive = self.peers.get(id).is_some_and(|peer| peer.alive);
-            if !is_alive || now.since(progress.moved) < progress.patience(resend, longest) {
+            let is_alive = self.peers.get(id).is_some_and(|peer| peer.is_alive);
+            if !is_alive || now.since(progress.resend_timeout_start) < progress.resend_timeout(resend, longest) {
                 continue;
             }
             late.push(*id);
-            progress.moved = now;
-            progress.resent += 1;
+            progress.resend_timeout_start = now;
+            progress.resends += 1;
             match &mut progress.flow {
                 Flow::Probe { sent } => *sent = false,
                 Flow::Stream { .. } => {
@@ -290,7 +290,7 @@ impl Replica {
         }
         self.review_followers(now, out);
         let Role::Leader(leader) = &mut self.role else { return };
-        if waits && !std::mem::replace(&mut leader.resend_set, true) {
+        if waits && !std::mem::replace(&mut leader.is_resend_timer_set, true) {
             out.set_timer(Timer::Resend, resend..=resend);
         }
     }

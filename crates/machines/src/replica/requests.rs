@@ -16,7 +16,14 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 impl Replica {
-    pub(super) fn on_ask(&mut self, now: Time, id: RequestId, ask: Ask, timeout: Duration, out: &mut Effects<Self>) {
+    pub(super) fn on_request(
+        &mut self,
+        now: Time,
+        id: RequestId,
+        ask: Ask,
+        timeout: Duration,
+        out: &mut Effects<Self>,
+    ) {
         if self.requests.len() >= MAX_REQUESTS {
             return out.emit_at_once(Event::Answered { id, answer: Err(RequestError::Overloaded) });
         }
@@ -24,31 +31,38 @@ impl Replica {
         match ask {
             Ask::Write { request, term } => self.write(now, id, request, term, deadline, out),
             Ask::Read { key, after } => self.read(now, id, key, after, deadline, out),
-            Ask::StepDown { to } => self.ask_step_down(now, id, to, deadline, out),
+            Ask::StepDown { to } => self.on_step_down_request(now, id, to, deadline, out),
             Ask::Promote { force } => self.promote(now, id, force, deadline, out),
             Ask::Verify => self.verify(now, id, deadline, out),
             Ask::Snapshot => {
-                self.wait(now, id, Work::Snapshot, deadline, out);
+                self.add_pending(now, id, Work::Snapshot, deadline, out);
                 self.begin_snapshot(out);
             }
         }
     }
 
-    pub(super) fn wait(&mut self, now: Time, id: RequestId, work: Work, deadline: Time, out: &mut Effects<Self>) {
+    pub(super) fn add_pending(
+        &mut self,
+        now: Time,
+        id: RequestId,
+        work: Work,
+        deadline: Time,
+        out: &mut Effects<Self>,
+    ) {
         self.requests.insert(id, Pending { work, deadline });
         self.deadlines.set(now, deadline, out);
     }
 
     /// Responds to a request if it is still pending.
-    pub(super) fn answer(&mut self, id: RequestId, answer: Result<Answer, RequestError>, out: &mut Effects<Self>) {
+    pub(super) fn respond(&mut self, id: RequestId, answer: Result<Answer, RequestError>, out: &mut Effects<Self>) {
         if self.requests.remove(&id).is_some() {
             out.emit(Event::Answered { id, answer });
         }
     }
 
-    pub(super) fn refuse_as_not_leader(&mut self, id: RequestId, out: &mut Effects<Self>) {
+    pub(super) fn reject_as_not_leader(&mut self, id: RequestId, out: &mut Effects<Self>) {
         let error = RequestError::NotLeader { role: self.role(), leader: self.leader() };
-        self.answer(id, Err(error), out);
+        self.respond(id, Err(error), out);
     }
 
     fn write(
@@ -63,17 +77,17 @@ impl Replica {
         if self.has_lost_its_majority(now) {
             self.step_down(now, Reason::LostMajority, out);
         }
-        if let Err(error) = self.would_take(now, term) {
+        if let Err(error) = self.check_write_allowed(now, term) {
             return out.emit(Event::Answered { id, answer: Err(error) });
         }
         let Role::Leader(leader) = &mut self.role else { return };
         leader.proposals.push((id, request));
-        self.wait(now, id, Work::Write, deadline, out);
+        self.add_pending(now, id, Work::Write, deadline, out);
         out.set_timer(Timer::Flush, Duration::ZERO..=Duration::ZERO);
     }
 
-    fn would_take(&self, now: Time, term: Option<Term>) -> Result<(), RequestError> {
-        let current = self.leads_term();
+    fn check_write_allowed(&self, now: Time, term: Option<Term>) -> Result<(), RequestError> {
+        let current = self.term_if_leader();
         if let (Some(asked), true) = (term, current.is_some() || term < Some(self.term()))
             && asked != self.term()
         {
@@ -82,11 +96,11 @@ impl Replica {
         if current.is_none() {
             return Err(RequestError::NotLeader { role: self.role(), leader: self.leader() });
         }
-        if self.unacknowledged_is_too_much() {
+        if self.has_too_many_uncommitted_bytes() {
             return Err(RequestError::Overloaded);
         }
         if self.config.replication == Replication::Async && self.config.lag_timeout.is_some() {
-            let (close, needed) = (self.close_followers(now), self.config.min_replicas);
+            let (close, needed) = (self.followers_within_lag(now), self.config.min_replicas);
             if close < needed {
                 return Err(RequestError::TooFewReplicas { close, needed });
             }
@@ -94,7 +108,7 @@ impl Replica {
         Ok(())
     }
 
-    fn unacknowledged_is_too_much(&self) -> bool {
+    fn has_too_many_uncommitted_bytes(&self) -> bool {
         self.commit < self.log.last().offset && self.unacknowledged_bytes() > MAX_UNCOMMITTED_BYTES
     }
 
@@ -112,7 +126,7 @@ impl Replica {
             return out.emit(Event::Answered { id, answer: Err(RequestError::Resyncing) });
         }
         match after {
-            Some(after) if after > self.applied => self.wait(now, id, Work::Read { key, after }, deadline, out),
+            Some(after) if after > self.applied => self.add_pending(now, id, Work::Read { key, after }, deadline, out),
             Some(_) | None => {
                 let answer = Ok(self.value(&key, now));
                 out.emit(Event::Answered { id, answer });
@@ -144,7 +158,7 @@ impl Replica {
         }
         for (id, key) in ready {
             let answer = Ok(self.value(&key, now));
-            self.answer(id, answer, out);
+            self.respond(id, answer, out);
         }
     }
 
@@ -152,14 +166,14 @@ impl Replica {
     pub(super) fn on_deadline(&mut self, now: Time, out: &mut Effects<Self>) {
         let deadlines: Vec<_> = self.requests.iter().map(|(id, pending)| (*id, pending.deadline)).collect();
         for id in self.deadlines.take_due(now, deadlines.into_iter(), out) {
-            self.give_up(id, out);
+            self.time_out_request(id, out);
         }
     }
 
-    fn give_up(&mut self, id: RequestId, out: &mut Effects<Self>) {
+    fn time_out_request(&mut self, id: RequestId, out: &mut Effects<Self>) {
         let Some(pending) = self.requests.get(&id) else { return };
         let answer = match pending.work {
-            Work::Write => Err(self.not_enough_copies(id)),
+            Work::Write => Err(self.time_out_write(id)),
             Work::Read { after, .. } => Err(RequestError::NotThere { after, at: self.applied }),
             Work::StepDown => {
                 self.end_transfer(out);
@@ -169,11 +183,11 @@ impl Replica {
             Work::Promote { .. } | Work::Snapshot => Err(RequestError::TooLate),
             Work::Verify { at } => self.verdict(at).ok_or(RequestError::TooLate),
         };
-        self.answer(id, answer, out);
+        self.respond(id, answer, out);
     }
 
     /// Returns the error for a write that timed out. If the write is not in the log yet, it is dropped.
-    fn not_enough_copies(&mut self, id: RequestId) -> RequestError {
+    fn time_out_write(&mut self, id: RequestId) -> RequestError {
         let Role::Leader(leader) = &mut self.role else { return RequestError::OutcomeUnknown };
         let waiting = leader.proposals.len();
         leader.proposals.retain(|(proposed, _)| *proposed != id);
@@ -187,7 +201,14 @@ impl Replica {
         RequestError::NotEnoughCopies { offset, term, acks: self.copies(offset), needed: self.needed_copies() }
     }
 
-    fn ask_step_down(&mut self, now: Time, id: RequestId, to: Option<NodeId>, deadline: Time, out: &mut Effects<Self>) {
+    fn on_step_down_request(
+        &mut self,
+        now: Time,
+        id: RequestId,
+        to: Option<NodeId>,
+        deadline: Time,
+        out: &mut Effects<Self>,
+    ) {
         if let Some(unknown) = to.filter(|to| !self.peers.contains_key(to)) {
             return out.emit(Event::Answered { id, answer: Err(RequestError::NoSuchPeer(unknown)) });
         }
@@ -198,22 +219,23 @@ impl Replica {
         if leader.transfer.is_some() {
             return out.emit(Event::Answered { id, answer: Err(RequestError::HandingOver) });
         }
-        if let Some(to) = to.filter(|to| !self.peers.get(to).is_some_and(|peer| peer.alive)) {
+        if let Some(to) = to.filter(|to| !self.peers.get(to).is_some_and(|peer| peer.is_alive)) {
             return out.emit(Event::Answered { id, answer: Err(RequestError::Unheard(to)) });
         }
         leader.transfer = Some(Transfer::new(to, deadline));
-        self.wait(now, id, Work::StepDown, deadline, out);
-        self.go_on_with_transfer(out);
+        self.add_pending(now, id, Work::StepDown, deadline, out);
+        self.continue_transfer(out);
     }
 
     /// Handles an operator's request to make this node the leader.
     fn promote(&mut self, now: Time, id: RequestId, force: bool, deadline: Time, out: &mut Effects<Self>) {
-        if let Some(term) = self.leads_term() {
+        if let Some(term) = self.term_if_leader() {
             let answer = Ok(Answer::Promoted { term, may_lose: Some(0), unheard: BTreeSet::new() });
             return out.emit(Event::Answered { id, answer });
         }
-        let ahead = self.ahead().map(|(ahead, last)| (ahead, last.offset.since(self.log.last().offset).max(1)));
-        let leader = self.leader().filter(|_| self.hears_leader(now));
+        let ahead =
+            self.peer_furthest_ahead().map(|(ahead, last)| (ahead, last.offset.since(self.log.last().offset).max(1)));
+        let leader = self.leader().filter(|_| self.has_live_leader(now));
         let by_force = force && self.config.rule != Rule::Vote;
         match (ahead, leader) {
             (Some((ahead, entries)), None) if !by_force => {
@@ -221,22 +243,22 @@ impl Replica {
             }
             (ahead, _) if by_force => {
                 let may_lose = ahead.map_or(0, |(_, entries)| entries);
-                self.wait(now, id, Work::Promote { may_lose, is_certain: false }, deadline, out);
-                self.differs = false; // a forced promotion accepts this node's state as correct
-                self.lead(now, Reason::Promoted, out);
+                self.add_pending(now, id, Work::Promote { may_lose, is_certain: false }, deadline, out);
+                self.has_hash_mismatch = false; // a forced promotion accepts this node's state as correct
+                self.become_leader(now, Reason::Promoted, out);
             }
             (_, Some(leader)) => {
-                self.wait(now, id, Work::Promote { may_lose: 0, is_certain: true }, deadline, out);
+                self.add_pending(now, id, Work::Promote { may_lose: 0, is_certain: true }, deadline, out);
                 self.send(leader, Body::HandOver, out);
             }
             (_, None) => {
                 let is_certain = self.config.rule == Rule::Vote; // a majority of voters confirms that this log is up to date
-                self.wait(now, id, Work::Promote { may_lose: 0, is_certain }, deadline, out);
+                self.add_pending(now, id, Work::Promote { may_lose: 0, is_certain }, deadline, out);
                 match self.config.rule {
-                    Rule::Vote if self.may_stand() => self.canvass(now, Reason::Promoted, out),
+                    Rule::Vote if self.may_start_election() => self.start_pre_vote(now, Reason::Promoted, out),
                     Rule::Vote => {}
-                    Rule::Lowest | Rule::Highest if self.may_stand() && self.has_listened(now) => {
-                        self.lead(now, Reason::Promoted, out);
+                    Rule::Lowest | Rule::Highest if self.may_start_election() && self.has_waited_for_peers(now) => {
+                        self.become_leader(now, Reason::Promoted, out);
                     }
                     // Decide at the election timeout. By then, the live peers have reported their positions.
                     Rule::Lowest | Rule::Highest => {}
@@ -245,12 +267,12 @@ impl Replica {
         }
     }
 
-    pub(super) fn is_promoted(&self) -> bool {
+    pub(super) fn has_pending_promotion(&self) -> bool {
         self.requests.values().any(|pending| matches!(pending.work, Work::Promote { .. }))
     }
 
     /// Responds to the pending promotion requests after this node has become the leader.
-    pub(super) fn end_promotions(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn complete_promotions(&mut self, out: &mut Effects<Self>) {
         let term = self.term();
         let mut promoted = Vec::new();
         for (id, pending) in &self.requests {
@@ -259,12 +281,12 @@ impl Replica {
                 Work::Write | Work::Read { .. } | Work::StepDown | Work::Verify { .. } | Work::Snapshot => {}
             }
         }
-        let silent = self.peers.iter().filter(|(_, peer)| !peer.alive).map(|(id, _)| *id);
+        let silent = self.peers.iter().filter(|(_, peer)| !peer.is_alive).map(|(id, _)| *id);
         let silent: BTreeSet<_> = silent.collect();
         for (id, may_lose, is_certain) in promoted {
             let unheard = if is_certain { BTreeSet::new() } else { silent.clone() };
             let may_lose = (is_certain || silent.is_empty() && self.unnamed == 0).then_some(may_lose);
-            self.answer(id, Ok(Answer::Promoted { term, may_lose, unheard }), out);
+            self.respond(id, Ok(Answer::Promoted { term, may_lose, unheard }), out);
         }
     }
 }

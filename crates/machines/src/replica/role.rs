@@ -29,9 +29,9 @@ pub(super) struct Follower {
     /// Set when this node has reported to the leader that it has writes that the leader lacks. Only used by rules without votes.
     pub(super) objection: Option<Objection>,
     /// Last entry in common with the leader. Set only if the later entries cannot be rolled back, so that a full copy must replace them.
-    pub(super) kept: Option<Position>,
+    pub(super) resync_fork: Option<Position>,
     /// True if the writes after `resync_fork` are not saved in a file yet, because a snapshot has replaced some of them.
-    pub(super) is_unsaved: bool,
+    pub(super) has_unsaved_writes: bool,
     /// Full copy that this node is receiving from the leader.
     pub(super) incoming: Option<Box<Incoming>>,
 }
@@ -41,7 +41,7 @@ pub(super) struct Follower {
 pub(super) struct Leadership {
     pub(super) leader: NodeId,
     pub(super) epoch: Epoch,
-    pub(super) heard: Time,
+    pub(super) last_contact: Time,
     /// Send time of the newest message from the leader, by the leader's clock.
     pub(super) sent: Time,
 }
@@ -63,10 +63,10 @@ pub(super) struct Objection {
 #[derive(Debug)]
 pub(super) struct Incoming {
     pub(super) base: Base,
-    pub(super) next: u64,
+    pub(super) next_chunk: u64,
     pub(super) restorer: Restorer,
     /// The complete copy. It is installed after the values that exist only in the old state are saved in a file.
-    pub(super) whole: Option<State>,
+    pub(super) complete_state: Option<State>,
 }
 
 #[derive(Debug)]
@@ -79,9 +79,9 @@ pub(super) struct Candidate {
 #[derive(Debug)]
 pub(super) enum Stage {
     /// The candidate collects pre-vote grants.
-    Canvassing { willing: BTreeSet<NodeId> },
+    PreVote { grants: BTreeSet<NodeId> },
     /// The candidate collects votes for its new term.
-    Claiming { promised: BTreeSet<NodeId> },
+    Vote { votes: BTreeSet<NodeId> },
 }
 
 #[derive(Debug)]
@@ -96,9 +96,9 @@ pub(super) struct Leader {
     pub(super) writes: BTreeMap<Offset, RequestId>,
     pub(super) transfer: Option<Transfer>,
     /// Number of writes since the last `HashDue` entry.
-    pub(super) since_hash: u64,
-    pub(super) resend_set: bool,
-    pub(super) note_set: bool,
+    pub(super) writes_since_hash: u64,
+    pub(super) is_resend_timer_set: bool,
+    pub(super) is_note_timer_set: bool,
 }
 
 /// A leadership transfer in progress. The leader stops appending writes when a successor has almost caught up.
@@ -107,18 +107,18 @@ pub(super) struct Transfer {
     /// Requested new leader. `None` selects the first follower that catches up.
     pub(super) to: Option<NodeId>,
     /// The node that was sent `TakeOver`. While it is connected, no other node is sent `TakeOver`, because both could become leaders.
-    pub(super) asked: Option<NodeId>,
+    pub(super) successor: Option<NodeId>,
     /// Number of times that `TakeOver` was resent to the successor.
     pub(super) repeats: u8,
     /// An earlier successor that did not take over. The leader prefers any other follower.
-    pub(super) passed_over: Option<NodeId>,
+    pub(super) failed_successor: Option<NodeId>,
     /// Time at which the leader abandons the transfer.
     pub(super) until: Time,
 }
 
 impl Transfer {
     pub(super) const fn new(to: Option<NodeId>, until: Time) -> Self {
-        Self { to, asked: None, repeats: 0, passed_over: None, until }
+        Self { to, successor: None, repeats: 0, failed_successor: None, until }
     }
 }
 
@@ -131,29 +131,29 @@ pub(super) struct Progress {
     pub(super) next: Offset,
     pub(super) flow: Flow,
     /// Time when the leader started to track this follower, usually the start of the epoch.
-    pub(super) began: Time,
+    pub(super) created_at: Time,
     /// Send time of the newest message that the follower has acknowledged. The arrival time of the response is not used, because the
     /// response may have waited in a socket while the leader was paused.
-    pub(super) heard: Option<Time>,
+    pub(super) acked_send_time: Option<Time>,
     /// Start of the resend timeout: the time of the follower's last progress, or of the send that the leader waits on.
-    pub(super) moved: Time,
+    pub(super) resend_timeout_start: Time,
     /// Number of resends since `matched` last advanced.
-    pub(super) resent: u32,
+    pub(super) resends: u32,
     /// Size of the log up to `matched`. Saved when compaction removes that entry, so that the lag in bytes stays known.
-    pub(super) bytes: u64,
+    pub(super) matched_bytes: u64,
     /// Time since which the follower has been behind the leader. `None` if it has all entries.
     pub(super) behind_since: Option<Time>,
     /// The leader's last offset at an earlier time, and that time. When the follower reaches the offset, `behind_since` advances to the
     /// time.
-    pub(super) mark: (Offset, Time),
+    pub(super) lag_checkpoint: (Offset, Time),
     /// True from the start of a full copy until the follower has caught up. Meanwhile the leader keeps the entries that the follower lacks.
-    pub(super) recovers: bool,
+    pub(super) is_recovering: bool,
     /// Time when the follower last reported a log that ends before `matched`.
-    pub(super) fell_back: Option<Time>,
+    pub(super) last_regression: Option<Time>,
     /// Last commit offset that was sent to the follower.
-    pub(super) told: Offset,
+    pub(super) sent_commit: Offset,
     /// True if `TakeOver` was sent to the follower since the last heartbeat.
-    pub(super) asked: bool,
+    pub(super) is_take_over_sent: bool,
 }
 
 /// How the leader sends entries to a follower.
@@ -183,31 +183,31 @@ impl Progress {
             matched: Offset(0),
             next: last.next(),
             flow: Flow::Probe { sent: false },
-            began: now,
-            heard: None,
-            moved: now,
-            resent: 0,
-            bytes: 0,
+            created_at: now,
+            acked_send_time: None,
+            resend_timeout_start: now,
+            resends: 0,
+            matched_bytes: 0,
             behind_since: Some(now),
-            mark: (last, now),
-            recovers: false,
-            fell_back: None,
-            told: Offset(0),
-            asked: false,
+            lag_checkpoint: (last, now),
+            is_recovering: false,
+            last_regression: None,
+            sent_commit: Offset(0),
+            is_take_over_sent: false,
         }
     }
 
     /// Records that the follower has responded to the message that was sent at `sent`.
-    pub(super) fn on_answer(&mut self, sent: Time, now: Time) {
-        self.heard = self.heard.max(Some(sent.min(now)));
+    pub(super) fn on_response(&mut self, sent: Time, now: Time) {
+        self.acked_send_time = self.acked_send_time.max(Some(sent.min(now)));
     }
 
     /// Records that the follower has all entries up to `matched`. `last` is the end of the leader's log.
     pub(super) fn on_matched(&mut self, matched: Offset, last: Offset, now: Time) {
         if matched > self.matched {
             self.matched = matched;
-            self.moved = now;
-            self.resent = 0;
+            self.resend_timeout_start = now;
+            self.resends = 0;
         }
         let answers_probe = matched.next() >= self.next; // false for a stale response
         self.next = self.next.max(self.matched.next());
@@ -219,16 +219,16 @@ impl Progress {
         }
         if self.matched >= last {
             self.behind_since = None;
-            self.recovers = false;
-        } else if self.matched >= self.mark.0 {
-            self.behind_since = Some(self.mark.1);
-            self.mark = (last, now);
+            self.is_recovering = false;
+        } else if self.matched >= self.lag_checkpoint.0 {
+            self.behind_since = Some(self.lag_checkpoint.1);
+            self.lag_checkpoint = (last, now);
         }
     }
 
     /// Abandons the full copy, so that the log no longer keeps entries for this follower. Returns the view that the caller must close.
-    pub(super) fn give_up_copy(&mut self) -> Option<ViewId> {
-        self.recovers = false;
+    pub(super) fn abandon_copy(&mut self) -> Option<ViewId> {
+        self.is_recovering = false;
         let Flow::Install(install) = &self.flow else { return None };
         let view = install.view;
         self.flow = Flow::Probe { sent: false };
@@ -239,17 +239,17 @@ impl Progress {
     pub(super) fn on_appended(&mut self, last: Offset, now: Time) {
         if self.behind_since.is_none() {
             self.behind_since = Some(now);
-            self.mark = (last, now);
+            self.lag_checkpoint = (last, now);
         }
     }
 
     /// Returns how long to wait for a response. The timeout doubles with each resend, because duplicates do not help a slow follower.
-    pub(super) fn patience(&self, resend: Duration, longest: Duration) -> Duration {
-        resend.saturating_mul(1 << self.resent.min(16)).min(longest).max(resend)
+    pub(super) fn resend_timeout(&self, resend: Duration, longest: Duration) -> Duration {
+        resend.saturating_mul(1 << self.resends.min(16)).min(longest).max(resend)
     }
 
     /// Returns true if an append or a chunk still waits for the follower's response.
-    pub(super) fn awaits(&self) -> bool {
+    pub(super) fn has_in_flight(&self) -> bool {
         match &self.flow {
             Flow::Probe { sent } => *sent,
             Flow::Stream { in_flight } => !in_flight.is_empty(),
@@ -265,8 +265,8 @@ impl Role {
             reason,
             diverged: None,
             objection: None,
-            kept: None,
-            is_unsaved: false,
+            resync_fork: None,
+            has_unsaved_writes: false,
             incoming: None,
         })
     }

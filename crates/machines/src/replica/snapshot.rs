@@ -1,9 +1,9 @@
 //! Writes snapshots of this node's state to disk, and compacts the in-memory log.
 
-use super::log::in_parts;
+use super::log::split_by_size;
 use super::message::{Answer, RequestError, Timer};
 use super::node::Replica;
-use super::parts::{Taking, Work};
+use super::parts::{SnapshotInProgress, Work};
 use super::record::Record;
 use super::role::Role;
 use super::types::Offset;
@@ -11,9 +11,9 @@ use crate::defaults::SNAPSHOT_PAUSE;
 use crate::protocol::Effects;
 
 /// Maximum number of entries that one step compacts. Freeing more memory at once would delay writes for too long.
-const TRIM: u64 = 2000;
+const MAX_TRIM_ENTRIES: u64 = 2000;
 /// Compaction starts when the log exceeds the backlog by more than `backlog / TRIM_SLACK_DIVISOR`.
-const LOT: u64 = 16;
+const TRIM_SLACK_DIVISOR: u64 = 16;
 /// Memory overhead of one entry and its undo data, in bytes. Measured as the growth of a process during 60,000 small writes.
 const ENTRY_MEMORY: u64 = 350;
 
@@ -25,7 +25,7 @@ impl Replica {
 
     pub(super) fn begin_snapshot_if_due(&mut self, out: &mut Effects<Self>) {
         let entries = self.log.last().offset.since(self.snapshot.at);
-        let old_values = self.undo.total().saturating_sub(self.snapshot.undone);
+        let old_values = self.undo.total().saturating_sub(self.snapshot.undo_total);
         let memory = self.log.bytes() - self.snapshot.bytes + entries * ENTRY_MEMORY + old_values;
         // Uncommitted entries do not count, because a snapshot cannot replace them.
         let waiting = || self.memory_after(self.applied);
@@ -36,38 +36,38 @@ impl Replica {
     }
 
     pub(super) fn begin_snapshot(&mut self, out: &mut Effects<Self>) {
-        if self.snapshot.taking.is_some() || self.is_resyncing() || self.differs() {
+        if self.snapshot.in_progress.is_some() || self.is_resyncing() || self.differs() {
             return;
         }
         let base = self.log.base_at(self.applied);
-        out.persist(Record::SnapshotBegin { promise: self.promise, base: base.clone() });
+        out.persist(Record::SnapshotBegin { promise: self.vote, base: base.clone() });
         let tail: Vec<_> = self.log.after(base.at.offset).cloned().collect();
-        for part in in_parts(&tail, self.config.max_append_bytes) {
+        for part in split_by_size(&tail, self.config.max_append_bytes) {
             out.persist(Record::SnapshotTail(part));
         }
-        self.snapshot.taking = Some(Taking { view: self.state.open_view(), base });
+        self.snapshot.in_progress = Some(SnapshotInProgress { view: self.state.open_view(), base });
         out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
     }
 
-    pub(super) fn go_on_with_snapshot(&mut self, out: &mut Effects<Self>) {
-        let Some(taking) = &self.snapshot.taking else { return };
+    pub(super) fn continue_snapshot(&mut self, out: &mut Effects<Self>) {
+        let Some(taking) = &self.snapshot.in_progress else { return };
         if let Some(chunk) = self.state.next_chunk(taking.view) {
             out.persist(Record::SnapshotChunk(chunk));
             return out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
         }
-        let Some(Taking { view, base }) = self.snapshot.taking.take() else { return };
+        let Some(SnapshotInProgress { view, base }) = self.snapshot.in_progress.take() else { return };
         out.persist(Record::SnapshotEnd);
         // Persist the commit offset again, because the records before the snapshot will be deleted.
-        self.noted = self.commit;
+        self.persisted_commit = self.commit;
         out.persist(Record::Committed(self.commit));
         self.state.close_view(view);
-        self.snapshot.is(&base, &self.undo);
+        self.snapshot.set_latest(&base, &self.undo);
         self.end_snapshot_requests(&Ok(Answer::Done), out);
     }
 
     /// Abandons the snapshot in progress, and fails the requests that wait for it.
-    pub(super) fn give_up_own_snapshot(&mut self, out: &mut Effects<Self>) {
-        if let Some(taking) = self.snapshot.taking.take() {
+    pub(super) fn abandon_own_snapshot(&mut self, out: &mut Effects<Self>) {
+        if let Some(taking) = self.snapshot.in_progress.take() {
             self.state.close_view(taking.view);
             self.end_snapshot_requests(&Err(RequestError::Overloaded), out);
         }
@@ -76,42 +76,42 @@ impl Replica {
     fn end_snapshot_requests(&mut self, answer: &Result<Answer, RequestError>, out: &mut Effects<Self>) {
         let asked = self.requests.iter().filter(|(_, pending)| matches!(pending.work, Work::Snapshot));
         for id in asked.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.answer(id, answer.clone(), out);
+            self.respond(id, answer.clone(), out);
         }
     }
 
     /// Abandons the snapshot and the hashes that become invalid when the state is rolled back to `offset`.
-    pub(super) fn give_up_what_rests_on(&mut self, offset: Offset) {
-        if let Some(taking) = self.snapshot.taking.take_if(|taking| taking.base.at.offset >= offset) {
+    pub(super) fn invalidate_views_after(&mut self, offset: Offset) {
+        if let Some(taking) = self.snapshot.in_progress.take_if(|taking| taking.base.at.offset >= offset) {
             self.state.close_view(taking.view);
         }
-        if let Some(view) = self.hashing.give_up(offset) {
+        if let Some(view) = self.hashing.discard_after(offset) {
             self.state.close_view(view);
         }
     }
 
     /// Saves the log size at `matched` for each follower that compaction up to `through` overtakes, so that its lag in bytes stays known.
-    fn note_bytes_before(&mut self, through: Offset) {
+    fn save_matched_bytes(&mut self, through: Offset) {
         let Role::Leader(leader) = &mut self.role else { return };
         let base = self.log.base();
         let left_behind = leader.followers.values_mut().filter(|progress| progress.matched < through);
         for progress in left_behind.filter(|progress| progress.matched >= base.at.offset) {
-            progress.bytes = self.log.bytes() - self.log.bytes_after(progress.matched);
+            progress.matched_bytes = self.log.bytes() - self.log.bytes_after(progress.matched);
         }
     }
 
     /// Compacts the oldest entries while the log is larger than the backlog. Keeps the entries that no snapshot covers, and those that a
     /// follower needs after a full copy.
     pub(super) fn trim(&mut self) {
-        self.give_up_slow_copies();
+        self.abandon_slow_copies();
         let most = self.needed_by_copies().map_or(self.snapshot.at, |needed| needed.min(self.snapshot.at));
         let excess = self.log_memory().saturating_sub(self.config.backlog);
         // Compact many entries at a time, because each compaction scans the log.
-        if excess <= self.config.backlog / LOT || self.log.base().at.offset >= most {
+        if excess <= self.config.backlog / TRIM_SLACK_DIVISOR || self.log.base().at.offset >= most {
             return;
         }
         let (mut through, mut freed) = (self.log.base().at.offset, 0);
-        let most = most.min(Offset(through.0 + TRIM));
+        let most = most.min(Offset(through.0 + MAX_TRIM_ENTRIES));
         while freed < excess
             && through < most
             && let Some(entry) = self.log.get(through.next())
@@ -122,7 +122,7 @@ impl Replica {
                 freed += self.undo.forget_oldest();
             }
         }
-        self.note_bytes_before(through);
+        self.save_matched_bytes(through);
         self.log.compact(through);
     }
 

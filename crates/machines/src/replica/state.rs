@@ -20,7 +20,7 @@ impl Replica {
             let (payload, outcome) = self.apply_one(offset);
             self.applied = offset;
             match payload {
-                Payload::Write(_) => self.answer_write(offset, outcome, out),
+                Payload::Write(_) => self.respond_to_write(offset, outcome, out),
                 Payload::HashDue => self.begin_hash(offset, out),
                 Payload::Hash { at, hash } => self.compare_hash(at, hash, out),
                 Payload::Begin | Payload::InSync(_) => {}
@@ -30,7 +30,7 @@ impl Replica {
     }
 
     /// Applies the committed entries after a restart, when no request is pending.
-    pub(super) fn apply_quietly(&mut self) {
+    pub(super) fn apply_after_restart(&mut self) {
         while self.applied < self.commit {
             let offset = self.applied.next();
             self.apply_one(offset);
@@ -55,12 +55,12 @@ impl Replica {
         (payload, outcome)
     }
 
-    fn answer_write(&mut self, offset: Offset, outcome: Option<Outcome>, out: &mut Effects<Self>) {
+    fn respond_to_write(&mut self, offset: Offset, outcome: Option<Outcome>, out: &mut Effects<Self>) {
         let acks = self.copies(offset);
         let Role::Leader(leader) = &mut self.role else { return };
         let (id, term): (Option<RequestId>, _) = (leader.writes.remove(&offset), leader.epoch.term);
         if let (Some(id), Some(outcome)) = (id, outcome) {
-            self.answer(id, Ok(Answer::Written { outcome, term, offset, acks }), out);
+            self.respond(id, Ok(Answer::Written { outcome, term, offset, acks }), out);
         }
     }
 }

@@ -25,20 +25,20 @@ impl Protocol for Replica {
         match input {
             Input::Started => self.start(now, out),
             Input::Received { from, message } => self.receive(now, from, message, out),
-            Input::Elapsed(Timer::Heartbeat) => self.beat(now, out),
+            Input::Elapsed(Timer::Heartbeat) => self.on_heartbeat_timer(now, out),
             Input::Elapsed(Timer::Election) => self.on_election_timeout(now, out),
             Input::Elapsed(Timer::Flush) => self.flush(now, out),
-            Input::Elapsed(Timer::Note) => self.note_commit(now, out),
+            Input::Elapsed(Timer::Note) => self.announce_commit(now, out),
             Input::Elapsed(Timer::Resend) => self.resend(now, out),
             Input::Elapsed(Timer::Deadline) => self.on_deadline(now, out),
-            Input::Elapsed(Timer::Snapshot) => self.go_on_with_snapshot(out),
-            Input::Elapsed(Timer::Hash) => self.go_on_with_hash(now, out),
-            Input::Requested(Command::Ask { id, ask, timeout }) => self.on_ask(now, id, ask, timeout, out),
+            Input::Elapsed(Timer::Snapshot) => self.continue_snapshot(out),
+            Input::Elapsed(Timer::Hash) => self.continue_hash(now, out),
+            Input::Requested(Command::Ask { id, ask, timeout }) => self.on_request(now, id, ask, timeout, out),
             Input::Requested(Command::Saved { fork }) => self.on_saved(now, fork, out),
             Input::Requested(Command::Introduced { peer }) => drop(self.introduce(peer)),
             Input::Requested(Command::NoPeer) => {
                 self.forget_unnamed();
-                self.end_relearning(out); // this node may have no other peers to wait for
+                self.finish_rejoin(out); // this node may have no other peers to wait for
             }
             Input::Synced { .. } => {}
         }
@@ -55,19 +55,19 @@ impl Protocol for Replica {
 impl Replica {
     fn receive(&mut self, now: Time, from: NodeId, message: Message, out: &mut Effects<Self>) {
         let Message { term, body } = message;
-        if !self.introduce(from) || !self.may_be_sane(term, &body) {
+        if !self.introduce(from) || !self.is_plausible(term, &body) {
             self.counters.bad_messages += 1;
             return;
         }
-        self.seen = self.seen.max(term);
-        self.hear(now, from, &body, out);
-        self.end_relearning(out);
+        self.highest_term = self.highest_term.max(term);
+        self.record_contact(now, from, &body, out);
+        self.finish_rejoin(out);
         match body {
             Body::Alive { last: _, leader } => self.on_alive(now, from, term, leader, out),
-            Body::Canvass { last } => self.on_canvass(now, from, last, out),
-            Body::Willing => self.on_willing(now, from, out),
-            Body::Claim { last, transfer } => self.on_claim(now, from, term, last, transfer, out),
-            Body::Promise => self.on_promise(now, from, term, out),
+            Body::Canvass { last } => self.on_pre_vote(now, from, last, out),
+            Body::Willing => self.on_pre_vote_grant(now, from, out),
+            Body::Claim { last, transfer } => self.on_vote_request(now, from, term, last, transfer, out),
+            Body::Promise => self.on_vote(now, from, term, out),
             Body::Append(append) => self.on_append(now, from, append, out),
             Body::Appended { epoch, sent, matched } => self.on_appended(now, from, (epoch, term, sent), matched, out),
             Body::Histories { epoch, sent, histories, base, last, whole } => {
@@ -83,12 +83,12 @@ impl Replica {
     }
 
     /// Lets a node that lost its data ([`Replica::without_memory`]) vote again, once it has caught up with every peer.
-    fn end_relearning(&mut self, out: &mut Effects<Self>) {
+    fn finish_rejoin(&mut self, out: &mut Effects<Self>) {
         let own = self.log.last().reach();
-        let has_all = |peer: &Peer| peer.heard.is_some() && peer.last.reach() <= own;
-        if self.relearns && self.unnamed == 0 && !self.differs() && self.peers.values().all(has_all) {
-            self.relearns = false;
-            self.make_promise(Promise { term: self.seen, to: Some(self.config.id) }, out);
+        let has_all = |peer: &Peer| peer.last_contact.is_some() && peer.last.reach() <= own;
+        if self.is_rejoining && self.unnamed == 0 && !self.differs() && self.peers.values().all(has_all) {
+            self.is_rejoining = false;
+            self.record_vote(Promise { term: self.highest_term, to: Some(self.config.id) }, out);
         }
     }
 
@@ -115,9 +115,9 @@ impl Replica {
     }
 
     /// Returns true if a correct peer could have sent this message.
-    fn may_be_sane(&self, term: Term, body: &Body) -> bool {
+    fn is_plausible(&self, term: Term, body: &Body) -> bool {
         let votes = self.config.rule == Rule::Vote;
-        term.0 <= self.seen.0.saturating_add(MAX_TERM_JUMP)
+        term.0 <= self.highest_term.0.saturating_add(MAX_TERM_JUMP)
             && match body {
                 Body::Canvass { last } => votes && last.epoch.term <= term,
                 Body::Claim { last, .. } => votes && last.epoch.term < term,
@@ -135,9 +135,9 @@ impl Replica {
     }
 
     /// Updates the information about the sender of a message. If the peer was down, sends it a heartbeat at once.
-    fn hear(&mut self, now: Time, from: NodeId, body: &Body, out: &mut Effects<Self>) {
+    fn record_contact(&mut self, now: Time, from: NodeId, body: &Body, out: &mut Effects<Self>) {
         let peer = self.peers.entry(from).or_default();
-        peer.heard = Some(now);
+        peer.last_contact = Some(now);
         let last = match body {
             Body::Alive { last, .. } | Body::Canvass { last } | Body::Claim { last, .. } => Some(*last),
             Body::Append(append) => Some(Position { epoch: append.epoch, offset: append.last }),
@@ -167,19 +167,19 @@ impl Replica {
             | Body::TakeOver
             | Body::Hashed { .. } => {}
         }
-        if !std::mem::replace(&mut peer.alive, true) {
+        if !std::mem::replace(&mut peer.is_alive, true) {
             out.emit(Event::PeerUp { peer: from });
-            self.greet(now, from, out);
+            self.send_heartbeat(now, from, out);
         }
     }
 
     /// Sends a heartbeat: an empty append from a leader, or `Alive` from any other node.
-    pub(super) fn greet(&self, now: Time, to: NodeId, out: &mut Effects<Self>) {
+    pub(super) fn send_heartbeat(&self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         match &self.role {
             Role::Leader(_) => self.send_probe(now, to, out),
             Role::Follower(_) | Role::Candidate(_) => {
                 // A node with a wrong state reports an empty log, so that no peer waits for it to become the leader.
-                let last = if self.differs { Position::ORIGIN } else { self.standing() };
+                let last = if self.has_hash_mismatch { Position::ORIGIN } else { self.election_position() };
                 let alive = Body::Alive { last, leader: self.leader() };
                 self.send(to, alive, out);
             }
@@ -188,10 +188,10 @@ impl Replica {
 
     /// Sends a message with the current term.
     pub(super) fn send(&self, to: NodeId, body: Body, out: &mut Effects<Self>) {
-        out.send(to, Message { term: self.promise.term, body });
+        out.send(to, Message { term: self.vote.term, body });
     }
 
-    pub(super) fn tell_all(&self, body: &Body, out: &mut Effects<Self>) {
+    pub(super) fn broadcast(&self, body: &Body, out: &mut Effects<Self>) {
         for peer in self.peers.keys() {
             self.send(*peer, body.clone(), out);
         }

@@ -8,9 +8,9 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 /// The leader pauses writes when a successor lacks at most this many entries. The successor catches up quickly, so the pause is short.
-const NEARLY: u64 = 1000;
+const MAX_SUCCESSOR_LAG: u64 = 1000;
 /// Number of times that `TakeOver` is resent to one successor before the leader tries another follower.
-const REPEATS: u8 = 1;
+const MAX_TAKE_OVER_REPEATS: u8 = 1;
 
 impl Replica {
     /// Starts a leadership transfer to the peer that requested it.
@@ -19,35 +19,35 @@ impl Replica {
         let Role::Leader(leader) = &mut self.role else { return };
         if leader.transfer.is_none() {
             leader.transfer = Some(Transfer::new(Some(from), until));
-            self.go_on_with_transfer(out);
+            self.continue_transfer(out);
         }
     }
 
     /// Sends `TakeOver` to the successor once it has all entries.
-    pub(super) fn go_on_with_transfer(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn continue_transfer(&mut self, out: &mut Effects<Self>) {
         let last = self.log.last().offset;
         if self.commit < last {
             return; // pending writes must be committed first
         }
         let Role::Leader(leader) = &mut self.role else { return };
-        let Some(Transfer { to, asked, passed_over, .. }) = &mut leader.transfer else { return };
-        let is_alive = |id: &NodeId| self.peers.get(id).is_some_and(|peer| peer.alive);
-        let to = asked.filter(is_alive).or(*to);
+        let Some(Transfer { to, successor, failed_successor, .. }) = &mut leader.transfer else { return };
+        let is_alive = |id: &NodeId| self.peers.get(id).is_some_and(|peer| peer.is_alive);
+        let to = successor.filter(is_alive).or(*to);
         let ready = leader
             .followers
             .iter_mut()
             .filter(|(id, progress)| to.is_none_or(|to| to == **id) && is_alive(id) && progress.matched >= last);
         let rule = self.config.rule;
-        let is_better = |a: &NodeId, b: &NodeId| match *passed_over {
+        let is_better = |a: &NodeId, b: &NodeId| match *failed_successor {
             Some(passed) if passed == *a || passed == *b => passed == *b,
             _ => rule.prefers(*a, *b),
         };
         let best = ready.reduce(|a, b| if is_better(a.0, b.0) { a } else { b });
         if let Some((id, progress)) = best
-            && !std::mem::replace(&mut progress.asked, true)
+            && !std::mem::replace(&mut progress.is_take_over_sent, true)
         {
             let to = *id;
-            *asked = Some(to);
+            *successor = Some(to);
             self.send(to, Body::TakeOver, out);
         }
     }
@@ -59,22 +59,22 @@ impl Replica {
         let last = self.log.last().offset;
         leader.followers.iter().any(|(id, progress)| {
             let is_wanted = to.is_none_or(|to| to == *id);
-            let is_alive = self.peers.get(id).is_some_and(|peer| peer.alive);
-            is_wanted && is_alive && last.since(progress.matched) <= NEARLY
+            let is_alive = self.peers.get(id).is_some_and(|peer| peer.is_alive);
+            is_wanted && is_alive && last.since(progress.matched) <= MAX_SUCCESSOR_LAG
         })
     }
 
     /// Resends `TakeOver`, because the message may have been lost. Tries another follower if the successor does not react.
-    pub(super) fn ask_successors_again(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn resend_take_over(&mut self, out: &mut Effects<Self>) {
         if let Role::Leader(leader) = &mut self.role {
-            leader.followers.values_mut().for_each(|progress| progress.asked = false);
-            if let Some(transfer) = leader.transfer.as_mut().filter(|transfer| transfer.asked.is_some()) {
+            leader.followers.values_mut().for_each(|progress| progress.is_take_over_sent = false);
+            if let Some(transfer) = leader.transfer.as_mut().filter(|transfer| transfer.successor.is_some()) {
                 transfer.repeats += 1;
-                if transfer.repeats > REPEATS {
-                    (transfer.repeats, transfer.passed_over) = (0, transfer.asked.take());
+                if transfer.repeats > MAX_TAKE_OVER_REPEATS {
+                    (transfer.repeats, transfer.failed_successor) = (0, transfer.successor.take());
                 }
             }
-            self.go_on_with_transfer(out);
+            self.continue_transfer(out);
         }
     }
 
@@ -90,7 +90,7 @@ impl Replica {
     pub(super) fn end_transfer(&mut self, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         leader.transfer = None;
-        leader.followers.values_mut().for_each(|progress| progress.asked = false);
+        leader.followers.values_mut().for_each(|progress| progress.is_take_over_sent = false);
         out.set_timer(Timer::Flush, std::time::Duration::ZERO..=std::time::Duration::ZERO);
     }
 
@@ -98,12 +98,12 @@ impl Replica {
     pub(super) fn on_take_over(&mut self, now: Time, from: NodeId, term: Term, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let is_leader = follower.leader.is_some_and(|leadership| leadership.leader == from);
-        if !is_leader || term != self.term() || follower.diverged.is_some() || !self.may_stand() {
+        if !is_leader || term != self.term() || follower.diverged.is_some() || !self.may_start_election() {
             return;
         }
         match self.config.rule {
-            Rule::Vote => self.claim(now, Reason::HandedOver, true, out),
-            Rule::Lowest | Rule::Highest => self.lead(now, Reason::HandedOver, out),
+            Rule::Vote => self.request_votes(now, Reason::HandedOver, true, out),
+            Rule::Lowest | Rule::Highest => self.become_leader(now, Reason::HandedOver, out),
         }
     }
 }

@@ -17,9 +17,9 @@ use crate::wire::{Wire, WireError, at_end, put_sized, put_time, take, take_bool,
 pub const PROTOCOL: u32 = 1;
 
 /// Maximum number of nodes in an in-sync set.
-const MOST_NODES: usize = 1000;
+const MAX_NODES: usize = 1000;
 /// Upper limit for decoded offsets. No real log gets this long, and a larger offset could overflow when entries are appended.
-const MOST_ENTRIES: u64 = 1 << 62;
+const MAX_ENTRIES: u64 = 1 << 62;
 
 impl Wire for Message {
     fn encode(&self, out: &mut BytesMut) {
@@ -148,7 +148,7 @@ impl Wire for Record {
         match self {
             Self::Promise(promise) => {
                 out.put_u8(1);
-                put_promise(out, *promise);
+                put_vote(out, *promise);
             }
             Self::Append(entries) => {
                 out.put_u8(2);
@@ -160,7 +160,7 @@ impl Wire for Record {
             }
             Self::SnapshotBegin { promise, base } => {
                 out.put_u8(4);
-                put_promise(out, *promise);
+                put_vote(out, *promise);
                 put_base(out, base);
             }
             Self::SnapshotTail(entries) => {
@@ -178,10 +178,10 @@ impl Wire for Record {
     fn decode(mut bytes: Bytes) -> Result<Self, WireError> {
         let from = &mut bytes;
         let record = match from.try_get_u8()? {
-            1 => Self::Promise(take_promise(from)?),
+            1 => Self::Promise(take_vote(from)?),
             2 => Self::Append(take_entries(from)?),
             3 => Self::Committed(take_offset(from)?),
-            4 => Self::SnapshotBegin { promise: take_promise(from)?, base: take_base(from)? },
+            4 => Self::SnapshotBegin { promise: take_vote(from)?, base: take_base(from)? },
             5 => Self::SnapshotTail(take_entries(from)?),
             6 => Self::SnapshotChunk(std::mem::take(from)),
             7 => Self::SnapshotEnd,
@@ -285,7 +285,7 @@ fn take_position(from: &mut Bytes) -> Result<Position, WireError> {
 
 fn take_offset(from: &mut Bytes) -> Result<Offset, WireError> {
     let offset = from.try_get_u64()?;
-    if offset < MOST_ENTRIES { Ok(Offset(offset)) } else { Err(WireError::Bad("offset")) }
+    if offset < MAX_ENTRIES { Ok(Offset(offset)) } else { Err(WireError::Bad("offset")) }
 }
 
 fn take_hash(from: &mut Bytes) -> Result<StateHash, WireError> {
@@ -317,22 +317,22 @@ fn put_nodes(out: &mut BytesMut, nodes: &BTreeSet<NodeId>) {
 fn take_nodes(from: &mut Bytes) -> Result<BTreeSet<NodeId>, WireError> {
     let count = usize::from(from.try_get_u16()?);
     let mut nodes = BTreeSet::new();
-    for _ in 0..count.min(MOST_NODES + 1) {
+    for _ in 0..count.min(MAX_NODES + 1) {
         let node = take_node(from)?.ok_or(WireError::Bad("node id"))?;
         if nodes.last().is_some_and(|before| *before >= node) {
             return Err(WireError::Bad("order of nodes"));
         }
         nodes.insert(node);
     }
-    if count > MOST_NODES { Err(WireError::Bad("number of nodes")) } else { Ok(nodes) }
+    if count > MAX_NODES { Err(WireError::Bad("number of nodes")) } else { Ok(nodes) }
 }
 
-fn put_promise(out: &mut BytesMut, promise: Promise) {
+fn put_vote(out: &mut BytesMut, promise: Promise) {
     out.put_u64(promise.term.0);
     put_node(out, promise.to);
 }
 
-fn take_promise(from: &mut Bytes) -> Result<Promise, WireError> {
+fn take_vote(from: &mut Bytes) -> Result<Promise, WireError> {
     Ok(Promise { term: Term(from.try_get_u64()?), to: take_node(from)? })
 }
 
@@ -401,7 +401,7 @@ mod tests {
     }
 
     fn offset() -> impl Strategy<Value = Offset> {
-        (0..MOST_ENTRIES / 2).prop_map(Offset)
+        (0..MAX_ENTRIES / 2).prop_map(Offset)
     }
 
     fn position() -> impl Strategy<Value = Position> {
@@ -437,7 +437,7 @@ mod tests {
     }
 
     fn histories() -> impl Strategy<Value = Vec<(Epoch, Offset)>> {
-        btree_set(0..MOST_ENTRIES, 0..6).prop_flat_map(|firsts| {
+        btree_set(0..MAX_ENTRIES, 0..6).prop_flat_map(|firsts| {
             vec(epoch(), firsts.len())
                 .prop_map(move |epochs| epochs.into_iter().zip(firsts.iter().map(|first| Offset(*first))).collect())
         })

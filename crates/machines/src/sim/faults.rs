@@ -51,7 +51,7 @@ impl Kind {
     }
 
     /// Returns the index of this kind in [`Kind::ALL`], or `None` for a fault that a scenario defines.
-    const fn place(self) -> Option<usize> {
+    const fn index(self) -> Option<usize> {
         match self {
             Self::Loss => Some(0),
             Self::Dup => Some(1),
@@ -76,7 +76,7 @@ pub struct Tally {
 impl Tally {
     /// Counts one fault of this kind.
     pub fn count(&mut self, kind: Kind) {
-        *match kind.place() {
+        *match kind.index() {
             Some(place) => &mut self.shared[place],
             None => self.own.entry(kind.as_str()).or_default(),
         } += 1;
@@ -94,7 +94,7 @@ impl Tally {
 
     /// Returns the number of faults of this kind.
     pub fn of(&self, kind: Kind) -> u64 {
-        match kind.place() {
+        match kind.index() {
             Some(place) => self.shared[place],
             None => self.own.get(kind.as_str()).copied().unwrap_or_default(),
         }
@@ -168,13 +168,13 @@ impl Faults {
 impl Faults {
     /// Disables the kinds of faults for which `is_enabled` returns false.
     #[must_use]
-    pub fn only(self, may_be: impl Fn(Kind) -> bool) -> Self {
+    pub fn only(self, is_enabled: impl Fn(Kind) -> bool) -> Self {
         let none = Self::none();
-        let keep = |kind: Kind, rate: u32| if may_be(kind) { rate } else { 0 };
+        let keep = |kind: Kind, rate: u32| if is_enabled(kind) { rate } else { 0 };
         Self {
             loss: keep(Kind::Loss, self.loss),
             duplication: keep(Kind::Dup, self.duplication),
-            delay: if may_be(Kind::Delay) { self.delay } else { none.delay },
+            delay: if is_enabled(Kind::Delay) { self.delay } else { none.delay },
             cut: keep(Kind::Partition, self.cut),
             crash: keep(Kind::Crash, self.crash),
             crash_on_sync: keep(Kind::Crash, self.crash_on_sync),
@@ -212,8 +212,8 @@ pub fn percent(millionths: u32) -> f64 {
 }
 
 /// Draws a rate in millionths: zero in a quarter of the calls, otherwise a random value up to `max`.
-pub fn draw_rate(rng: &mut ChaCha8Rng, most: u64) -> u32 {
-    if rng.next_u64().is_multiple_of(4) { 0 } else { (rng.next_u64() % (most + 1)) as u32 }
+pub fn draw_rate(rng: &mut ChaCha8Rng, max: u64) -> u32 {
+    if rng.next_u64().is_multiple_of(4) { 0 } else { (rng.next_u64() % (max + 1)) as u32 }
 }
 
 /// Returns true with the given probability in millionths.

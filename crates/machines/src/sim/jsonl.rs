@@ -42,10 +42,10 @@ pub fn flight(flight: &Flight) -> Value {
 
 fn moment(moment: &Moment) -> Value {
     let (event, facts) = match &moment.what {
-        What::Sent(message) => ("send", named_flight(message)),
-        What::Delivered(message) => ("deliver", named_flight(message)),
+        What::Sent(message) => ("send", flight_with_id(message)),
+        What::Delivered(message) => ("deliver", flight_with_id(message)),
         What::Lost(message, why) => {
-            let mut facts = named_flight(message);
+            let mut facts = flight_with_id(message);
             facts["why"] = json!(why.as_str());
             ("drop", facts)
         }
@@ -72,7 +72,7 @@ fn moment(moment: &Moment) -> Value {
 }
 
 /// Returns the JSON form of a message, with its id in the field `msg`.
-fn named_flight(message: &Flight) -> Value {
+fn flight_with_id(message: &Flight) -> Value {
     let named = Map::from_iter([("msg".to_owned(), json!(message.id))]);
     Value::Object(put_flight(named, message))
 }

@@ -20,12 +20,12 @@ pub trait Observable: Protocol {
 }
 
 /// Names of the built-in trace events. A [`Look`] must not use these names.
-const EVENTS: [&str; 13] =
+const RESERVED_EVENTS: [&str; 13] =
     ["trace", "send", "deliver", "drop", "persist", "crash", "wipe", "start", "pause", "cut", "join", "heal", "line"];
 /// Fields that the trace adds to every look. A fact of a look must not use these names.
-const OF_LOOKS: [&str; 4] = ["time_us", "step", "event", "id"];
+const RESERVED_LOOK_FIELDS: [&str; 4] = ["time_us", "step", "event", "id"];
 /// Fields that the trace adds to messages. A fact of a message must not use these names.
-const OF_MESSAGES: [&str; 8] = ["time_us", "step", "event", "msg", "from", "to", "type", "why"];
+const RESERVED_MESSAGE_FIELDS: [&str; 8] = ["time_us", "step", "event", "msg", "from", "to", "type", "why"];
 
 /// A named part of the visible state of a machine. When one of its facts changes, the trace records all of them as one event.
 ///
@@ -48,8 +48,11 @@ impl Look {
     /// Panics if `event` is a reserved name: `trace`, `send`, `deliver`, `drop`, `persist`, `crash`, `wipe`, `start`, `pause`, `cut`,
     /// `join`, `heal` or `line`. Also panics if a fact is named `time_us`, `step`, `event` or `id`.
     pub fn new(event: &'static str, facts: Facts) -> Self {
-        assert!(!EVENTS.contains(&event), "a trace has its own meaning for {event}: call what is seen by another name");
-        assert_free(&facts, &OF_LOOKS);
+        assert!(
+            !RESERVED_EVENTS.contains(&event),
+            "a trace has its own meaning for {event}: call what is seen by another name"
+        );
+        assert_not_reserved(&facts, &RESERVED_LOOK_FIELDS);
         Self { event, facts }
     }
 }
@@ -67,12 +70,12 @@ impl Label {
     /// # Panics
     /// Panics if a fact has a reserved name: `time_us`, `step`, `event`, `msg`, `from`, `to`, `type` or `why`.
     pub fn new(kind: &'static str, facts: Facts) -> Self {
-        assert_free(&facts, &OF_MESSAGES);
+        assert_not_reserved(&facts, &RESERVED_MESSAGE_FIELDS);
         Self { kind, facts }
     }
 }
 
-fn assert_free(facts: &Facts, reserved: &[&str]) {
+fn assert_not_reserved(facts: &Facts, reserved: &[&str]) {
     let taken = reserved.iter().find(|name| facts.contains_key(**name));
     assert!(taken.is_none(), "a trace has its own meaning for {taken:?}: call the fact by another name");
 }

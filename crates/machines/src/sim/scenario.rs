@@ -22,7 +22,7 @@ use super::world::{Occurrence, Spawn, World};
 use crate::protocol::{Protocol, Time};
 
 /// Limit on the steps per node in one second of virtual time; more steps count as a livelock. A busy node needs less than a fifth of this.
-const MOST_STEPS: u64 = 20_000;
+const MAX_STEPS_PER_SECOND: u64 = 20_000;
 
 /// The type that identifies a node in scenario `S`.
 pub type PeerOf<S> = <<S as Scenario>::Machine as Protocol>::Peer;
@@ -260,11 +260,11 @@ pub fn perform<S: Scenario>(seed: u64, plan: &Plan) -> Result<Report<S::Figures>
         world.set_disk(peer, sync.clone());
     }
     let mut run = Run { scenario, world };
-    outlive(|| run.whole(plan)).map_err(|what| Violation { what, trace: run.world.take_moments() })
+    catch_panic(|| run.run_to_end(plan)).map_err(|what| Violation { what, trace: run.world.take_moments() })
 }
 
 /// Calls `run` and converts a panic into an error, so that a failed assertion in a machine is reported as a violation.
-pub fn outlive<T>(run: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+pub fn catch_panic<T>(run: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     let said = |panic: &(dyn Any + Send)| {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
         text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no message".to_owned())
@@ -279,7 +279,7 @@ struct Run<S: Scenario> {
 }
 
 impl<S: Scenario> Run<S> {
-    fn whole(&mut self, plan: &Plan) -> Result<Report<S::Figures>, String> {
+    fn run_to_end(&mut self, plan: &Plan) -> Result<Report<S::Figures>, String> {
         self.world.set_faults(self.scenario.draws().faults.clone());
         self.run_until(Time::ZERO + plan.faults_for, |_| false)?;
         self.world.heal();
@@ -304,10 +304,10 @@ impl<S: Scenario> Run<S> {
     }
 
     /// Runs the simulation until the time `end` or until `is_done` holds. Returns true if `is_done` stopped the simulation.
-    fn run_until(&mut self, end: Time, enough: impl Fn(&Self) -> bool) -> Result<bool, String> {
+    fn run_until(&mut self, end: Time, is_done: impl Fn(&Self) -> bool) -> Result<bool, String> {
         loop {
             let (now, steps) = (self.world.now(), self.world.steps_this_second());
-            if steps > MOST_STEPS * self.world.peers().len() as u64 {
+            if steps > MAX_STEPS_PER_SECOND * self.world.peers().len() as u64 {
                 return Err(format!("livelock: {steps} steps in one second of virtual time, at {now:?}"));
             }
             let happened = self.world.advance(self.scenario.next_at().map_or(end, |next| next.min(end)));
@@ -320,7 +320,7 @@ impl<S: Scenario> Run<S> {
             for occurrence in self.world.take_occurrences() {
                 self.scenario.on_occurrence(&mut self.world, occurrence)?;
             }
-            if happened && enough(self) {
+            if happened && is_done(self) {
                 return Ok(true);
             }
         }

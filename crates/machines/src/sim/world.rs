@@ -15,11 +15,11 @@ use crate::host::{self, Host};
 use crate::protocol::{Input, Protocol, Time};
 
 /// Random delay before a timer fires. The delay lets inputs accumulate, as in the queue of a real driver.
-const LATENESS: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_micros(200);
-const DISK: RangeInclusive<Duration> = Duration::from_micros(50)..=Duration::from_micros(500);
+const TIMER_DELAY: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_micros(200);
+const DISK_LATENCY: RangeInclusive<Duration> = Duration::from_micros(50)..=Duration::from_micros(500);
 /// A message that takes longer than this counts as a delay fault.
 const USUAL_DELAY: Duration = Duration::from_millis(2);
-const SLOW_DISK: RangeInclusive<Duration> = Duration::from_millis(5)..=Duration::from_millis(200);
+const SLOW_DISK_LATENCY: RangeInclusive<Duration> = Duration::from_millis(5)..=Duration::from_millis(200);
 
 /// Creates the machine of a node from its id, a random number and the records on its disk.
 pub type Spawn<P> = Box<dyn Fn(<P as Protocol>::Peer, u64, Vec<<P as Protocol>::Record>) -> P>;
@@ -32,12 +32,12 @@ pub struct World<P: Observable> {
     queue: BTreeMap<(Time, u64), Box<SimEvent<P>>>,
     scheduled: u64,
     /// Id of the last message that was sent.
-    flights: u64,
+    last_message_id: u64,
     spawn: Spawn<P>,
     peers: Vec<P::Peer>,
     /// All peer ids in the order of their first appearance, for node numbers in the trace. Includes ids that belong to no node.
     numbers: RefCell<Vec<P::Peer>>,
-    nodes: BTreeMap<P::Peer, Node<P>>,
+    nodes: BTreeMap<P::Peer, SimNode<P>>,
     cuts: BTreeSet<(P::Peer, P::Peer)>,
     faults: Faults,
     /// Sync latencies of the nodes whose disks do not have the default speed.
@@ -46,7 +46,7 @@ pub struct World<P: Observable> {
     trace: Trace,
     tally: Tally,
     /// The current second of virtual time, and the number of steps in that second.
-    pace: (u64, u64),
+    step_rate: (u64, u64),
 }
 
 /// An event that the world reports to the scenario.
@@ -62,7 +62,7 @@ pub enum Occurrence<P: Protocol> {
     Restarted { node: P::Peer },
 }
 
-struct Node<P: Protocol> {
+struct SimNode<P: Protocol> {
     /// `None` while the node is down.
     host: Option<Host<P>>,
     disk: Vec<P::Record>,
@@ -75,7 +75,7 @@ struct Node<P: Protocol> {
     retired: bool,
     wake_at: Option<Time>,
     /// The visible state that the trace last recorded.
-    seen: Vec<Look>,
+    last_looks: Vec<Look>,
 }
 
 enum SimEvent<P: Protocol> {
@@ -95,7 +95,7 @@ impl<P: Observable> World<P> {
             rng: ChaCha8Rng::seed_from_u64(seed),
             queue: BTreeMap::new(),
             scheduled: 0,
-            flights: 0,
+            last_message_id: 0,
             spawn,
             nodes: BTreeMap::new(),
             cuts: BTreeSet::new(),
@@ -104,12 +104,12 @@ impl<P: Observable> World<P> {
             occurrences: Vec::new(),
             trace: Trace::new(keep),
             tally: Tally::default(),
-            pace: (0, 0),
+            step_rate: (0, 0),
             numbers: RefCell::new(peers.clone()),
             peers,
         };
         for node in world.peers.clone() {
-            world.nodes.insert(node, Node::new());
+            world.nodes.insert(node, SimNode::new());
             world.restart(node);
         }
         world.schedule(TICK, SimEvent::FaultTick);
@@ -142,7 +142,7 @@ impl<P: Observable> World<P> {
 
     /// Returns the number of steps in the current second of virtual time.
     pub const fn steps_this_second(&self) -> u64 {
-        self.pace.1
+        self.step_rate.1
     }
 
     /// Removes and returns the trace events recorded since the last call.
@@ -220,7 +220,7 @@ impl<P: Observable> World<P> {
             state.disk.extend(records.iter().cloned());
             self.occurrences.push(Occurrence::Durable { node, records });
         }
-        state.seen.clear();
+        state.last_looks.clear();
         state.paused_until = self.now; // a crash ends a pause
         self.trace.hash_in(self.now, format_args!("{node:?} crashes with {} records", state.disk.len()));
         let number = self.number(node);
@@ -257,7 +257,7 @@ impl<P: Observable> World<P> {
     /// Adds a node with an empty disk and starts it.
     pub fn add(&mut self, node: P::Peer) {
         self.peers.push(node);
-        self.nodes.insert(node, Node::new());
+        self.nodes.insert(node, SimNode::new());
         self.restart(node);
     }
 
@@ -299,7 +299,7 @@ impl<P: Observable> World<P> {
 
     /// Returns true if `node` is paused, or has not yet handled a timer that expired during a pause.
     pub fn is_asleep(&self, node: P::Peer) -> bool {
-        self.paused(node).is_some() || self.nodes[&node].wake_at.is_some_and(|at| at < self.now)
+        self.remaining_pause(node).is_some() || self.nodes[&node].wake_at.is_some_and(|at| at < self.now)
     }
 
     /// Processes the next event and returns true. If no event is due by `until`, advances the time to `until` and returns false.
@@ -312,7 +312,7 @@ impl<P: Observable> World<P> {
         self.now = at;
         self.trace.next_step();
         let second = at.since_epoch().as_secs();
-        self.pace = (second, if second == self.pace.0 { self.pace.1 + 1 } else { 1 });
+        self.step_rate = (second, if second == self.step_rate.0 { self.step_rate.1 + 1 } else { 1 });
         match *event {
             SimEvent::Arrives { id, from, to, message } => self.arrive(id, from, to, message),
             SimEvent::DiskDone { node, boot } => self.disk_done(node, boot),
@@ -331,7 +331,7 @@ impl<P: Observable> World<P> {
     }
 
     /// Returns the remaining pause of `node`, or `None` if the node is not paused.
-    fn paused(&self, node: P::Peer) -> Option<Duration> {
+    fn remaining_pause(&self, node: P::Peer) -> Option<Duration> {
         let left = self.nodes[&node].paused_until.since(self.now);
         (!left.is_zero()).then_some(left)
     }
@@ -340,12 +340,12 @@ impl<P: Observable> World<P> {
         // A protocol that learns addresses from its peers may send to an address without a node.
         if self.nodes.get(&to).is_none_or(|node| node.host.is_none()) {
             let flight = |world: &Self| What::Lost(world.flight(id, from, to, &message), Loss::Down);
-            return self.note(flight);
+            return self.record(flight);
         }
-        if let Some(left) = self.paused(to) {
+        if let Some(left) = self.remaining_pause(to) {
             return self.schedule(left, SimEvent::Arrives { id, from, to, message });
         }
-        self.note(|world| What::Delivered(world.flight(id, from, to, &message)));
+        self.record(|world| What::Delivered(world.flight(id, from, to, &message)));
         self.trace.hash_in(self.now, format_args!("{to:?} <- {from:?} {message:?}"));
         self.input(to, Input::Received { from, message });
     }
@@ -354,7 +354,7 @@ impl<P: Observable> World<P> {
         if self.nodes[&node].boot != boot {
             return;
         }
-        if let Some(left) = self.paused(node) {
+        if let Some(left) = self.remaining_pause(node) {
             return self.schedule(left, SimEvent::DiskDone { node, boot });
         }
         let state = self.nodes.get_mut(&node).expect("a node");
@@ -364,7 +364,7 @@ impl<P: Observable> World<P> {
         let count = records.len();
         state.host.as_mut().expect("it is up").batch_durable(self.now);
         self.occurrences.push(Occurrence::Durable { node, records });
-        self.note(|world| What::Persisted { node: world.number(node), records: count });
+        self.record(|world| What::Persisted { node: world.number(node), records: count });
         self.settle(node);
         if happens(&mut self.rng, self.faults.crash_on_sync) {
             self.crash_for_a_while(node);
@@ -375,7 +375,7 @@ impl<P: Observable> World<P> {
         if self.nodes[&node].boot != boot {
             return;
         }
-        if let Some(left) = self.paused(node) {
+        if let Some(left) = self.remaining_pause(node) {
             return self.schedule(left, SimEvent::Wake { node, boot });
         }
         let now = self.now;
@@ -403,7 +403,7 @@ impl<P: Observable> World<P> {
         let batch = host.take_batch(self.now);
         let outputs: Vec<_> = std::iter::from_fn(|| host.next_output()).collect();
         let wake_at =
-            host.next_deadline().map(|deadline| deadline.max(self.now) + draw_within(&mut self.rng, &LATENESS));
+            host.next_deadline().map(|deadline| deadline.max(self.now) + draw_within(&mut self.rng, &TIMER_DELAY));
         if let Some(at) = wake_at
             && state.wake_at.is_none_or(|earlier| at < earlier)
         {
@@ -416,11 +416,11 @@ impl<P: Observable> World<P> {
             if slow {
                 self.tally.count(Kind::Disk);
             }
-            let speed = if slow { &SLOW_DISK } else { self.disks.get(&node).unwrap_or(&DISK) };
+            let speed = if slow { &SLOW_DISK_LATENCY } else { self.disks.get(&node).unwrap_or(&DISK_LATENCY) };
             let after = draw_within(&mut self.rng, speed);
             self.schedule(after, SimEvent::DiskDone { node, boot });
         }
-        self.look_at(node);
+        self.record_changes(node);
         for output in outputs {
             match output {
                 host::Output::Send { to, message } => self.transmit(node, to, &message),
@@ -433,23 +433,23 @@ impl<P: Observable> World<P> {
     }
 
     fn transmit(&mut self, from: P::Peer, to: P::Peer, message: &P::Message) {
-        let id = self.flights + 1;
-        self.flights = id;
-        self.note(|world| What::Sent(world.flight(id, from, to, message)));
+        let id = self.last_message_id + 1;
+        self.last_message_id = id;
+        self.record(|world| What::Sent(world.flight(id, from, to, message)));
         let cut = self.cuts.contains(&(from, to));
         if cut || happens(&mut self.rng, self.faults.loss) {
             let why = if cut { Loss::Cut } else { Loss::Chance };
             if !cut {
                 self.tally.count(Kind::Loss);
             }
-            return self.note(|world| What::Lost(world.flight(id, from, to, message), why));
+            return self.record(|world| What::Lost(world.flight(id, from, to, message), why));
         }
         let copy = happens(&mut self.rng, self.faults.duplication).then_some(id + 1);
         for id in [Some(id), copy].into_iter().flatten() {
-            if id > self.flights {
-                self.flights = id;
+            if id > self.last_message_id {
+                self.last_message_id = id;
                 self.tally.count(Kind::Dup);
-                self.note(|world| What::Sent(world.flight(id, from, to, message)));
+                self.record(|world| What::Sent(world.flight(id, from, to, message)));
             }
             let delay = draw_within(&mut self.rng, &self.faults.delay);
             if delay > USUAL_DELAY {
@@ -460,7 +460,7 @@ impl<P: Observable> World<P> {
     }
 
     /// Adds an event to the trace, if the trace records events.
-    fn note(&mut self, what: impl FnOnce(&Self) -> What) {
+    fn record(&mut self, what: impl FnOnce(&Self) -> What) {
         if self.trace.keeps_moments() {
             let what = what(self);
             self.trace.moment(self.now, || what);
@@ -472,15 +472,15 @@ impl<P: Observable> World<P> {
     }
 
     /// Records changes of the node's visible state in the trace. Does nothing while the node has records that are not durable.
-    fn look_at(&mut self, node: P::Peer) {
+    fn record_changes(&mut self, node: P::Peer) {
         if !self.trace.keeps_moments() {
             return;
         }
         let Some(machine) = self.settled_machine(node) else { return };
         let looks = machine.looks(|peer| self.number(peer));
-        let before = std::mem::replace(&mut self.nodes.get_mut(&node).expect("a node").seen, looks.clone());
+        let before = std::mem::replace(&mut self.nodes.get_mut(&node).expect("a node").last_looks, looks.clone());
         for look in changed(&before, &looks) {
-            self.note(|world| What::Changed { node: world.number(node), look: look.clone() });
+            self.record(|world| What::Changed { node: world.number(node), look: look.clone() });
         }
     }
 
@@ -533,7 +533,7 @@ impl<P: Observable> World<P> {
     }
 }
 
-impl<P: Protocol> Node<P> {
+impl<P: Protocol> SimNode<P> {
     const fn new() -> Self {
         Self {
             host: None,
@@ -543,7 +543,7 @@ impl<P: Protocol> Node<P> {
             paused_until: Time::ZERO,
             retired: false,
             wake_at: None,
-            seen: Vec::new(),
+            last_looks: Vec::new(),
         }
     }
 }

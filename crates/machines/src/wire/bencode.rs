@@ -13,7 +13,7 @@ const MAX_DEPTH: usize = 10;
 /// Maximum total number of strings, integers, lists and dictionaries in one input.
 const MAX_TOKENS: u16 = 500;
 
-const ZEROS: WireError = WireError::Bad("bencode: zeros in front");
+const LEADING_ZEROS: WireError = WireError::Bad("bencode: zeros in front");
 
 /// Reads bencoded values in sequence. The returned slices borrow from the input.
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ pub struct Decoder<'a> {
 
 /// A list or dictionary that is being skipped.
 #[derive(Clone, Copy)]
-enum Open<'a> {
+enum Container<'a> {
     List,
     /// Holds the previous key, to check the order of keys.
     Dictionary(Option<&'a [u8]>),
@@ -67,7 +67,7 @@ impl<'a> Decoder<'a> {
     /// If the next value is missing or malformed.
     pub fn raw(&mut self) -> Result<&'a [u8], WireError> {
         let from = self.rest;
-        self.pass(false)?;
+        self.skip_value(false)?;
         Ok(&from[..from.len() - self.rest.len()])
     }
 
@@ -121,13 +121,13 @@ impl<'a> Decoder<'a> {
         if self.depth == MAX_DEPTH {
             return Err(WireError::Bad("bencode: too deep"));
         }
-        self.count()?;
+        self.count_token()?;
         self.rest = &self.rest[1..];
         self.depth += 1;
         Ok(())
     }
 
-    fn count(&mut self) -> Result<(), WireError> {
+    fn count_token(&mut self) -> Result<(), WireError> {
         self.tokens += 1;
         if self.tokens > MAX_TOKENS { Err(WireError::Bad("bencode: too many values")) } else { Ok(()) }
     }
@@ -137,9 +137,9 @@ impl<'a> Decoder<'a> {
     }
 
     /// Skips one value. Uses an explicit stack of open containers instead of recursion.
-    fn pass(&mut self, strict: bool) -> Result<(), WireError> {
+    fn skip_value(&mut self, strict: bool) -> Result<(), WireError> {
         let outside = self.depth;
-        let mut open = [Open::List; MAX_DEPTH];
+        let mut open = [Container::List; MAX_DEPTH];
         loop {
             match self.peek()? {
                 b'0'..=b'9' => {
@@ -150,7 +150,7 @@ impl<'a> Decoder<'a> {
                 }
                 kind @ (b'l' | b'd') => {
                     self.open()?;
-                    open[self.depth - 1] = if kind == b'l' { Open::List } else { Open::Dictionary(None) };
+                    open[self.depth - 1] = if kind == b'l' { Container::List } else { Container::Dictionary(None) };
                 }
                 _ => return Err(WireError::Bad("bencode: no value")),
             }
@@ -162,7 +162,7 @@ impl<'a> Decoder<'a> {
                     break;
                 }
             }
-            if let Open::Dictionary(last) = &mut open[self.depth - 1] {
+            if let Container::Dictionary(last) = &mut open[self.depth - 1] {
                 let key = self.take_string(strict)?;
                 if strict && last.is_some_and(|last| last >= key) {
                     return Err(WireError::Bad("bencode: order of keys"));
@@ -174,7 +174,7 @@ impl<'a> Decoder<'a> {
 
     #[inline]
     fn take_string(&mut self, strict: bool) -> Result<&'a [u8], WireError> {
-        self.count()?;
+        self.count_token()?;
         let (len, rest) = match self.rest {
             [len @ b'0'..=b'9', b':', rest @ ..] => (usize::from(len - b'0'), rest), // fast path: most lengths have one digit
             all => take_len(all, strict)?,
@@ -186,7 +186,7 @@ impl<'a> Decoder<'a> {
 
     /// Reads an integer of any size, and returns its sign and digits as text.
     fn take_integer(&mut self, strict: bool) -> Result<&'a [u8], WireError> {
-        self.count()?;
+        self.count_token()?;
         let text = &self.rest[1..];
         let sign = usize::from(text.first() == Some(&b'-'));
         let digits = text[sign..].iter().take_while(|byte| byte.is_ascii_digit()).count();
@@ -196,7 +196,7 @@ impl<'a> Decoder<'a> {
             Some(_) => return Err(WireError::Bad("bencode: no integer")),
         }
         if strict && text[sign] == b'0' && sign + digits > 1 {
-            return Err(ZEROS);
+            return Err(LEADING_ZEROS);
         }
         self.rest = &text[sign + digits + 1..];
         Ok(&text[..sign + digits])
@@ -211,7 +211,7 @@ fn take_len(from: &[u8], strict: bool) -> Result<(usize, &[u8]), WireError> {
             b'0'..=b'9' => len = 10 * len + usize::from(byte - b'0'),
             b':' if at > 0 => {
                 let has_zeros = from[0] == b'0' && at > 1;
-                return if strict && has_zeros { Err(ZEROS) } else { Ok((len, &from[at + 1..])) };
+                return if strict && has_zeros { Err(LEADING_ZEROS) } else { Ok((len, &from[at + 1..])) };
             }
             _ => return Err(WireError::Bad("bencode: no string")),
         }
@@ -228,7 +228,7 @@ fn take_len(from: &[u8], strict: bool) -> Result<(usize, &[u8]), WireError> {
 /// If `value` is malformed, is not canonical or has trailing bytes.
 pub fn check_canonical(value: &[u8]) -> Result<(), WireError> {
     let mut decoder = Decoder::new(value);
-    decoder.pass(true)?;
+    decoder.skip_value(true)?;
     if decoder.rest.is_empty() { Ok(()) } else { Err(WireError::TooLong(decoder.rest.len())) }
 }
 

@@ -17,7 +17,7 @@ use netbelt_machines::replica;
 use netbelt_machines::wire::{Wire, hex};
 
 #[track_caller]
-fn are_recorded<M: Wire + PartialEq + Debug>(recorded: impl IntoIterator<Item = (M, &'static str)>) {
+fn assert_encodings<M: Wire + PartialEq + Debug>(recorded: impl IntoIterator<Item = (M, &'static str)>) {
     let mut changed = Vec::new();
     for (message, digits) in recorded {
         let mut bytes = BytesMut::new();
@@ -44,54 +44,60 @@ const fn after(nanos: u64) -> Time {
 fn raft_message_encoding_is_unchanged() {
     use raft::{Append, AppendOutcome, Ballot, Body, Entry, InstallSnapshot, Message, Payload, Position, Round, Term};
     let at = |term, index| Position { term: Term(term), index: Index(index) };
-    let says = |body| Message { term: Term(7), body };
+    let message = |body| Message { term: Term(7), body };
     let member = Member { voter: true, addr: "a:1".to_owned() };
     let configuration: Configuration = BTreeMap::from([(node("n1"), member)]).into_iter().collect();
     let payloads =
         [Payload::Noop, Payload::Command(Bytes::from_static(b"set")), Payload::Configuration(configuration.clone())];
     let entries = (3..).zip(payloads).map(|(index, payload)| Entry { position: at(2, index), payload }).collect();
     let data = Bytes::from_static(b"data");
-    are_recorded([
+    assert_encodings([
         (
-            says(Body::RequestVote { ballot: Ballot::PreVote, last: at(1, 2), transfer: false }),
+            message(Body::RequestVote { ballot: Ballot::PreVote, last: at(1, 2), transfer: false }),
             "010000000000000007000000000000000001000000000000000200",
         ),
         (
-            says(Body::RequestVote { ballot: Ballot::Vote, last: at(1, 2), transfer: true }),
+            message(Body::RequestVote { ballot: Ballot::Vote, last: at(1, 2), transfer: true }),
             "010000000000000007010000000000000001000000000000000201",
         ),
-        (says(Body::Vote { ballot: Ballot::Vote, granted: true }), "0200000000000000070101"),
+        (message(Body::Vote { ballot: Ballot::Vote, granted: true }), "0200000000000000070101"),
         (
-            says(Body::Append(Append { prev: at(1, 2), entries, commit: Index(2), round: Round(5) })),
+            message(Body::Append(Append { prev: at(1, 2), entries, commit: Index(2), round: Round(5) })),
             "0300000000000000070000000000000001000000000000000200000000000000020000000000000005000000030000000000000002000000000000000002010000000373657400000000000000020200000001000000026e310100000003613a31",
         ),
         (
-            says(Body::Appended { round: Round(5), outcome: AppendOutcome::Matched(Index(5)) }),
+            message(Body::Appended { round: Round(5), outcome: AppendOutcome::Matched(Index(5)) }),
             "0400000000000000070000000000000005000000000000000005",
         ),
         (
-            says(Body::Appended {
+            message(Body::Appended {
                 round: Round(5),
                 outcome: AppendOutcome::Conflict { prev: at(1, 2), first: Index(1), term: Some(Term(1)) },
             }),
             "0400000000000000070000000000000005020000000000000001000000000000000200000000000000010000000000000001",
         ),
-        (says(Body::ReadIndex { question: 9 }), "0500000000000000070000000000000009"),
+        (message(Body::ReadIndex { question: 9 }), "0500000000000000070000000000000009"),
         (
-            says(Body::ReadIndexIs { question: 9, index: Index(5) }),
+            message(Body::ReadIndexIs { question: 9, index: Index(5) }),
             "06000000000000000700000000000000090000000000000005",
         ),
         (
-            says(Body::InstallSnapshot(InstallSnapshot { last: at(2, 5), configuration, number: 1, data, done: true })),
+            message(Body::InstallSnapshot(InstallSnapshot {
+                last: at(2, 5),
+                configuration,
+                number: 1,
+                data,
+                done: true,
+            })),
             "0900000000000000070000000000000002000000000000000500000001000000026e310100000003613a310000000000000001000000046461746101",
         ),
         (
-            says(Body::Installing { last: at(2, 5), next: 2 }),
+            message(Body::Installing { last: at(2, 5), next: 2 }),
             "0a0000000000000007000000000000000200000000000000050000000000000002",
         ),
-        (says(Body::TimeoutNow), "0b0000000000000007"),
-        (says(Body::Heartbeat { round: Round(5) }), "0e00000000000000070000000000000005"),
-        (says(Body::HeartbeatReply { round: Round(5) }), "0f00000000000000070000000000000005"),
+        (message(Body::TimeoutNow), "0b0000000000000007"),
+        (message(Body::Heartbeat { round: Round(5) }), "0e00000000000000070000000000000005"),
+        (message(Body::HeartbeatReply { round: Round(5) }), "0f00000000000000070000000000000005"),
     ]);
 }
 
@@ -107,7 +113,7 @@ fn forwarded_request_encoding_is_unchanged() {
     let forwarded = |result| Message::Forwarded { id, term, result };
     let administer = |what| Message::Administer { id, term, what };
     let current = Some(Versioned { value, version: 9 });
-    are_recorded([
+    assert_encodings([
         (
             Message::Forward { id, term, request },
             "070000000000000003000000000000000702026d6500000000000000040103000000016b00000001760000000000000002",
@@ -142,7 +148,7 @@ fn replica_message_encoding_is_unchanged() {
     use replica::{Append, Base, Body, Chunk, Entry, Epoch, Message, Offset, Payload, Position, StateHash, Term};
     let epoch = Epoch { term: Term(2), history: 0xabc };
     let at = |offset| Position { epoch, offset: Offset(offset) };
-    let says = |body| Message { term: Term(7), body };
+    let message = |body| Message { term: Term(7), body };
     let (sent, histories) = (after(1000), vec![(epoch, Offset(1))]);
     let value = Operation::Set { key: Bytes::from_static(b"k"), value: Bytes::from_static(b"1"), condition: None };
     let hash = StateHash([9; 32]);
@@ -158,46 +164,46 @@ fn replica_message_encoding_is_unchanged() {
     let append = Append { epoch, sent, prev: at(2), entries, commit: Offset(2), last: Offset(7), bytes: 300 };
     let (later, data) = (histories.clone(), Bytes::from_static(b"data"));
     let chunk = Chunk { epoch, sent, base, later, last: Offset(7), number: 1, data, done: true };
-    are_recorded([
+    assert_encodings([
         (
-            says(Body::Alive { last: at(2), leader: Some(node("a")) }),
+            message(Body::Alive { last: at(2), leader: Some(node("a")) }),
             "01000000000000000700000000000000020000000000000abc00000000000000020161",
         ),
         (
-            says(Body::Alive { last: at(2), leader: None }),
+            message(Body::Alive { last: at(2), leader: None }),
             "01000000000000000700000000000000020000000000000abc000000000000000200",
         ),
-        (says(Body::Canvass { last: at(2) }), "02000000000000000700000000000000020000000000000abc0000000000000002"),
-        (says(Body::Willing), "030000000000000007"),
+        (message(Body::Canvass { last: at(2) }), "02000000000000000700000000000000020000000000000abc0000000000000002"),
+        (message(Body::Willing), "030000000000000007"),
         (
-            says(Body::Claim { last: at(2), transfer: true }),
+            message(Body::Claim { last: at(2), transfer: true }),
             "04000000000000000700000000000000020000000000000abc000000000000000201",
         ),
-        (says(Body::Promise), "050000000000000007"),
+        (message(Body::Promise), "050000000000000007"),
         (
-            says(Body::Append(append)),
+            message(Body::Append(append)),
             "06000000000000000700000000000000020000000000000abc00000000000003e800000000000000020000000000000abc000000000000000200000000000000020000000000000007000000000000012c0000000500000000000000038100000000000000020000000000000abc030000000e02000100000000016b000000013102000201610162040500000000000000060909090909090909090909090909090909090909090909090909090909090909",
         ),
         (
-            says(Body::Appended { epoch, sent, matched: Offset(7) }),
+            message(Body::Appended { epoch, sent, matched: Offset(7) }),
             "07000000000000000700000000000000020000000000000abc00000000000003e80000000000000007",
         ),
         (
-            says(Body::Histories { epoch, sent, histories, base: Offset(1), last: Offset(7), whole: true }),
+            message(Body::Histories { epoch, sent, histories, base: Offset(1), last: Offset(7), whole: true }),
             "08000000000000000700000000000000020000000000000abc00000000000003e80000000100000000000000020000000000000abc00000000000000010000000000000001000000000000000701",
         ),
         (
-            says(Body::Chunk(chunk)),
+            message(Body::Chunk(chunk)),
             "09000000000000000700000000000000020000000000000abc00000000000003e800000000000000020000000000000abc000000000000000200000000000000320000000100000000000000020000000000000abc0000000000000001000101610000000100000000000000020000000000000abc000000000000000100000000000000070000000000000001000000046461746101",
         ),
         (
-            says(Body::ChunkTaken { sent, at: at(2), next: 2 }),
+            message(Body::ChunkTaken { sent, at: at(2), next: 2 }),
             "0a000000000000000700000000000003e800000000000000020000000000000abc00000000000000020000000000000002",
         ),
-        (says(Body::HandOver), "0b0000000000000007"),
-        (says(Body::TakeOver), "0c0000000000000007"),
+        (message(Body::HandOver), "0b0000000000000007"),
+        (message(Body::TakeOver), "0c0000000000000007"),
         (
-            says(Body::Hashed { at: at(6), hash }),
+            message(Body::Hashed { at: at(6), hash }),
             "0d000000000000000700000000000000020000000000000abc00000000000000060909090909090909090909090909090909090909090909090909090909090909",
         ),
     ]);
@@ -206,17 +212,17 @@ fn replica_message_encoding_is_unchanged() {
 #[test]
 fn bully_message_encoding_is_unchanged() {
     use bully::{Body, Message, Reason, Term};
-    let says = |body| Message { term: Term(7), body };
+    let message = |body| Message { term: Term(7), body };
     let sent = after(1000);
-    are_recorded([
-        (says(Body::Election), "010000000000000007"),
-        (says(Body::Answer), "020000000000000007"),
-        (says(Body::Willing), "030000000000000007"),
-        (says(Body::Claim { sent }), "04000000000000000700000000000003e8"),
-        (says(Body::Promise { sent }), "05000000000000000700000000000003e8"),
-        (says(Body::Coordinator { sent, reason: Reason::HeartbeatTimeout }), "06000000000000000700000000000003e801"),
-        (says(Body::Following { sent }), "07000000000000000700000000000003e8"),
-        (says(Body::Alive), "080000000000000007"),
-        (says(Body::Released { reason: Reason::Resigned }), "09000000000000000705"),
+    assert_encodings([
+        (message(Body::Election), "010000000000000007"),
+        (message(Body::Answer), "020000000000000007"),
+        (message(Body::Willing), "030000000000000007"),
+        (message(Body::Claim { sent }), "04000000000000000700000000000003e8"),
+        (message(Body::Promise { sent }), "05000000000000000700000000000003e8"),
+        (message(Body::Coordinator { sent, reason: Reason::HeartbeatTimeout }), "06000000000000000700000000000003e801"),
+        (message(Body::Following { sent }), "07000000000000000700000000000003e8"),
+        (message(Body::Alive), "080000000000000007"),
+        (message(Body::Released { reason: Reason::Resigned }), "09000000000000000705"),
     ]);
 }

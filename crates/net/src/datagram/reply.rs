@@ -78,7 +78,7 @@ pub struct RateLimit {
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
     tokens: f64,
-    at: Duration,
+    refilled_at: Duration,
 }
 
 impl RateLimit {
@@ -89,7 +89,7 @@ impl RateLimit {
     pub fn new(per_second: u32, buckets: usize, seed: u64) -> Self {
         assert!(buckets > 0, "a source needs a place");
         let per_second = f64::from(per_second);
-        Self { per_second, seed, buckets: vec![Bucket { tokens: per_second, at: Duration::ZERO }; buckets] }
+        Self { per_second, seed, buckets: vec![Bucket { tokens: per_second, refilled_at: Duration::ZERO }; buckets] }
     }
 
     /// Returns true and consumes a token if `source` may get another reply. `now` is measured from any fixed point in time.
@@ -98,9 +98,9 @@ impl RateLimit {
         (self.seed, network(source)).hash(&mut hasher);
         let place = (hasher.finish() % self.buckets.len() as u64) as usize;
         let bucket = &mut self.buckets[place];
-        let since = now.saturating_sub(bucket.at).as_secs_f64();
+        let since = now.saturating_sub(bucket.refilled_at).as_secs_f64();
         bucket.tokens = (bucket.tokens + since * self.per_second).min(self.per_second);
-        bucket.at = bucket.at.max(now);
+        bucket.refilled_at = bucket.refilled_at.max(now);
         let allowed = bucket.tokens >= 1.0;
         if allowed {
             bucket.tokens -= 1.0;

@@ -15,7 +15,7 @@ use netbelt_machines::defaults::{UDP_LATE, UDP_RUNS};
 #[derive(Debug)]
 pub struct Runs {
     /// Time since the Unix epoch. A run that started after this time is counted from its first datagram.
-    since: Duration,
+    tracked_since: Duration,
     machine: Machine,
     /// Ordered by the arrival of each run's first datagram.
     runs: Vec<Run>,
@@ -23,31 +23,31 @@ pub struct Runs {
 
 impl Runs {
     /// Creates empty statistics. `since` is the start time of the listener, since the Unix epoch.
-    pub fn new(since: Duration) -> Self {
-        Self { since, machine: Machine::here(), runs: Vec::new() }
+    pub fn new(tracked_since: Duration) -> Self {
+        Self { tracked_since, machine: Machine::here(), runs: Vec::new() }
     }
 
     /// Records a stamped datagram. `at` is its arrival time since the Unix epoch, if known.
     pub fn take(&mut self, stamp: &Stamp, from: SocketAddr, at: Option<Duration>) {
         let known = self.runs.iter().position(|run| run.id == stamp.run);
         if known.is_none() {
-            let heard_for = at.unwrap_or(self.since).saturating_sub(self.since);
+            let heard_for = at.unwrap_or(self.tracked_since).saturating_sub(self.tracked_since);
             let is_whole = stamp.since <= heard_for || (stamp.number == 1 && !stamp.is_end);
             if stamp.is_end && !is_whole {
                 return; // ignore the end marker of a run that was not tracked
             }
-            self.make_room();
+            self.evict_if_full();
             let is_here = stamp.machine.is_some() && self.machine.mark(stamp.run) == stamp.machine;
             self.runs.push(Run::new(stamp.run, from, if is_whole { 1 } else { stamp.number }, is_here));
         }
         let place = known.unwrap_or(self.runs.len() - 1);
         let run = &mut self.runs[place];
-        run.heard = run.heard.max(at.unwrap_or_default());
-        run.is_news = true;
+        run.last_arrival = run.last_arrival.max(at.unwrap_or_default());
+        run.is_updated = true;
         if stamp.is_end {
             run.sent = run.sent.max(Some(stamp.number));
         } else {
-            run.take(stamp, at);
+            run.record(stamp, at);
         }
     }
 
@@ -58,18 +58,18 @@ impl Runs {
 
     /// Returns the runs that have received a datagram since the last call.
     pub fn news(&mut self) -> impl Iterator<Item = &Run> {
-        self.runs.iter_mut().filter_map(|run| std::mem::take(&mut run.is_news).then_some(&*run))
+        self.runs.iter_mut().filter_map(|run| std::mem::take(&mut run.is_updated).then_some(&*run))
     }
 
     /// Evicts the least recently active run if the limit of runs is reached.
-    fn make_room(&mut self) {
+    fn evict_if_full(&mut self) {
         if self.runs.len() < UDP_RUNS {
             return;
         }
-        let oldest = self.runs.iter().enumerate().min_by_key(|(_, run)| run.heard).map(|(place, _)| place);
+        let oldest = self.runs.iter().enumerate().min_by_key(|(_, run)| run.last_arrival).map(|(place, _)| place);
         if let Some(place) = oldest {
             // If the evicted run continues, its earlier datagrams must not count as lost.
-            self.since = self.since.max(self.runs.remove(place).heard);
+            self.tracked_since = self.tracked_since.max(self.runs.remove(place).last_arrival);
         }
     }
 }
@@ -92,9 +92,9 @@ pub struct Run {
     /// One-way latencies in nanoseconds. `None` unless sender and listener use the same clock.
     pub latency: Option<Histogram<u64>>,
     jitter: Jitter,
-    seen: Seen,
-    heard: Duration,
-    is_news: bool,
+    seen: SequenceWindow,
+    last_arrival: Duration,
+    is_updated: bool,
 }
 
 impl Run {
@@ -110,9 +110,9 @@ impl Run {
             duplicates: 0,
             latency: has_our_clock.then(histogram),
             jitter: Jitter::default(),
-            seen: Seen::new(first),
-            heard: Duration::ZERO,
-            is_news: true,
+            seen: SequenceWindow::new(first),
+            last_arrival: Duration::ZERO,
+            is_updated: true,
         }
     }
 
@@ -131,17 +131,17 @@ impl Run {
         self.jitter.estimate
     }
 
-    fn take(&mut self, stamp: &Stamp, at: Option<Duration>) {
+    fn record(&mut self, stamp: &Stamp, at: Option<Duration>) {
         if let Some(at) = at {
-            self.jitter.take(at, stamp.since);
+            self.jitter.record(at, stamp.since);
         }
-        match self.seen.take(stamp.number) {
+        match self.seen.record(stamp.number) {
             Order::Next => self.received += 1,
-            Order::Late => {
+            Order::Reordered => {
                 self.received += 1;
                 self.reordered += 1;
             }
-            Order::Again => {
+            Order::Duplicate => {
                 self.duplicates += 1;
                 return;
             }
@@ -159,28 +159,28 @@ enum Order {
     /// The datagram has the highest number so far.
     Next,
     /// The datagram arrived after a datagram with a higher number.
-    Late,
-    Again,
+    Reordered,
+    Duplicate,
     /// The number is older than the tracked window or below `first`. The datagram could be a duplicate, so it is not counted.
     TooLate,
 }
 
 /// A ring bitmap that records which of the last [`UDP_LATE`] sequence numbers have arrived.
 #[derive(Debug)]
-struct Seen {
+struct SequenceWindow {
     first: u64,
     highest: u64,
     words: Vec<u64>,
 }
 
-impl Seen {
+impl SequenceWindow {
     const WORDS: u64 = UDP_LATE / 64;
 
     fn new(first: u64) -> Self {
         Self { first, highest: first - 1, words: vec![0; Self::WORDS as usize] }
     }
 
-    fn take(&mut self, number: u64) -> Order {
+    fn record(&mut self, number: u64) -> Order {
         let (word, newest) = (number / 64, self.highest / 64);
         if number < self.first || word + Self::WORDS <= newest {
             return Order::TooLate;
@@ -190,11 +190,11 @@ impl Seen {
         }
         let (word, bit) = (&mut self.words[(word % Self::WORDS) as usize], 1 << (number % 64));
         if *word & bit != 0 {
-            return Order::Again;
+            return Order::Duplicate;
         }
         *word |= bit;
         if number < self.highest {
-            return Order::Late;
+            return Order::Reordered;
         }
         self.highest = number;
         Order::Next
@@ -210,8 +210,8 @@ struct Jitter {
 }
 
 impl Jitter {
-    fn take(&mut self, arrived: Duration, left: Duration) {
-        let transit = (arrived.as_nanos() as u64).wrapping_sub(left.as_nanos() as u64);
+    fn record(&mut self, arrived: Duration, sent: Duration) {
+        let transit = (arrived.as_nanos() as u64).wrapping_sub(sent.as_nanos() as u64);
         if let Some(before) = self.transit.replace(transit) {
             let difference = (transit.wrapping_sub(before) as i64).unsigned_abs() as f64;
             let estimate = self.estimate.unwrap_or_default();
@@ -242,9 +242,9 @@ mod tests {
     }
 
     /// Delivers each stamp to `runs`, `delay` after its send time.
-    fn heard(runs: &mut Runs, stamps: &[Stamp], on_the_way: Duration) {
+    fn deliver(runs: &mut Runs, stamps: &[Stamp], delay: Duration) {
         for stamp in stamps {
-            runs.take(stamp, FROM.into(), Some(stamp.at + on_the_way));
+            runs.take(stamp, FROM.into(), Some(stamp.at + delay));
         }
     }
 
@@ -253,7 +253,7 @@ mod tests {
         run
     }
 
-    fn told(run: &Run) -> (u64, u64, u64, u64) {
+    fn counts(run: &Run) -> (u64, u64, u64, u64) {
         (run.received, run.lost(), run.reordered, run.duplicates)
     }
 
@@ -261,42 +261,42 @@ mod tests {
     fn loss_reordering_and_duplicates_are_counted_separately() {
         let mut runs = Runs::new(START);
         let numbers = [2, 3, 5, 4, 4, 3, 8]; // 1, 6 and 7 are missing
-        heard(&mut runs, &numbers.map(|number| stamp(1, number)), Duration::from_millis(1));
-        assert_eq!(told(only(&runs)), (5, 3, 1, 2));
+        deliver(&mut runs, &numbers.map(|number| stamp(1, number)), Duration::from_millis(1));
+        assert_eq!(counts(only(&runs)), (5, 3, 1, 2));
         assert_eq!(only(&runs).sent, None);
-        heard(&mut runs, &[end(1, 10), end(1, 10)], Duration::from_millis(1));
-        assert_eq!((told(only(&runs)), only(&runs).sent), ((5, 5, 1, 2), Some(10)));
-        heard(&mut runs, &[stamp(1, 9)], Duration::from_millis(1)); // arrives after the end marker
-        assert_eq!(told(only(&runs)), (6, 4, 1, 2));
+        deliver(&mut runs, &[end(1, 10), end(1, 10)], Duration::from_millis(1));
+        assert_eq!((counts(only(&runs)), only(&runs).sent), ((5, 5, 1, 2), Some(10)));
+        deliver(&mut runs, &[stamp(1, 9)], Duration::from_millis(1)); // arrives after the end marker
+        assert_eq!(counts(only(&runs)), (6, 4, 1, 2));
     }
 
     #[test]
     fn all_datagrams_are_lost_if_only_end_marker_arrives() {
         let mut runs = Runs::new(START);
-        heard(&mut runs, &[end(1, 10)], Duration::ZERO);
-        assert_eq!((told(only(&runs)), only(&runs).jitter()), ((0, 10, 0, 0), None));
+        deliver(&mut runs, &[end(1, 10)], Duration::ZERO);
+        assert_eq!((counts(only(&runs)), only(&runs).jitter()), ((0, 10, 0, 0), None));
     }
 
     #[test]
     fn datagrams_sent_before_listener_start_are_not_lost() {
         let mut runs = Runs::new(START + Duration::from_millis(500));
-        heard(&mut runs, &[end(2, 3)], Duration::ZERO);
+        deliver(&mut runs, &[end(2, 3)], Duration::ZERO);
         assert!(runs.all().is_empty());
-        heard(&mut runs, &[stamp(1, 501), stamp(1, 500), stamp(1, 503), end(1, 504)], Duration::ZERO);
-        assert_eq!((only(&runs).first, told(only(&runs))), (501, (2, 2, 0, 0)));
+        deliver(&mut runs, &[stamp(1, 501), stamp(1, 500), stamp(1, 503), end(1, 504)], Duration::ZERO);
+        assert_eq!((only(&runs).first, counts(only(&runs))), (501, (2, 2, 0, 0)));
     }
 
     #[test]
     fn least_recently_active_run_is_evicted_first() {
         let mut runs = Runs::new(START);
         for run in 0..=UDP_RUNS as u64 {
-            heard(&mut runs, &[stamp(run, 1 + run), stamp(0, 1 + run)], Duration::ZERO);
+            deliver(&mut runs, &[stamp(run, 1 + run), stamp(0, 1 + run)], Duration::ZERO);
         }
         let known: Vec<_> = runs.all().iter().map(|run| run.id).collect();
         assert_eq!((known.len(), known[0], known[1]), (UDP_RUNS, 0, 2));
         let news = |runs: &mut Runs| runs.news().count();
         assert_eq!((news(&mut runs), news(&mut runs)), (UDP_RUNS, 0));
-        heard(&mut runs, &[stamp(1, 1000)], Duration::ZERO); // an evicted run continues without counting losses
+        deliver(&mut runs, &[stamp(1, 1000)], Duration::ZERO); // an evicted run continues without counting losses
         assert_eq!(runs.all().last().unwrap().lost(), 0);
         assert_eq!(news(&mut runs), 1);
     }
@@ -308,7 +308,7 @@ mod tests {
         // Transit times of 10, 26, 10 and 10 ms give differences of 16, 16 and 0 ms.
         let mut expected = 0.0;
         for (arrived, left, difference) in [(10, 0, 0.0), (46, 20, 16e6), (50, 40, 16e6), (70, 60, 0.0)] {
-            jitter.take(START + ms(arrived), ms(left));
+            jitter.record(START + ms(arrived), ms(left));
             expected += (difference - expected) / 16.0;
             assert!(jitter.estimate.is_none_or(|estimate| estimate == expected), "{jitter:?} {expected}");
         }
@@ -318,13 +318,13 @@ mod tests {
     #[test]
     fn latency_is_measured_only_with_same_clock() {
         let mut runs = Runs::new(START);
-        heard(&mut runs, &[stamp(1, 1), stamp(1, 2)], Duration::from_micros(50));
-        heard(&mut runs, &[stamp(1, 2)], Duration::from_secs(1)); // a duplicate adds no latency sample
+        deliver(&mut runs, &[stamp(1, 1), stamp(1, 2)], Duration::from_micros(50));
+        deliver(&mut runs, &[stamp(1, 2)], Duration::from_secs(1)); // a duplicate adds no latency sample
         let latency = only(&runs).latency.as_ref().unwrap();
         assert!(latency.len() == 2 && latency.max().abs_diff(50_000) < 50, "{}", latency.max());
         for machine in [None, Some(5)] {
             let mut runs = Runs::new(START);
-            heard(&mut runs, &[Stamp { machine, ..stamp(1, 1) }], Duration::ZERO);
+            deliver(&mut runs, &[Stamp { machine, ..stamp(1, 1) }], Duration::ZERO);
             assert!(only(&runs).latency.is_none());
         }
     }
@@ -332,8 +332,8 @@ mod tests {
     #[test]
     fn huge_sequence_number_does_not_overflow() {
         let mut runs = Runs::new(START);
-        heard(&mut runs, &[stamp(1, 1), Stamp { number: u64::MAX, ..stamp(1, 1) }, stamp(1, 2)], Duration::ZERO);
-        assert_eq!(told(only(&runs)), (2, u64::MAX - 2, 0, 0));
+        deliver(&mut runs, &[stamp(1, 1), Stamp { number: u64::MAX, ..stamp(1, 1) }, stamp(1, 2)], Duration::ZERO);
+        assert_eq!(counts(only(&runs)), (2, u64::MAX - 2, 0, 0));
     }
 
     proptest! {
@@ -341,17 +341,17 @@ mod tests {
         fn sequence_numbers_in_any_order_are_classified_correctly(
             steps in proptest::collection::vec((0..3 * UDP_LATE, 1..200_u64), 1..20),
         ) {
-            let mut seen = Seen::new(1);
+            let mut seen = SequenceWindow::new(1);
             let (mut all, mut highest) = (BTreeSet::new(), 0);
             for (start, count) in steps {
                 for number in start + 1..=start + count {
                     let expected = match number {
                         _ if number > highest => Order::Next,
                         _ if number / 64 + UDP_LATE / 64 <= highest / 64 => Order::TooLate,
-                        _ if all.contains(&number) => Order::Again,
-                        _ => Order::Late,
+                        _ if all.contains(&number) => Order::Duplicate,
+                        _ => Order::Reordered,
                     };
-                    prop_assert_eq!(seen.take(number), expected);
+                    prop_assert_eq!(seen.record(number), expected);
                     all.insert(number);
                     highest = highest.max(number);
                 }

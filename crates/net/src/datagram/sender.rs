@@ -51,9 +51,9 @@ pub struct Sender {
     to: Option<SockaddrStorage>,
     batch: usize,
     /// Whether to use segmentation offload. Cleared when an attempt fails, because some devices do not support it.
-    segments: Cell<bool>,
+    use_gso: Cell<bool>,
     /// Whether the next batch is limited to one datagram. [`send`](Self::send) gives the reason.
-    careful: Cell<bool>,
+    send_single: Cell<bool>,
 }
 
 impl Sender {
@@ -120,7 +120,7 @@ impl Sender {
             }
         }
         let socket = UdpSocket::from_std(socket.into()).map_err(setup("register a socket"))?;
-        Ok(Self { socket, to, batch, segments: Cell::new(!options.apart), careful: Cell::new(false) })
+        Ok(Self { socket, to, batch, use_gso: Cell::new(!options.apart), send_single: Cell::new(false) })
     }
 
     /// Returns the socket, for receiving replies.
@@ -158,7 +158,7 @@ impl Sender {
     /// # Errors
     /// Returns the kernel's error. "Connection refused" refers to an earlier datagram.
     pub fn send(&self, datagrams: &[&[u8]]) -> io::Result<usize> {
-        let careful = self.careful.get();
+        let careful = self.send_single.get();
         let batch = if careful { 1 } else { self.batch };
         let datagrams = &datagrams[..datagrams.len().min(batch)];
         let (sent, tried) = match self.socket.try_io(Interest::WRITABLE, || self.send_now(datagrams)) {
@@ -170,7 +170,7 @@ impl Sender {
         if careful && let Some(error) = self.socket.take_error()? {
             return Err(error);
         }
-        self.careful.set(sent < tried);
+        self.send_single.set(sent < tried);
         Ok(sent)
     }
 
@@ -186,8 +186,8 @@ impl Sender {
     fn send_now(&self, datagrams: &[&[u8]]) -> io::Result<(usize, usize)> {
         let socket = self.socket.as_raw_fd();
         let flags = MsgFlags::MSG_DONTWAIT;
-        if self.segments.get() && datagrams.len() > 1 {
-            let alike = together(datagrams);
+        if self.use_gso.get() && datagrams.len() > 1 {
+            let alike = gso_prefix(datagrams);
             if let (2.., Ok(size)) = (alike.len(), u16::try_from(alike[0].len())) {
                 let slices: Vec<_> = alike.iter().map(|bytes| IoSlice::new(bytes)).collect();
                 let cut = [ControlMessage::UdpGsoSegments(&size)];
@@ -195,7 +195,7 @@ impl Sender {
                     // ENOBUFS means that a full local queue dropped the datagrams. They count as sent and lost, like a drop at a router.
                     Ok(_) | Err(Errno::ENOBUFS) => return Ok((alike.len(), alike.len())),
                     // The datagrams are too large for the device, or it has no checksum offload. Fall back to `sendmmsg`.
-                    Err(Errno::EINVAL | Errno::EIO | Errno::EMSGSIZE | Errno::EOPNOTSUPP) => self.segments.set(false),
+                    Err(Errno::EINVAL | Errno::EIO | Errno::EMSGSIZE | Errno::EOPNOTSUPP) => self.use_gso.set(false),
                     Err(error) => return Err(error.into()),
                 }
             }
@@ -214,7 +214,7 @@ impl Sender {
 }
 
 /// Returns the longest prefix that can use segmentation offload: datagrams of equal size whose total size fits into one datagram.
-fn together<'a, 'b>(datagrams: &'a [&'b [u8]]) -> &'a [&'b [u8]] {
+fn gso_prefix<'a, 'b>(datagrams: &'a [&'b [u8]]) -> &'a [&'b [u8]] {
     let size = datagrams.first().map_or(0, |first| first.len());
     let most = longest(IpAddr::V4(Ipv4Addr::UNSPECIFIED)).checked_div(size).unwrap_or(1).clamp(1, UDP_SEND_BATCH);
     let alike = datagrams.iter().take(most).take_while(|datagram| datagram.len() == size).count();
@@ -300,7 +300,7 @@ mod tests {
     fn gso_groups_equal_sizes_up_to_size_and_batch_limits() {
         let count = |sizes: &[usize]| {
             let datagrams: Vec<_> = sizes.iter().map(|size| vec![0; *size]).collect();
-            together(&datagrams.iter().map(|bytes| &bytes[..]).collect::<Vec<_>>()).len()
+            gso_prefix(&datagrams.iter().map(|bytes| &bytes[..]).collect::<Vec<_>>()).len()
         };
         assert_eq!((count(&[3, 3, 3]), count(&[3, 3, 4]), count(&[3, 4]), count(&[])), (3, 2, 1, 0));
         assert_eq!((count(&[0, 0]), count(&[40_000; 2]), count(&[30_000; 3])), (1, 1, 2));

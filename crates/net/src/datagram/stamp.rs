@@ -81,18 +81,18 @@ fn nanoseconds(time: Duration) -> u64 {
 #[derive(Debug)]
 pub struct Machine {
     /// The random id that Linux generates at boot. All containers on a computer see the same id.
-    boot: Option<Vec<u8>>,
+    boot_id: Option<Vec<u8>>,
 }
 
 impl Machine {
     /// Reads the identity of the local computer.
     pub fn here() -> Self {
-        Self { boot: std::fs::read("/proc/sys/kernel/random/boot_id").ok() }
+        Self { boot_id: std::fs::read("/proc/sys/kernel/random/boot_id").ok() }
     }
 
     /// Returns a hash of the boot id and `run`. The hash differs for each run, so it does not reveal the computer's identity to others.
     pub fn mark(&self, run: u64) -> Option<u64> {
-        let hash = blake3::Hasher::new().update(self.boot.as_ref()?).update(&run.to_be_bytes()).finalize();
+        let hash = blake3::Hasher::new().update(self.boot_id.as_ref()?).update(&run.to_be_bytes()).finalize();
         let mark = u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"));
         Some(mark.max(1)) // 0 means "no mark" in the header
     }
@@ -143,7 +143,7 @@ mod tests {
         assert!(here.mark(1).is_some());
         assert_eq!(here.mark(1), Machine::here().mark(1));
         assert_ne!(here.mark(1), here.mark(2));
-        assert_eq!(Machine { boot: None }.mark(1), None);
+        assert_eq!(Machine { boot_id: None }.mark(1), None);
     }
 
     proptest! {

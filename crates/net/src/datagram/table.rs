@@ -10,20 +10,20 @@ use tokio::net::UdpSocket;
 
 /// Returns how many datagrams for this socket the kernel has dropped, or `None` if `/proc` does not have the number.
 pub fn dropped(socket: &UdpSocket) -> Option<u64> {
-    drops(&row(&of(socket)?, inode(socket)?)?)
+    drops(&row(&read_table(socket)?, inode(socket)?)?)
 }
 
 /// Returns true if sent data is still queued on this machine, usually because no host on the link has responded to address resolution.
 /// Returns `None` if `/proc` does not have this information.
 pub fn is_unsent(socket: &UdpSocket) -> Option<bool> {
-    unsent(&row(&of(socket)?, inode(socket)?)?).map(|bytes| bytes > 0)
+    unsent(&row(&read_table(socket)?, inode(socket)?)?).map(|bytes| bytes > 0)
 }
 
 fn inode(socket: &UdpSocket) -> Option<u64> {
     Some(rustix::fs::fstat(socket).ok()?.st_ino)
 }
 
-fn of(socket: &UdpSocket) -> Option<String> {
+fn read_table(socket: &UdpSocket) -> Option<String> {
     let table = match socket.local_addr().ok()? {
         SocketAddr::V4(_) => "/proc/self/net/udp",
         SocketAddr::V6(_) => "/proc/self/net/udp6",

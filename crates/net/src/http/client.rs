@@ -117,7 +117,7 @@ impl Client {
             let response = self.send(request).await?;
             let status = response.status();
             let body = Limited::new(response.into_body(), MAX_ANSWER_BYTES).collect().await;
-            Ok(Response { status, body: body.map_err(|error| broken_off(&self.addr, self.server, error))?.to_bytes() })
+            Ok(Response { status, body: body.map_err(|error| body_error(&self.addr, self.server, error))?.to_bytes() })
         };
         match tokio::time::timeout(timeout, exchange).await {
             Ok(answer) => answer,
@@ -169,10 +169,10 @@ impl Stream {
     ///
     /// # Errors
     /// Fails if the connection is lost or no data arrives within `timeout`.
-    pub async fn next(&mut self, silence: Duration) -> Result<Option<Bytes>, ClientError> {
+    pub async fn next(&mut self, timeout: Duration) -> Result<Option<Bytes>, ClientError> {
         loop {
-            let frame = tokio::time::timeout(silence, self.body.frame()).await;
-            let frame = frame.map_err(|_| ClientError::TimedOut { addr: self.addr.clone(), after: silence })?;
+            let frame = tokio::time::timeout(timeout, self.body.frame()).await;
+            let frame = frame.map_err(|_| ClientError::TimedOut { addr: self.addr.clone(), after: timeout })?;
             let Some(frame) = frame else { return Ok(None) };
             let frame = frame
                 .map_err(|source| ClientError::Lost { addr: self.addr.clone(), source: io::Error::other(source) })?;
@@ -190,7 +190,7 @@ impl Stream {
         let body = Limited::new(self.body, MAX_ANSWER_BYTES).collect();
         match tokio::time::timeout(timeout, body).await {
             Ok(body) => {
-                let body = body.map_err(|error| broken_off(&self.addr, self.server, error))?;
+                let body = body.map_err(|error| body_error(&self.addr, self.server, error))?;
                 Ok(Response { status: self.status, body: body.to_bytes() })
             }
             Err(_) => Err(ClientError::TimedOut { addr: self.addr, after: timeout }),
@@ -199,7 +199,7 @@ impl Stream {
 }
 
 /// Converts an error from reading a response body into a `ClientError`.
-fn broken_off(addr: &str, server: &'static str, error: Box<dyn Error + Send + Sync>) -> ClientError {
+fn body_error(addr: &str, server: &'static str, error: Box<dyn Error + Send + Sync>) -> ClientError {
     match error.downcast_ref() {
         Some(LengthLimitError { .. }) => protocol(addr, server, &error),
         None => ClientError::Lost { addr: addr.to_owned(), source: io::Error::other(error) },

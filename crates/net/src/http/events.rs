@@ -12,12 +12,12 @@ use super::reply::{Body, BrokenOff, Refusal, Reply};
 use netbelt_machines::wire::sse;
 
 /// Returns true if the client reconnects after a `gone` event. Browsers do this automatically, with `Last-Event-ID: gone`.
-pub(super) fn was_told_gone(headers: &HeaderMap) -> bool {
+pub(super) fn is_reconnect_after_gone(headers: &HeaderMap) -> bool {
     headers.get(sse::LAST_EVENT_ID).is_some_and(|id| id == sse::GONE)
 }
 
 /// Returns a 204 response, which stops a browser from reconnecting.
-pub(super) fn enough() -> Reply {
+pub(super) fn stop_reconnecting() -> Reply {
     let mut enough = Response::new(Body::from(Bytes::new()));
     *enough.status_mut() = StatusCode::NO_CONTENT;
     enough

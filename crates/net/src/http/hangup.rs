@@ -21,9 +21,9 @@ use netbelt_machines::defaults::WATCH_SEND_BUFFER;
 
 /// A shared counter of the time spent on sending events.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Spent(Arc<AtomicU64>);
+pub(super) struct TimeSpent(Arc<AtomicU64>);
 
-impl Spent {
+impl TimeSpent {
     pub(super) fn add(&self, time: Duration) {
         self.0.fetch_add(time.as_nanos() as u64, Ordering::Relaxed);
     }
@@ -38,15 +38,15 @@ impl Spent {
 /// then.
 #[derive(Debug)]
 pub(super) struct StreamSlot {
-    cut: CancellationToken,
-    spent: Spent,
+    abort: CancellationToken,
+    time_spent: TimeSpent,
     _slot: OwnedSemaphorePermit,
 }
 
 impl StreamSlot {
     /// Cancelling `cut` aborts the connection. The time spent on polling the connection is added to `spent`.
-    pub(super) const fn new(cut: CancellationToken, spent: Spent, slot: OwnedSemaphorePermit) -> Self {
-        Self { cut, spent, _slot: slot }
+    pub(super) const fn new(abort: CancellationToken, time_spent: TimeSpent, slot: OwnedSemaphorePermit) -> Self {
+        Self { abort, time_spent, _slot: slot }
     }
 }
 
@@ -71,10 +71,10 @@ impl EventStream {
             let begun = self.slot().map(|slot| (slot, Instant::now()));
             let polled = connection.as_mut().poll(context);
             if let Some((slot, begun)) = begun {
-                slot.spent.add(begun.elapsed());
+                slot.time_spent.add(begun.elapsed());
             }
             if let (Poll::Pending, Some(slot)) = (&polled, self.slot()) {
-                let cut = cut.get_or_insert_with(|| Box::pin(slot.cut.clone().cancelled_owned()));
+                let cut = cut.get_or_insert_with(|| Box::pin(slot.abort.clone().cancelled_owned()));
                 if cut.as_mut().poll(context).is_ready() {
                     return Poll::Ready(None);
                 }
@@ -91,18 +91,18 @@ impl EventStream {
 pub(super) struct HangupAware {
     stream: TcpStream,
     events: EventStream,
-    is_bounded: bool,
+    is_buffer_limited: bool,
 }
 
 impl HangupAware {
     pub(super) const fn new(stream: TcpStream, events: EventStream) -> Self {
-        Self { stream, events, is_bounded: false }
+        Self { stream, events, is_buffer_limited: false }
     }
 
     /// Limits the kernel's send buffer once the connection streams events, to bound the memory per watcher.
-    fn bound(&mut self) {
-        if !self.is_bounded && self.events.slot().is_some() {
-            self.is_bounded = true;
+    fn limit_send_buffer(&mut self) {
+        if !self.is_buffer_limited && self.events.slot().is_some() {
+            self.is_buffer_limited = true;
             if let Err(error) = SockRef::from(&self.stream).set_send_buffer_size(WATCH_SEND_BUFFER) {
                 tracing::debug!("cannot bound what is kept for a watcher: {error}");
             }
@@ -112,7 +112,7 @@ impl HangupAware {
 
 impl Drop for HangupAware {
     fn drop(&mut self) {
-        if self.events.slot().is_some_and(|slot| slot.cut.is_cancelled()) {
+        if self.events.slot().is_some_and(|slot| slot.abort.is_cancelled()) {
             // The client has stopped reading. Reset the connection, or the kernel would keep the unsent data after the close.
             let _ = SockRef::from(&self.stream).set_linger(Some(Duration::ZERO));
         }
@@ -127,7 +127,7 @@ impl AsyncRead for HangupAware {
 
 impl AsyncWrite for HangupAware {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.bound();
+        self.limit_send_buffer();
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
@@ -136,7 +136,7 @@ impl AsyncWrite for HangupAware {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.bound();
+        self.limit_send_buffer();
         Pin::new(&mut self.stream).poll_write_vectored(context, slices)
     }
 

@@ -23,10 +23,10 @@ use netbelt_machines::defaults::{CLIENT_STALL, CONNECT_TIMEOUT, MAX_ANSWER_BYTES
 pub struct Connection {
     addr: String,
     server: &'static str,
-    wire: Wire,
+    wire: Socket,
     timeout: Duration,
     /// Timer for the response timeout. To save work, it is reset only when it fires, so it may fire before the current deadline.
-    alarm: Pin<Box<Sleep>>,
+    timer: Pin<Box<Sleep>>,
 }
 
 /// An HTTP response whose body borrows from the connection's buffer.
@@ -37,11 +37,11 @@ pub struct Response<'a> {
 }
 
 #[derive(Debug)]
-struct Wire {
+struct Socket {
     stream: TcpStream,
     host: String,
     request: Vec<u8>,
-    answer: BytesMut,
+    response: BytesMut,
 }
 
 /// Status and sizes parsed from a response head.
@@ -49,12 +49,12 @@ struct Wire {
 struct Head {
     status: u16,
     /// Length of the head in bytes.
-    len: usize,
-    body: usize,
+    head_len: usize,
+    body_len: usize,
 }
 
 /// The cause of a failed request. `Connection` adds the server address.
-enum Trouble {
+enum ExchangeError {
     Lost(io::Error),
     Protocol(String),
 }
@@ -70,8 +70,8 @@ impl Connection {
         let stream = stream.map_err(|source| ClientError::Connect { addr: addr.to_owned(), source })?;
         prepare(&stream, CLIENT_STALL);
         let host = host_header(&stream, addr);
-        let wire = Wire { stream, host, request: Vec::new(), answer: BytesMut::with_capacity(4 << 10) };
-        Ok(Self { addr: addr.to_owned(), server, wire, timeout, alarm: Box::pin(tokio::time::sleep(timeout)) })
+        let wire = Socket { stream, host, request: Vec::new(), response: BytesMut::with_capacity(4 << 10) };
+        Ok(Self { addr: addr.to_owned(), server, wire, timeout, timer: Box::pin(tokio::time::sleep(timeout)) })
     }
 
     /// Sends a GET request for `path`. The timeout starts at `now`.
@@ -79,9 +79,9 @@ impl Connection {
     /// # Errors
     /// Fails if no complete response arrives in time. The connection is then unusable.
     pub async fn get(&mut self, path: &str, now: Instant) -> Result<Response<'_>, ClientError> {
-        let Wire { request, host, .. } = &mut self.wire;
+        let Socket { request, host, .. } = &mut self.wire;
         request.clear();
-        put(request, format_args!("GET {path} HTTP/1.1\r\nhost: {host}\r\n\r\n"));
+        write_head(request, format_args!("GET {path} HTTP/1.1\r\nhost: {host}\r\n\r\n"));
         self.exchange(now).await
     }
 
@@ -102,10 +102,10 @@ impl Connection {
     }
 
     async fn send(&mut self, method: &str, path: &str, body: &[u8], now: Instant) -> Result<Response<'_>, ClientError> {
-        let Wire { request, host, .. } = &mut self.wire;
+        let Socket { request, host, .. } = &mut self.wire;
         request.clear();
         let len = body.len();
-        put(
+        write_head(
             request,
             format_args!(
                 "{method} {path} HTTP/1.1\r\nhost: {host}\r\ncontent-type: application/json\r\ncontent-length: {len}\r\n\r\n"
@@ -116,7 +116,7 @@ impl Connection {
     }
 
     async fn exchange(&mut self, now: Instant) -> Result<Response<'_>, ClientError> {
-        let (wire, alarm, deadline) = (&mut self.wire, &mut self.alarm, now + self.timeout);
+        let (wire, alarm, deadline) = (&mut self.wire, &mut self.timer, now + self.timeout);
         let exchanged = {
             let mut exchange = pin!(wire.exchange());
             loop {
@@ -134,34 +134,40 @@ impl Connection {
         };
         let addr = || self.addr.clone();
         match exchanged {
-            Some(Ok(Head { status, len, body })) => Ok(Response { status, body: &self.wire.answer[len..len + body] }),
-            Some(Err(Trouble::Lost(source))) => Err(ClientError::Lost { addr: addr(), source }),
-            Some(Err(Trouble::Protocol(why))) => Err(ClientError::Protocol { addr: addr(), server: self.server, why }),
+            Some(Ok(Head { status, head_len, body_len })) => {
+                Ok(Response { status, body: &self.wire.response[head_len..head_len + body_len] })
+            }
+            Some(Err(ExchangeError::Lost(source))) => Err(ClientError::Lost { addr: addr(), source }),
+            Some(Err(ExchangeError::Protocol(why))) => {
+                Err(ClientError::Protocol { addr: addr(), server: self.server, why })
+            }
             None => Err(ClientError::TimedOut { addr: addr(), after: self.timeout }),
         }
     }
 }
 
-impl Wire {
+impl Socket {
     /// Sends the request and reads the complete response. Extra bytes after the response are an error.
-    async fn exchange(&mut self) -> Result<Head, Trouble> {
-        self.answer.clear();
-        self.stream.write_all(&self.request).await.map_err(Trouble::Lost)?;
+    async fn exchange(&mut self) -> Result<Head, ExchangeError> {
+        self.response.clear();
+        self.stream.write_all(&self.request).await.map_err(ExchangeError::Lost)?;
         let mut head = None;
         loop {
-            self.answer.reserve(head.map_or(1 << 10, |Head { len, body, .. }| len + body - self.answer.len()));
-            if self.stream.read_buf(&mut self.answer).await.map_err(Trouble::Lost)? == 0 {
-                return Err(Trouble::Lost(io::ErrorKind::UnexpectedEof.into()));
+            self.response.reserve(
+                head.map_or(1 << 10, |Head { head_len, body_len, .. }| head_len + body_len - self.response.len()),
+            );
+            if self.stream.read_buf(&mut self.response).await.map_err(ExchangeError::Lost)? == 0 {
+                return Err(ExchangeError::Lost(io::ErrorKind::UnexpectedEof.into()));
             }
             if head.is_none() {
-                head = parse(&self.answer).map_err(Trouble::Protocol)?;
+                head = parse(&self.response).map_err(ExchangeError::Protocol)?;
             }
-            let Some(whole @ Head { len, body, .. }) = head else { continue };
-            match self.answer.len().cmp(&(len + body)) {
+            let Some(whole @ Head { head_len, body_len, .. }) = head else { continue };
+            match self.response.len().cmp(&(head_len + body_len)) {
                 std::cmp::Ordering::Less => {}
                 std::cmp::Ordering::Equal => return Ok(whole),
                 std::cmp::Ordering::Greater => {
-                    return Err(Trouble::Protocol("more bytes than the answer has".to_owned()));
+                    return Err(ExchangeError::Protocol("more bytes than the answer has".to_owned()));
                 }
             }
         }
@@ -172,33 +178,33 @@ impl Wire {
 fn parse(bytes: &[u8]) -> Result<Option<Head>, String> {
     let mut headers = [httparse::EMPTY_HEADER; 32];
     let mut response = httparse::Response::new(&mut headers);
-    let httparse::Status::Complete(len) = response.parse(bytes).map_err(|error| error.to_string())? else {
+    let httparse::Status::Complete(head_len) = response.parse(bytes).map_err(|error| error.to_string())? else {
         if bytes.len() > MAX_HEADER_BYTES {
             return Err(format!("a head of more than {MAX_HEADER_BYTES} bytes"));
         }
         return Ok(None);
     };
-    let mut body = None;
+    let mut body_len = None;
     for header in &*response.headers {
         if header.name.eq_ignore_ascii_case("content-length") {
             let length = std::str::from_utf8(header.value).ok().and_then(|text| text.parse::<usize>().ok());
-            if body.is_some() || length.is_none() {
+            if body_len.is_some() || length.is_none() {
                 return Err("a content-length that is no number".to_owned());
             }
-            body = length;
+            body_len = length;
         } else if header.name.eq_ignore_ascii_case("transfer-encoding") {
             return Err("a body in chunks".to_owned());
         }
     }
     let status = response.code.expect("a whole head has a status");
-    match body {
-        Some(body) if body <= MAX_ANSWER_BYTES => Ok(Some(Head { status, len, body })),
-        Some(body) => Err(format!("a body of {body} bytes, more than {MAX_ANSWER_BYTES}")),
+    match body_len {
+        Some(body_len) if body_len <= MAX_ANSWER_BYTES => Ok(Some(Head { status, head_len, body_len })),
+        Some(body_len) => Err(format!("a body of {body_len} bytes, more than {MAX_ANSWER_BYTES}")),
         None => Err(format!("status {status} without a content-length")),
     }
 }
 
-fn put(request: &mut Vec<u8>, head: std::fmt::Arguments<'_>) {
+fn write_head(request: &mut Vec<u8>, head: std::fmt::Arguments<'_>) {
     request.write_fmt(head).expect("memory takes whatever is written");
 }
 
@@ -209,7 +215,7 @@ mod tests {
     use super::*;
 
     /// Connects to a test server that responds to every request with `parts`, using one write per part.
-    async fn answered_with(parts: &'static [&'static str], timeout: Duration) -> Connection {
+    async fn connect_to_stub(parts: &'static [&'static str], timeout: Duration) -> Connection {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap().to_string();
         tokio::spawn(async move {
@@ -226,12 +232,12 @@ mod tests {
         Connection::open(&addr, "raft-node", timeout).await.unwrap()
     }
 
-    const PATIENCE: Duration = Duration::from_secs(10);
+    const TIMEOUT: Duration = Duration::from_secs(10);
 
     #[tokio::test]
     async fn split_responses_are_reassembled_on_one_connection() {
         let parts = &["HTTP/1.1 200 OK\r\nConte", "nt-Length: 5\r\n", "etag: \"7\"\r\n\r\nhe", "llo"];
-        let mut connection = answered_with(parts, PATIENCE).await;
+        let mut connection = connect_to_stub(parts, TIMEOUT).await;
         for _ in 0..3 {
             let answer = connection.get("/kv/a", Instant::now()).await.unwrap();
             assert_eq!(answer, Response { status: 200, body: b"hello" });
@@ -251,7 +257,7 @@ mod tests {
             (&["HTTP/1.1 200 OK\r\ncontent-length: 999999999999\r\n\r\n"], "more than"),
             (&["HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\nxx"], "more bytes"),
         ] {
-            let error = answered_with(answer, PATIENCE).await.get("/", Instant::now()).await.unwrap_err();
+            let error = connect_to_stub(answer, TIMEOUT).await.get("/", Instant::now()).await.unwrap_err();
             assert!(matches!(&error, ClientError::Protocol { .. }) && error.to_string().contains(why), "{error}");
         }
     }
@@ -260,10 +266,10 @@ mod tests {
     async fn incomplete_response_times_out() {
         let started = Instant::now();
         let timeout = Duration::from_millis(50);
-        let mut connection = answered_with(&["HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf"], timeout).await;
+        let mut connection = connect_to_stub(&["HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf"], timeout).await;
         let error = connection.get("/", Instant::now()).await.unwrap_err();
         assert!(matches!(error, ClientError::TimedOut { .. }), "{error}");
-        assert!(started.elapsed() >= timeout && started.elapsed() < PATIENCE);
+        assert!(started.elapsed() >= timeout && started.elapsed() < TIMEOUT);
     }
 
     #[test]

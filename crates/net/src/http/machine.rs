@@ -19,13 +19,13 @@ pub type Halted = Arc<OnceLock<String>>;
 
 /// The effect that a request may have had even if it got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum MayHave {
+pub(super) enum SideEffect {
     /// The request only reads.
-    Read,
+    ReadOnly,
     /// The request writes to this node's disk only, so it has no effect if the disk is full.
-    Saved,
+    DiskWrite,
     /// The request changes the state of this node or of other nodes.
-    Changed,
+    StateChange,
 }
 
 /// Access to a running machine whose responses have type `A`.
@@ -46,16 +46,16 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         halted: Halted,
         disk: DiskMetrics,
     ) -> Self {
-        pending.expire();
+        pending.spawn_expiry_task();
         Self { handle, halted, pending, next_id: AtomicU64::new(first_id), disk }
     }
 
     /// Sends a command to the machine and waits slightly longer than `timeout` for the response. `command` builds the command from a
     /// request id that is unique across boots.
-    pub(super) async fn ask(
+    pub(super) async fn request(
         &self,
         command: impl FnOnce(u64) -> P::Command,
-        may_have: MayHave,
+        may_have: SideEffect,
         timeout: Duration,
     ) -> Result<A, Refusal> {
         if let Some(why) = self.halted.get() {
@@ -64,29 +64,31 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         // The grace period lets the machine respond first, because its error is more specific than a plain timeout.
         let until = Instant::now() + timeout + ANSWER_GRACE;
-        let (answered, _forget) = self.pending.wait(id, until);
+        let (answered, _forget) = self.pending.register(id, until);
         self.handle.request(command(id)).await?;
-        answered.await.map_err(|_| self.unanswered(may_have, until))
+        answered.await.map_err(|_| self.no_response_error(may_have, until))
     }
 
-    fn unanswered(&self, may_have: MayHave, until: Instant) -> Refusal {
+    fn no_response_error(&self, may_have: SideEffect, until: Instant) -> Refusal {
         let unknown = |why| Refusal::new(StatusCode::GATEWAY_TIMEOUT, &format!("outcome unknown: {why}"));
         if until <= Instant::now() {
-            let why = self.disk.stands_still().unwrap_or_else(|| "this node's disk is slow".to_owned());
+            let why = self.disk.stall_reason().unwrap_or_else(|| "this node's disk is slow".to_owned());
             return match may_have {
-                MayHave::Read => {
+                SideEffect::ReadOnly => {
                     let message = format!("no answer in time: {why}");
                     Refusal::new(StatusCode::SERVICE_UNAVAILABLE, &message).retry_after(1)
                 }
-                MayHave::Saved | MayHave::Changed => unknown(why),
+                SideEffect::DiskWrite | SideEffect::StateChange => unknown(why),
             };
         }
         match (self.halted.get(), may_have) {
-            (Some(why), MayHave::Changed) => unknown(why.clone()),
+            (Some(why), SideEffect::StateChange) => unknown(why.clone()),
             // The disk rejected the write, so the snapshot was certainly not saved.
-            (Some(why), MayHave::Read | MayHave::Saved) => Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why),
-            (None, MayHave::Saved | MayHave::Changed) => Refusal::outcome_unknown(),
-            (None, MayHave::Read) => Refusal::from(Stopped),
+            (Some(why), SideEffect::ReadOnly | SideEffect::DiskWrite) => {
+                Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why)
+            }
+            (None, SideEffect::DiskWrite | SideEffect::StateChange) => Refusal::outcome_unknown(),
+            (None, SideEffect::ReadOnly) => Refusal::from(Stopped),
         }
     }
 
@@ -95,12 +97,12 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         &self,
         look_at: impl FnOnce(&P) -> T + Send + 'static,
     ) -> Result<T, Refusal> {
-        look(&self.handle, look_at).await
+        inspect_with_timeout(&self.handle, look_at).await
     }
 }
 
 /// Runs a closure on the machine's state. Times out so that status requests do not hang when the machine stalls.
-pub(super) async fn look<P: Protocol, T: Send + 'static>(
+pub(super) async fn inspect_with_timeout<P: Protocol, T: Send + 'static>(
     handle: &Handle<P>,
     look: impl FnOnce(&P) -> T + Send + 'static,
 ) -> Result<T, Refusal> {

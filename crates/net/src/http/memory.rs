@@ -25,86 +25,86 @@ use netbelt_machines::defaults::{
 };
 
 /// Memory reserved for a body. `None` if the body is too small to need a reservation.
-pub(super) type Room = Option<OwnedSemaphorePermit>;
+pub(super) type Reservation = Option<OwnedSemaphorePermit>;
 
 /// The memory budgets for request bodies and for responses.
 #[derive(Debug)]
 pub(super) struct Memory {
     bodies: Bodies,
-    answers: Arc<Semaphore>,
+    responses: Arc<Semaphore>,
 }
 
 /// The memory budget that all request bodies share.
 #[derive(Debug)]
 struct Bodies {
     memory: Arc<Semaphore>,
-    arriving: Mutex<Arrivals>,
+    uploads: Mutex<Uploads>,
     next_id: AtomicU64,
 }
 
 impl Default for Memory {
     fn default() -> Self {
-        Self { bodies: Bodies::default(), answers: Arc::new(Semaphore::new(MAX_ANSWER_MEMORY)) }
+        Self { bodies: Bodies::default(), responses: Arc::new(Semaphore::new(MAX_ANSWER_MEMORY)) }
     }
 }
 
 impl Memory {
     /// Returns the semaphores of the request body budget and of the response budget.
     #[cfg(test)]
-    pub(super) fn all(&self) -> (Arc<Semaphore>, Arc<Semaphore>) {
-        (Arc::clone(&self.bodies.memory), Arc::clone(&self.answers))
+    pub(super) fn budgets(&self) -> (Arc<Semaphore>, Arc<Semaphore>) {
+        (Arc::clone(&self.bodies.memory), Arc::clone(&self.responses))
     }
 
     /// Reads a complete request body and returns it with its memory reservation.
-    pub(super) async fn body(&self, body: Incoming) -> Result<(Bytes, Room), Refusal> {
+    pub(super) async fn body(&self, body: Incoming) -> Result<(Bytes, Reservation), Refusal> {
         self.bodies.collect(body).await
     }
 
     /// Reserves memory for a large response until its last byte is sent. Returns `None` if the budget is exhausted.
-    pub(super) fn with_room(&self, reply: Reply) -> Option<Reply> {
-        let room = self.room_for(&reply)?;
-        Some(holding(reply, room))
+    pub(super) fn try_reserve(&self, reply: Reply) -> Option<Reply> {
+        let room = self.reservation_for(&reply)?;
+        Some(attach_reservation(reply, room))
     }
 
     /// Reserves memory for a response that echoes its request. If the budget is exhausted, reuses the request's reservation. The sizes
     /// differ by only a few bytes, because no client can encode the same JSON more compactly than this server.
-    pub(super) fn with_room_of(&self, request: Room, reply: Reply) -> Reply {
-        let room = self.room_for(&reply).unwrap_or(request);
-        holding(reply, room)
+    pub(super) fn reserve_or_reuse(&self, request: Reservation, reply: Reply) -> Reply {
+        let room = self.reservation_for(&reply).unwrap_or(request);
+        attach_reservation(reply, room)
     }
 
     /// Reserves memory for `reply` if it is large. Returns `None` if the budget is exhausted.
-    fn room_for(&self, reply: &Reply) -> Option<Room> {
+    fn reservation_for(&self, reply: &Reply) -> Option<Reservation> {
         let size = reply.body().size_hint().exact().unwrap_or_default() as usize;
         if size <= LARGE_ANSWER {
             return Some(None);
         }
-        Arc::clone(&self.answers).try_acquire_many_owned(size as u32).ok().map(Some)
+        Arc::clone(&self.responses).try_acquire_many_owned(size as u32).ok().map(Some)
     }
 }
 
 /// Accounting for the request bodies that are still arriving. All sizes are reserved bytes.
 #[derive(Debug, Default)]
-struct Arrivals {
+struct Uploads {
     /// Eviction tokens of the uploads that hold a reservation, by reserved size and upload id.
     by_size: BTreeMap<(usize, u64), CancellationToken>,
     /// Bytes that evicted uploads have not released yet.
-    leaving: usize,
+    evicted_bytes: usize,
     /// Bytes that growing uploads are waiting for. Counting them prevents two evictions for the same demand.
-    awaited: usize,
+    awaited_bytes: usize,
 }
 
-impl Arrivals {
+impl Uploads {
     /// Arranges for `more` bytes to become free for an upload that holds `size` bytes. Evicts the largest upload unless earlier evictions
     /// already free enough. Returns false if an eviction is needed but no upload is larger than `size + more`.
-    fn make_room(&mut self, size: usize, more: usize) -> bool {
-        if self.leaving < self.awaited + more {
+    fn evict_for(&mut self, size: usize, more: usize) -> bool {
+        if self.evicted_bytes < self.awaited_bytes + more {
             let largest = self.by_size.last_entry().filter(|largest| largest.key().0 > size + more);
             let Some(largest) = largest else { return false };
-            self.leaving += largest.key().0;
+            self.evicted_bytes += largest.key().0;
             largest.remove().cancel();
         }
-        self.awaited += more;
+        self.awaited_bytes += more;
         true
     }
 }
@@ -113,27 +113,27 @@ impl Default for Bodies {
     fn default() -> Self {
         Self {
             memory: Arc::new(Semaphore::new(MAX_BODY_MEMORY)),
-            arriving: Mutex::default(),
+            uploads: Mutex::default(),
             next_id: AtomicU64::default(),
         }
     }
 }
 
 /// A request body that is still arriving.
-struct Arriving<'a> {
+struct Upload<'a> {
     bodies: &'a Bodies,
     id: u64,
     bytes: Bytes,
-    room: Room,
+    reservation: Reservation,
     /// Additional bytes that this upload is waiting to reserve.
-    awaits: usize,
+    awaited_bytes: usize,
     /// Cancelled when a smaller upload needs this upload's memory. `None` until memory is reserved.
-    evicted: Option<CancellationToken>,
+    eviction: Option<CancellationToken>,
 }
 
-impl Arriving<'_> {
+impl Upload<'_> {
     fn size(&self) -> usize {
-        self.room.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
+        self.reservation.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
     }
 
     /// Extends the reservation to cover a body of `size` bytes.
@@ -145,46 +145,46 @@ impl Arriving<'_> {
         let memory = Arc::clone(&self.bodies.memory);
         let room = match Arc::clone(&memory).try_acquire_many_owned(more as u32) {
             Ok(room) => room,
-            Err(_) if self.bodies.arriving().make_room(self.size(), more) => {
-                self.awaits = more;
+            Err(_) if self.bodies.uploads().evict_for(self.size(), more) => {
+                self.awaited_bytes = more;
                 let room = tokio::select! {
                     biased;
-                    () = told(self.evicted.as_ref()) => return Err(evicted()),
+                    () = wait_for_eviction(self.eviction.as_ref()) => return Err(evicted()),
                     room = memory.acquire_many_owned(more as u32) => room.expect("it is never closed"),
                 };
-                self.bodies.arriving().awaited -= std::mem::take(&mut self.awaits);
+                self.bodies.uploads().awaited_bytes -= std::mem::take(&mut self.awaited_bytes);
                 room
             }
             Err(_) => return Err(Refusal::overloaded()),
         };
-        self.take(room);
+        self.add_reservation(room);
         Ok(())
     }
 
-    fn take(&mut self, more: OwnedSemaphorePermit) {
-        let mut arriving = self.bodies.arriving();
+    fn add_reservation(&mut self, more: OwnedSemaphorePermit) {
+        let mut arriving = self.bodies.uploads();
         let before = (self.size(), self.id);
-        let Some(room) = &mut self.room else {
+        let Some(room) = &mut self.reservation else {
             arriving
                 .by_size
-                .insert((more.num_permits(), self.id), self.evicted.insert(CancellationToken::new()).clone());
-            self.room = Some(more);
+                .insert((more.num_permits(), self.id), self.eviction.insert(CancellationToken::new()).clone());
+            self.reservation = Some(more);
             return;
         };
         match arriving.by_size.remove(&before) {
             Some(token) => drop(arriving.by_size.insert((before.0 + more.num_permits(), self.id), token)),
-            None => arriving.leaving += more.num_permits(), // this upload was evicted but has not noticed yet
+            None => arriving.evicted_bytes += more.num_permits(), // this upload was evicted but has not noticed yet
         }
         room.merge(more);
     }
 
     /// Removes this upload from the accounting, so it cannot be evicted.
-    fn leave(&self) {
-        if self.room.is_some() || self.awaits > 0 {
-            let mut arriving = self.bodies.arriving();
-            arriving.awaited -= self.awaits;
+    fn unregister(&self) {
+        if self.reservation.is_some() || self.awaited_bytes > 0 {
+            let mut arriving = self.bodies.uploads();
+            arriving.awaited_bytes -= self.awaited_bytes;
             if arriving.by_size.remove(&(self.size(), self.id)).is_none() {
-                arriving.leaving -= self.size();
+                arriving.evicted_bytes -= self.size();
             }
         }
     }
@@ -193,7 +193,7 @@ impl Arriving<'_> {
         loop {
             let frame = tokio::select! {
                 biased;
-                () = told(self.evicted.as_ref()) => return Err(evicted()),
+                () = wait_for_eviction(self.eviction.as_ref()) => return Err(evicted()),
                 frame = body.frame() => frame,
             };
             let Some(frame) = frame else { return Ok(()) };
@@ -217,14 +217,14 @@ impl Arriving<'_> {
     }
 }
 
-impl Drop for Arriving<'_> {
+impl Drop for Upload<'_> {
     fn drop(&mut self) {
-        self.leave();
+        self.unregister();
     }
 }
 
 /// Waits until `token` is cancelled. Never returns if `token` is `None`.
-async fn told(token: Option<&CancellationToken>) {
+async fn wait_for_eviction(token: Option<&CancellationToken>) {
     match token {
         Some(token) => token.cancelled().await,
         None => std::future::pending().await,
@@ -237,17 +237,17 @@ fn evicted() -> Refusal {
 }
 
 impl Bodies {
-    fn arriving(&self) -> std::sync::MutexGuard<'_, Arrivals> {
-        self.arriving.lock().unwrap_or_else(PoisonError::into_inner)
+    fn uploads(&self) -> std::sync::MutexGuard<'_, Uploads> {
+        self.uploads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts an empty upload. `id` must be unique.
-    fn begin(&self, id: u64) -> Arriving<'_> {
-        Arriving { bodies: self, id, bytes: Bytes::new(), room: None, awaits: 0, evicted: None }
+    fn begin(&self, id: u64) -> Upload<'_> {
+        Upload { bodies: self, id, bytes: Bytes::new(), reservation: None, awaited_bytes: 0, eviction: None }
     }
 
     /// Reads a complete body within the size and time limits. Memory is reserved only as the data arrives.
-    async fn collect(&self, body: Incoming) -> Result<(Bytes, Room), Refusal> {
+    async fn collect(&self, body: Incoming) -> Result<(Bytes, Reservation), Refusal> {
         let announced = body.size_hint().lower();
         if announced > MAX_BODY_BYTES as u64 {
             return Err(too_large(&announced.to_string()));
@@ -258,8 +258,8 @@ impl Bodies {
             let message = format!("the body did not arrive within {BODY_TIMEOUT:?}");
             Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, &message))
         })?;
-        arriving.leave();
-        Ok((std::mem::take(&mut arriving.bytes), arriving.room.take()))
+        arriving.unregister();
+        Ok((std::mem::take(&mut arriving.bytes), arriving.reservation.take()))
     }
 }
 
@@ -284,7 +284,7 @@ impl AsRef<[u8]> for Accounted {
 }
 
 /// Attaches a memory reservation to `reply`. The memory is released when the last byte has been sent.
-fn holding(reply: Reply, room: Room) -> Reply {
+fn attach_reservation(reply: Reply, room: Reservation) -> Reply {
     let Some(room) = room else { return reply };
     reply.map(|body| {
         let Body::Whole(full) = body else { return body };
@@ -312,7 +312,7 @@ mod tests {
                 tell.send(grown).unwrap();
                 tokio::select! {
                     biased;
-                    () = told(body.evicted.as_ref()) => true,
+                    () = wait_for_eviction(body.eviction.as_ref()) => true,
                     () = end.cancelled() => false,
                 }
             }
@@ -328,8 +328,11 @@ mod tests {
         end.cancel();
         let evicted = all.join_all().await.into_iter().filter(|evicted| *evicted).count();
         assert_eq!(evicted, (50 * SMALL).div_ceil(LARGE));
-        let arriving = bodies.arriving();
-        assert!(arriving.by_size.is_empty() && (arriving.leaving, arriving.awaited) == (0, 0), "{arriving:?}");
+        let arriving = bodies.uploads();
+        assert!(
+            arriving.by_size.is_empty() && (arriving.evicted_bytes, arriving.awaited_bytes) == (0, 0),
+            "{arriving:?}"
+        );
         assert_eq!(bodies.memory.available_permits(), MAX_BODY_MEMORY);
     }
 }

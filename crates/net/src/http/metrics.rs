@@ -12,15 +12,15 @@ use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, encod
 use crate::net::writer::DiskMetrics;
 
 /// A metric's name, help text and value.
-pub(super) type Number<T> = (&'static str, &'static str, T);
+pub(super) type Metric<T> = (&'static str, &'static str, T);
 
 /// The metrics of a node at one moment.
 #[derive(Debug)]
-pub(super) struct Numbers {
-    pub(super) gauges: Vec<Number<i64>>,
-    pub(super) counters: Vec<Number<u64>>,
+pub(super) struct NodeMetrics {
+    pub(super) gauges: Vec<Metric<i64>>,
+    pub(super) counters: Vec<Metric<u64>>,
     /// Gauges with one value per peer.
-    pub(super) of_peers: Vec<Number<Vec<(String, i64)>>>,
+    pub(super) peer_gauges: Vec<Metric<Vec<(String, i64)>>>,
     /// Names of all roles of the protocol.
     pub(super) roles: Vec<&'static str>,
     /// The node's current role.
@@ -45,21 +45,21 @@ pub(super) fn gauge(count: u64) -> i64 {
 /// Registers the age of the fsync in progress and the fsync durations. `what` names the written unit in the help texts.
 pub(super) fn register_disk(registry: &mut Registry, what: &str, disk: &DiskMetrics) {
     let in_hand = Gauge::<f64, AtomicU64>::default();
-    in_hand.set(disk.in_hand().as_secs_f64());
+    in_hand.set(disk.pending_write_time().as_secs_f64());
     let help = format!("For how long the disk has had the {what} that is on its way");
     registry.register("fsync_in_hand_seconds", help, in_hand);
     registry.register("fsync_seconds", format!("Time to make a {what} durable"), disk.fsync_seconds.clone());
 }
 
 /// Encodes `registry` and `numbers` in the OpenMetrics text format.
-pub(super) fn text(mut registry: Registry, numbers: Numbers) -> String {
+pub(super) fn text(mut registry: Registry, numbers: NodeMetrics) -> String {
     registry.register_collector(Box::new(numbers));
     let mut text = String::new();
     prometheus_client::encoding::text::encode(&mut text, &registry).expect("a string takes everything");
     text
 }
 
-impl Collector for Numbers {
+impl Collector for NodeMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> std::fmt::Result {
         for (name, help, value) in &self.gauges {
             let gauge = ConstGauge::new(*value);
@@ -75,7 +75,7 @@ impl Collector for Numbers {
             let plays = ConstGauge::new(i64::from(*role == self.role));
             plays.encode(family.encode_family(&RoleLabel { role })?)?;
         }
-        for (name, help, values) in self.of_peers.iter().filter(|(_, _, values)| !values.is_empty()) {
+        for (name, help, values) in self.peer_gauges.iter().filter(|(_, _, values)| !values.is_empty()) {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             for (peer, value) in values {
                 ConstGauge::new(*value).encode(family.encode_family(&PeerLabel { peer: peer.clone() })?)?;

@@ -17,19 +17,19 @@
 //! [`kv`] contains the code that all key-value stores share. [`raft`], [`bully`] and [`replica`] contain the routes of each protocol.
 
 pub mod bully;
-mod came;
 pub mod client;
-mod cut;
+mod dial_outcome;
 mod events;
+mod handshake;
 mod hangup;
 mod hello;
 pub mod kv;
 pub mod loader;
 pub mod machine;
-mod meeting;
 mod memory;
 mod metrics;
 mod origin;
+mod partition;
 mod peers;
 mod pending;
 pub mod raft;

@@ -35,13 +35,13 @@ pub(super) fn check<B>(
     let host = host_of(request)?;
     let site = headers.get_all(SEC_FETCH_SITE).iter().find(|site| *site != "same-origin" && *site != "none");
     if let Some(site) = site {
-        return Err(other_page(&format!("Sec-Fetch-Site: {}", shown(site.as_bytes()))));
+        return Err(cross_origin_error(&format!("Sec-Fetch-Site: {}", excerpt(site.as_bytes()))));
     }
     let is_other = |origin: &&HeaderValue| !host.is_some_and(|host| is_origin_of(origin.as_bytes(), host));
     if let Some(origin) = headers.get_all(ORIGIN).iter().find(is_other) {
-        return Err(other_page(&format!("Origin: {}", shown(origin.as_bytes()))));
+        return Err(cross_origin_error(&format!("Origin: {}", excerpt(origin.as_bytes()))));
     }
-    is_called_rightly(host, on_loopback, names)
+    check_host_name(host, on_loopback, names)
 }
 
 /// Performs only the host name part of [`check`], for requests that other origins are allowed to make.
@@ -55,17 +55,17 @@ pub(super) fn check_host<B>(
     if is_plain(request, addr) || upgrade::is_from_peer(request, protocol) {
         return Ok(());
     }
-    is_called_rightly(host_of(request)?, on_loopback, names)
+    check_host_name(host_of(request)?, on_loopback, names)
 }
 
-fn is_called_rightly(host: Option<Authority<'_>>, on_loopback: bool, names: &[String]) -> Result<(), Refusal> {
+fn check_host_name(host: Option<Authority<'_>>, on_loopback: bool, names: &[String]) -> Result<(), Refusal> {
     let Some(Authority { host, .. }) = host else { return Ok(()) };
-    if on_loopback && !is_address(host) && !is_called(host, names) {
+    if on_loopback && !is_address(host) && !is_own_name(host, names) {
         let names: String = names.iter().map(|name| format!(", {name}")).collect();
         let message = format!(
             "{} is not a name of this node, which answers to its IP address, localhost{names}. Use one of these, or start the \
              node with that name in --listen or --advertise",
-            shown(host.as_bytes())
+            excerpt(host.as_bytes())
         );
         return Err(Refusal::new(StatusCode::MISDIRECTED_REQUEST, &message));
     }
@@ -86,7 +86,7 @@ fn is_plain<B>(request: &Request<B>, addr: &str) -> bool {
     is_plain && hosts == 1 && request.uri().authority().is_none()
 }
 
-fn other_page(why: &str) -> Refusal {
+fn cross_origin_error(why: &str) -> Refusal {
     let message = format!(
         "rejected, because a web page of another host or port sent this request ({why}). Use curl, or a server of your own"
     );
@@ -162,12 +162,12 @@ fn is_address(host: &str) -> bool {
     host.starts_with('[') || host.parse::<Ipv4Addr>().is_ok()
 }
 
-fn is_called(host: &str, names: &[String]) -> bool {
+fn is_own_name(host: &str, names: &[String]) -> bool {
     let host = host.strip_suffix('.').unwrap_or(host);
     host.eq_ignore_ascii_case("localhost") || names.iter().any(|name| host.eq_ignore_ascii_case(name))
 }
 
 /// Quotes the first 80 characters of untrusted input for an error message.
-fn shown(bytes: &[u8]) -> String {
+fn excerpt(bytes: &[u8]) -> String {
     format!("{:?}", String::from_utf8_lossy(bytes).chars().take(80).collect::<String>())
 }

@@ -14,9 +14,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::reply::Reply;
 use super::upgrade::{self, Admission, DialError, PeerProtocol};
+use crate::net::advertise::ServerAddress;
 use crate::net::driver::Handle;
 use crate::net::link;
-use crate::net::place::Place;
 use crate::net::session::Session;
 use netbelt_machines::defaults::{CONNECT_TIMEOUT, LINK_STANDS};
 use netbelt_machines::node_id::NodeId;
@@ -30,26 +30,26 @@ pub(super) trait Call {
 
     /// Decides how to proceed after the peer's response.
     fn judge(&mut self, status: StatusCode, _headers: &HeaderMap) -> Verdict {
-        if status == StatusCode::SWITCHING_PROTOCOLS { Verdict::Take } else { Verdict::Refused }
+        if status == StatusCode::SWITCHING_PROTOCOLS { Verdict::Accept } else { Verdict::RejectedByPeer }
     }
 
     /// Called with the address that this node advertised, after a peer has accepted the upgrade.
-    fn reached_at(&self, _own: String) {}
+    fn on_addr_advertised(&self, _own: String) {}
 }
 
 /// The dialler's decision after a peer's response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// Use the connection for messages.
-    Take,
+    Accept,
     /// Close the connection without an error. The condition is temporary or has already been logged.
-    Leave,
+    Skip,
     /// The peer rejected this node. The response contains the reason.
-    Refused,
+    RejectedByPeer,
     /// This node rejects the peer for the given reason.
-    Refuse(&'static str),
+    Reject(&'static str),
     /// Dial again immediately.
-    Again,
+    Retry,
 }
 
 /// Dials peer `to` at `addr`. `from` and `place` are this node's name and address.
@@ -59,30 +59,31 @@ pub(super) enum Verdict {
 pub(super) async fn dial(
     addr: &str,
     protocol: PeerProtocol,
-    (from, place): (NodeId, &Place),
+    (from, place): (NodeId, &ServerAddress),
     to: NodeId,
     mut call: impl Call,
 ) -> Result<Option<(TcpStream, Session)>, DialError> {
     let dialled = async {
         loop {
             let (response, own) =
-                upgrade::knock(addr, protocol, (from, place), Some(to), |headers| call.introduce(headers)).await?;
+                upgrade::send_request(addr, protocol, (from, place), Some(to), |headers| call.introduce(headers))
+                    .await?;
             let status = response.status();
             if let Some(own) = own
                 && status == StatusCode::SWITCHING_PROTOCOLS
             {
-                call.reached_at(own);
+                call.on_addr_advertised(own);
             }
             return match call.judge(status, response.headers()) {
-                Verdict::Take => {
+                Verdict::Accept => {
                     upgrade::into_stream(addr, response).await.map(|stream| Some((stream, Session::Plain)))
                 }
-                Verdict::Leave => Ok(None),
-                Verdict::Refused => Err(upgrade::refused(addr, response).await),
-                Verdict::Refuse(why) => {
+                Verdict::Skip => Ok(None),
+                Verdict::RejectedByPeer => Err(upgrade::read_rejection(addr, response).await),
+                Verdict::Reject(why) => {
                     Err(DialError::Refused { addr: addr.to_owned(), status, reason: why.to_owned(), code: None })
                 }
-                Verdict::Again => continue,
+                Verdict::Retry => continue,
             };
         }
     };
@@ -96,7 +97,7 @@ pub(super) struct Streams(Mutex<BTreeMap<NodeId, CancellationToken>>);
 
 impl Streams {
     /// Registers a new stream from `from` and cancels the previous stream. The returned token is cancelled when the new stream is replaced.
-    fn begin(&self, from: NodeId) -> CancellationToken {
+    fn register(&self, from: NodeId) -> CancellationToken {
         let replaced = CancellationToken::new();
         let mut streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(older) = streams.insert(from, replaced.clone()) {
@@ -117,21 +118,21 @@ where
     A: Admission<Peer: Send> + Send + Sync + 'static,
     P: Protocol<Peer = A::Peer, Message: Wire + Send, Command: Send, Timer: Send> + 'static,
 {
-    let (hears, streams, handle) = (Arc::clone(admission), Arc::clone(streams), handle.clone());
+    let (policy, streams, handle) = (Arc::clone(admission), Arc::clone(streams), handle.clone());
     upgrade::accept(request, &**admission, async move |from, stream| {
-        let replaced = streams.begin(from);
+        let replaced = streams.register(from);
         tracing::debug!("{from} is connected");
-        if !hears.until_reached(from).await {
+        if !policy.wait_until_connected(from).await {
             return;
         }
         let since = Instant::now();
         tokio::select! {
             received = link::receive(A::peer(from), (stream, Session::Plain), &handle) => match received {
                 Ok(()) => tracing::debug!("{from} has hung up"),
-                Err(error) => hears.hung_up(from, &error.to_string(), since.elapsed() > LINK_STANDS),
+                Err(error) => policy.on_receive_error(from, &error.to_string(), since.elapsed() > LINK_STANDS),
             },
             () = replaced.cancelled() => tracing::debug!("{from} has connected anew"),
-            () = hears.until_unwanted(from) => {}
+            () = policy.wait_until_revoked(from) => {}
         }
     })
 }
@@ -155,7 +156,7 @@ mod tests {
     use netbelt_machines::protocol::{Effects, Input, NoRecord, Time};
     use netbelt_machines::wire::{WireError, at_end};
 
-    const SAYS: PeerProtocol = PeerProtocol { name: "netbelt-parrot", number: 7 };
+    const TEST_PROTOCOL: PeerProtocol = PeerProtocol { name: "netbelt-parrot", number: 7 };
 
     /// A test protocol that sends a word on request and emits an event for each word that it receives.
     struct Parrot;
@@ -192,10 +193,10 @@ mod tests {
     }
 
     /// Accepts every peer that dials this node by its correct name.
-    struct Open(NodeId);
+    struct AcceptAll(NodeId);
 
-    impl Admission for Open {
-        const PROTOCOL: PeerProtocol = SAYS;
+    impl Admission for AcceptAll {
+        const PROTOCOL: PeerProtocol = TEST_PROTOCOL;
         type Hello = ();
         type Peer = NodeId;
 
@@ -221,9 +222,9 @@ mod tests {
     impl Call for Plain {}
 
     #[derive(Clone)]
-    struct Node(Arc<Open>, Arc<Streams>, Handle<Parrot>);
+    struct TestNode(Arc<AcceptAll>, Arc<Streams>, Handle<Parrot>);
 
-    impl AsyncHandler for Node {
+    impl AsyncHandler for TestNode {
         async fn answer(&self, request: Request<Incoming>, _: bool) -> Reply {
             accept(request, &self.0, &self.1, &self.2)
         }
@@ -235,16 +236,16 @@ mod tests {
         listener: TcpListener,
         others: &BTreeMap<NodeId, String>,
     ) -> (Handle<Parrot>, mpsc::UnboundedReceiver<(NodeId, Word)>) {
-        let (place, links) = (Place::Listening(listener.local_addr().unwrap()), Links::default());
+        let (place, links) = (ServerAddress::Listening(listener.local_addr().unwrap()), Links::default());
         links.set(others, |to, addr: String, outbox: Arc<Outbox>| {
             let place = place.clone();
-            async move { link::keep_up(&addr, &outbox, || dial(&addr, SAYS, (id, &place), to, Plain)).await }
+            async move { link::keep_up(&addr, &outbox, || dial(&addr, TEST_PROTOCOL, (id, &place), to, Plain)).await }
         });
         let (hears, heard) = mpsc::unbounded_channel();
         let on_event = move |event| hears.send(event).unwrap_or_default();
         let (mut driver, handle) = Driver::new(Parrot, 1, Duration::ZERO, NoJournal, links, on_event);
         tokio::spawn(async move { driver.run(CancellationToken::new()).await });
-        let node = Node(Arc::new(Open(id)), Arc::default(), handle.clone());
+        let node = TestNode(Arc::new(AcceptAll(id)), Arc::default(), handle.clone());
         tokio::spawn(server::serve(listener, node, CancellationToken::new()));
         (handle, heard)
     }
@@ -268,11 +269,11 @@ mod tests {
             };
             assert_eq!(said, Some((from, Word(9))));
         }
-        let place = Place::Said("n3.example:1".to_owned());
+        let place = ServerAddress::Said("n3.example:1".to_owned());
         let n3 = (NodeId::numbered(3), &place);
-        let other = dial(&addrs[0].to_string(), SAYS, n3, n2, Plain).await.unwrap_err();
+        let other = dial(&addrs[0].to_string(), TEST_PROTOCOL, n3, n2, Plain).await.unwrap_err();
         assert!(matches!(&other, DialError::Refused { status: StatusCode::MISDIRECTED_REQUEST, .. }), "{other}");
-        let newer = PeerProtocol { number: 8, ..SAYS };
+        let newer = PeerProtocol { number: 8, ..TEST_PROTOCOL };
         let other = dial(&addrs[0].to_string(), newer, n3, n1, Plain).await.unwrap_err().to_string();
         assert!(other.contains("speaks netbelt-parrot/7") && other.contains("speaks netbelt-parrot/8"), "{other}");
     }

@@ -15,7 +15,7 @@ pub(super) struct PendingRequests<A>(Mutex<HashMap<u64, Pending<A>>>);
 #[derive(Debug)]
 struct Pending<A> {
     answer: oneshot::Sender<A>,
-    until: Instant,
+    deadline: Instant,
 }
 
 impl<A> Default for PendingRequests<A> {
@@ -33,15 +33,15 @@ impl<A> PendingRequests<A> {
     }
 
     /// Drops all pending requests, so their receivers get an error.
-    pub(super) fn give_up(&self) {
+    pub(super) fn abandon_all(&self) {
         self.lock().clear();
     }
 
     /// Registers request `id`, which expires shortly after `until`. Returns the response receiver and a guard that unregisters the request.
-    pub(super) fn wait(&self, id: u64, until: Instant) -> (oneshot::Receiver<A>, Forget<'_, A>) {
+    pub(super) fn register(&self, id: u64, deadline: Instant) -> (oneshot::Receiver<A>, RequestGuard<'_, A>) {
         let (answer, answered) = oneshot::channel();
-        self.lock().insert(id, Pending { answer, until });
-        (answered, Forget { requests: self, id })
+        self.lock().insert(id, Pending { answer, deadline });
+        (answered, RequestGuard { requests: self, id })
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<u64, Pending<A>>> {
@@ -52,12 +52,12 @@ impl<A> PendingRequests<A> {
 impl<A: Send + 'static> PendingRequests<A> {
     /// Starts a task that drops requests after their deadline, because a slow disk can delay the machine's own timeout response. The task
     /// ends when the table is dropped.
-    pub(super) fn expire(self: &Arc<Self>) {
+    pub(super) fn spawn_expiry_task(self: &Arc<Self>) {
         let of_this = Arc::downgrade(self);
         tokio::spawn(async move {
             while let Some(requests) = of_this.upgrade() {
                 let now = Instant::now();
-                requests.lock().retain(|_, pending| now < pending.until);
+                requests.lock().retain(|_, pending| now < pending.deadline);
                 drop(requests);
                 tokio::time::sleep(ANSWER_GRACE).await;
             }
@@ -66,12 +66,12 @@ impl<A: Send + 'static> PendingRequests<A> {
 }
 
 /// Removes a request from the pending table when dropped.
-pub(super) struct Forget<'a, A> {
+pub(super) struct RequestGuard<'a, A> {
     requests: &'a PendingRequests<A>,
     id: u64,
 }
 
-impl<A> Drop for Forget<'_, A> {
+impl<A> Drop for RequestGuard<'_, A> {
     fn drop(&mut self) {
         self.requests.lock().remove(&self.id);
     }

@@ -84,7 +84,7 @@ impl Refusal {
     }
 
     /// Returns an error with a custom JSON body.
-    pub(super) fn with(code: StatusCode, body: &impl Serialize) -> Self {
+    pub(super) fn with_body(code: StatusCode, body: &impl Serialize) -> Self {
         Self(Box::new(json(code, body)))
     }
 
@@ -120,10 +120,10 @@ pub(super) fn error(code: StatusCode, message: &str) -> Reply {
 }
 
 /// Initial buffer size for JSON responses. A typical response fits, so it needs only one allocation.
-const USUAL_ANSWER: usize = 512;
+const TYPICAL_RESPONSE_BYTES: usize = 512;
 
 pub(super) fn json(code: StatusCode, body: &impl Serialize) -> Reply {
-    let mut bytes = Vec::with_capacity(USUAL_ANSWER);
+    let mut bytes = Vec::with_capacity(TYPICAL_RESPONSE_BYTES);
     serde_json::to_writer(&mut bytes, body).expect("answers have string keys");
     bytes.push(b'\n');
     let mut reply = Response::new(Body::from(Bytes::from(bytes)));

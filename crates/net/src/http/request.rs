@@ -28,7 +28,7 @@ impl<'a> Parameters<'a> {
                 let message = format!("the parameter {name} is there twice");
                 return Err(Refusal::new(StatusCode::BAD_REQUEST, &message));
             }
-            let value = decoded(name, &value.replace('+', " "))?.into_owned();
+            let value = percent_decode(name, &value.replace('+', " "))?.into_owned();
             parameters.push((*name, Cow::Owned(value)));
         }
         Ok(Self(parameters))
@@ -53,7 +53,7 @@ impl<'a> Parameters<'a> {
 }
 
 /// Decodes percent-encoded text from a path or query. `what` names the text in error messages.
-pub(super) fn decoded<'a>(what: &str, encoded: &'a str) -> Result<Cow<'a, str>, Refusal> {
+pub(super) fn percent_decode<'a>(what: &str, encoded: &'a str) -> Result<Cow<'a, str>, Refusal> {
     let refuse = |why: &str| Refusal::new(StatusCode::BAD_REQUEST, &format!("{what} {why}"));
     let is_byte = |after: &str| after.len() >= 2 && after.bytes().take(2).all(|digit| digit.is_ascii_hexdigit());
     if let Some((at, _)) = encoded.match_indices('%').find(|(at, _)| !is_byte(&encoded[at + 1..])) {

@@ -37,7 +37,7 @@ where
     // Each connection holds a sender, so the channel ends when the last connection has ended.
     let (connection, mut connections) = mpsc::channel::<()>(1);
     let most = most_connections(MAX_CONNECTIONS + DOORSTEP);
-    let mut doorstep = Doorstep { size: DOORSTEP.min(most / 4), latest: VecDeque::new() };
+    let mut doorstep = Overflow { size: DOORSTEP.min(most / 4), latest: VecDeque::new() };
     let slots = Arc::new(Semaphore::new(most - doorstep.size));
     let mut acceptor = Acceptor::new(listener);
     loop {
@@ -48,13 +48,13 @@ where
         let (handle, stop, connection) = (handle.clone(), stop.clone(), connection.clone());
         if let Ok(slot) = slots.clone().try_acquire_owned() {
             tokio::spawn(async move {
-                serve_connection(stream, handle, Terms::FOR_CLIENTS, stop).await;
+                serve_connection(stream, handle, ConnectionLimits::REGULAR, stop).await;
                 drop((slot, connection));
             });
         } else {
-            doorstep.make_room().await;
+            doorstep.evict_if_full().await;
             doorstep.latest.push_back(tokio::spawn(async move {
-                serve_at_the_door(stream, handle, stop).await;
+                serve_overflow(stream, handle, stop).await;
                 drop(connection);
             }));
         }
@@ -64,14 +64,14 @@ where
 }
 
 /// The most recent connections that found no free regular slot.
-struct Doorstep {
+struct Overflow {
     size: usize,
     latest: VecDeque<JoinHandle<()>>,
 }
 
-impl Doorstep {
+impl Overflow {
     /// Closes the oldest overflow connection if all overflow slots are in use. Waits until its file descriptor is released.
-    async fn make_room(&mut self) {
+    async fn evict_if_full(&mut self) {
         self.latest.retain(|visitor| !visitor.is_finished());
         while self.latest.len() >= self.size
             && let Some(longest) = self.latest.pop_front()
@@ -83,41 +83,41 @@ impl Doorstep {
 }
 
 /// Paths that are served even when all regular connection slots are in use.
-const ALWAYS: [&str; 5] = [upgrade::PATH, "/health", "/livez", "/readyz", "/metrics"];
+const PRIORITY_PATHS: [&str; 5] = [upgrade::PATH, "/health", "/livez", "/readyz", "/metrics"];
 
 /// Serves an overflow connection if it requests a priority path, and rejects it otherwise.
-async fn serve_at_the_door<H: AsyncHandler>(stream: TcpStream, handle: H, stop: CancellationToken) {
+async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, stop: CancellationToken) {
     let mut head = [0; 32];
     let came = tokio::select! {
         () = stop.cancelled() => return,
         came = tokio::time::timeout(DOORSTEP_TIMEOUT, stream.peek(&mut head)) => came,
     };
     let len = came.ok().and_then(Result::ok).unwrap_or_default();
-    if must_get_through(&head[..len]) {
-        serve_connection(stream, handle, Terms::AT_THE_DOOR, stop).await;
+    if is_priority_request(&head[..len]) {
+        serve_connection(stream, handle, ConnectionLimits::OVERFLOW, stop).await;
     } else {
-        refuse(stream).await;
+        reject(stream).await;
     }
 }
 
 /// Returns true if `head` starts a GET or HEAD request for a priority path. Assumes that the request line arrived in one piece.
-fn must_get_through(head: &[u8]) -> bool {
+fn is_priority_request(head: &[u8]) -> bool {
     let target = head.strip_prefix(b"GET ").or_else(|| head.strip_prefix(b"HEAD "));
     let end = target.and_then(|target| target.iter().position(|byte| matches!(byte, b' ' | b'?')));
-    target.zip(end).is_some_and(|(target, end)| ALWAYS.iter().any(|path| path.as_bytes() == &target[..end]))
+    target.zip(end).is_some_and(|(target, end)| PRIORITY_PATHS.iter().any(|path| path.as_bytes() == &target[..end]))
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Terms {
+struct ConnectionLimits {
     /// Time limit for receiving a request head.
-    head: Duration,
+    header_timeout: Duration,
     /// Whether the connection may send more than one request.
     keep_alive: bool,
 }
 
-impl Terms {
-    const FOR_CLIENTS: Self = Self { head: HEADER_TIMEOUT, keep_alive: true };
-    const AT_THE_DOOR: Self = Self { head: DOORSTEP_TIMEOUT, keep_alive: false };
+impl ConnectionLimits {
+    const REGULAR: Self = Self { header_timeout: HEADER_TIMEOUT, keep_alive: true };
+    const OVERFLOW: Self = Self { header_timeout: DOORSTEP_TIMEOUT, keep_alive: false };
 }
 
 /// An HTTP request handler. The server clones it for each connection.
@@ -126,7 +126,12 @@ pub trait AsyncHandler: Clone + Send + 'static {
     fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> impl Future<Output = Reply> + Send;
 }
 
-async fn serve_connection<H: AsyncHandler>(stream: TcpStream, handle: H, terms: Terms, stop: CancellationToken) {
+async fn serve_connection<H: AsyncHandler>(
+    stream: TcpStream,
+    handle: H,
+    terms: ConnectionLimits,
+    stop: CancellationToken,
+) {
     prepare(&stream, CLIENT_STALL);
     let on_loopback = stream.local_addr().is_ok_and(|addr| addr.ip().to_canonical().is_loopback());
     let events = EventStream::default();
@@ -144,7 +149,7 @@ async fn serve_connection<H: AsyncHandler>(stream: TcpStream, handle: H, terms: 
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(terms.head)
+        .header_read_timeout(terms.header_timeout)
         .keep_alive(terms.keep_alive)
         .max_buf_size(MAX_HEADER_BYTES)
         .half_close(true)
@@ -166,7 +171,7 @@ async fn serve_connection<H: AsyncHandler>(stream: TcpStream, handle: H, terms: 
 }
 
 /// Sends a 503 "too many connections" response and closes the connection.
-async fn refuse(mut stream: TcpStream) {
+async fn reject(mut stream: TcpStream) {
     const BODY: &str = r#"{"error":"too many connections"}"#;
     let answer = format!(
         "HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\nretry-after: 1\r\ncontent-length: {}\r\n\

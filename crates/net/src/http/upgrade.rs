@@ -34,8 +34,8 @@ use tokio::net::TcpStream;
 use super::reply::{Reply, error, json};
 use super::socket::prepare;
 use crate::net::address::without_zone;
+use crate::net::advertise::ServerAddress;
 use crate::net::identity::data_dir::{FORMAT, VERSION};
-use crate::net::place::Place;
 use crate::net::tcp;
 use netbelt_machines::defaults::{CONNECT_TIMEOUT, PEER_STALL};
 use netbelt_machines::node_id::NodeId;
@@ -46,8 +46,8 @@ pub(super) const PATH: &str = "/peer";
 /// Maximum length of a peer's version string. A longer string is ignored.
 const MAX_VERSION_BYTES: usize = 64;
 
-const NETBELT: HeaderName = HeaderName::from_static("netbelt-version");
-const DATA: HeaderName = HeaderName::from_static("netbelt-format");
+const NETBELT_VERSION: HeaderName = HeaderName::from_static("netbelt-version");
+const DATA_FORMAT: HeaderName = HeaderName::from_static("netbelt-format");
 const FROM: HeaderName = HeaderName::from_static("netbelt-from");
 const TO: HeaderName = HeaderName::from_static("netbelt-to");
 const IS: HeaderName = HeaderName::from_static("netbelt-is");
@@ -108,22 +108,22 @@ pub(super) trait Admission {
     ) -> Result<HeaderMap, Box<Reply>>;
 
     /// Returns the headers for a response to a name query, or `None` if this node does not support name queries.
-    fn introduction(&self) -> Option<HeaderMap> {
+    fn name_query_headers(&self) -> Option<HeaderMap> {
         None
     }
 
     /// Waits until this node also has an outgoing connection to `from`. Returns false on timeout.
-    fn until_reached(&self, _from: NodeId) -> impl Future<Output = bool> + Send {
+    fn wait_until_connected(&self, _from: NodeId) -> impl Future<Output = bool> + Send {
         std::future::ready(true)
     }
 
     /// Waits until the accepted peer `from` must be disconnected, and logs the reason. The default implementation never returns.
-    fn until_unwanted(&self, _from: NodeId) -> impl Future<Output = ()> + Send {
+    fn wait_until_revoked(&self, _from: NodeId) -> impl Future<Output = ()> + Send {
         std::future::pending()
     }
 
     /// Called when the stream from `from` has failed or contained invalid data. The flag is true if the link had been up for a while.
-    fn hung_up(&self, from: NodeId, why: &str, _was_there: bool) {
+    fn on_receive_error(&self, from: NodeId, why: &str, _was_there: bool) {
         tracing::info!("disconnected {from}: {why}");
     }
 }
@@ -144,14 +144,14 @@ impl Version {
 
     /// Writes the version of this node into `headers`.
     pub(super) fn put_own(headers: &mut HeaderMap) {
-        headers.insert(NETBELT, HeaderValue::from_static(VERSION));
-        headers.insert(DATA, HeaderValue::from(FORMAT));
+        headers.insert(NETBELT_VERSION, HeaderValue::from_static(VERSION));
+        headers.insert(DATA_FORMAT, HeaderValue::from(FORMAT));
     }
 
     /// Parses a peer's version from `headers`, if present and valid.
     pub(super) fn in_headers(headers: &HeaderMap) -> Option<Self> {
         let text = |header: &HeaderName| headers.get(header)?.to_str().ok();
-        let (netbelt, data_format) = (text(&NETBELT)?, text(&DATA)?.parse().ok()?);
+        let (netbelt, data_format) = (text(&NETBELT_VERSION)?, text(&DATA_FORMAT)?.parse().ok()?);
         (netbelt.len() <= MAX_VERSION_BYTES).then(|| Self { netbelt: netbelt.to_owned(), data_format })
     }
 }
@@ -183,17 +183,17 @@ pub enum DialError {
 ///
 /// # Errors
 /// Fails if no node responds in time, or if the node uses another protocol.
-pub(super) async fn ask(
+pub(super) async fn query_name(
     addr: &str,
     protocol: PeerProtocol,
-    from: (NodeId, &Place),
+    from: (NodeId, &ServerAddress),
 ) -> Result<(NodeId, HeaderMap), DialError> {
     let asked = async {
-        let (response, _) = knock(addr, protocol, from, None, |_| {}).await?;
+        let (response, _) = send_request(addr, protocol, from, None, |_| {}).await?;
         let name = response.headers().get(IS).and_then(|name| name.to_str().ok()?.parse().ok());
         match name {
             Some(name) if response.status() == StatusCode::OK => Ok((name, response.headers().clone())),
-            Some(_) | None => Err(refused(addr, response).await),
+            Some(_) | None => Err(read_rejection(addr, response).await),
         }
     };
     let asked = tokio::time::timeout(CONNECT_TIMEOUT, asked).await;
@@ -202,10 +202,10 @@ pub(super) async fn ask(
 
 /// Sends an upgrade request for peer `to` to `addr`, or a name query if `to` is `None`. `introduce` adds protocol-specific headers. Returns
 /// the response and the address that this node advertised, if any.
-pub(super) async fn knock(
+pub(super) async fn send_request(
     addr: &str,
     protocol: PeerProtocol,
-    from: (NodeId, &Place),
+    from: (NodeId, &ServerAddress),
     to: Option<NodeId>,
     introduce: impl FnOnce(&mut HeaderMap),
 ) -> Result<(Response<Incoming>, Option<String>), DialError> {
@@ -239,7 +239,7 @@ pub(super) async fn knock(
 }
 
 /// Reads a peer's error response into a `DialError::Refused`.
-pub(super) async fn refused(addr: &str, response: Response<Incoming>) -> DialError {
+pub(super) async fn read_rejection(addr: &str, response: Response<Incoming>) -> DialError {
     let status = response.status();
     let body = Limited::new(response.into_body(), 4096).collect().await.map(http_body_util::Collected::to_bytes);
     let body = body.unwrap_or_default();
@@ -300,7 +300,7 @@ where
     }
     let name = |header| request.headers().get(header).and_then(|value: &HeaderValue| value.to_str().ok()?.parse().ok());
     let (from, to): (Option<NodeId>, Option<NodeId>) = (name(FROM), name(TO));
-    if let (Some(_), false, Some(said)) = (from, request.headers().contains_key(TO), admission.introduction()) {
+    if let (Some(_), false, Some(said)) = (from, request.headers().contains_key(TO), admission.name_query_headers()) {
         let mut answer = json(StatusCode::OK, &serde_json::json!({ "nodeId": id.as_str() }));
         answer.headers_mut().extend(said);
         answer.headers_mut().insert(IS, HeaderValue::from_str(id.as_str()).expect("a node id is printable ASCII"));

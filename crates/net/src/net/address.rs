@@ -57,7 +57,7 @@ impl From<ResolveError> for io::Error {
 pub async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, ResolveError> {
     let not_found = |source| ResolveError::NotFound { addr: addr.to_owned(), source };
     let (host, port) = split(addr).ok_or_else(|| not_found(io::Error::other("it is not HOST:PORT")))?;
-    if let Some(found) = literal(addr, host, port)? {
+    if let Some(found) = parse_literal(addr, host, port)? {
         return Ok(vec![found]);
     }
     let mut addrs = threads::look_up(host, port).await.map_err(not_found)?;
@@ -73,7 +73,7 @@ fn split(addr: &str) -> Option<(&str, u16)> {
 }
 
 /// Parses `host` as an IP address. Returns `None` if `host` is a name.
-fn literal(addr: &str, host: &str, port: u16) -> Result<Option<SocketAddr>, ResolveError> {
+fn parse_literal(addr: &str, host: &str, port: u16) -> Result<Option<SocketAddr>, ResolveError> {
     let (ip, zone) = match host.split_once('%') {
         Some((ip, zone)) => (ip, Some(zone)),
         None => (host, None),

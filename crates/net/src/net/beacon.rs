@@ -8,8 +8,8 @@ use ed25519_dalek::{SigningKey, VerifyingKey};
 
 /// The first bytes of every announcement.
 const MAGIC: &[u8; 4] = b"nbs1";
-const NONCE: usize = 8;
-const MARK: usize = 8;
+const NONCE_BYTES: usize = 8;
+const MARK_BYTES: usize = 8;
 /// Maximum number of peers with a mark in an announcement, so that the announcement fits into one datagram.
 pub const MOST_PEERS: usize = 140;
 
@@ -34,7 +34,7 @@ impl Beacon {
     pub fn announce(&self, port: u16, nonce: u64) -> Vec<u8> {
         let mut packet = [&MAGIC[..], &nonce.to_be_bytes(), &port.to_be_bytes()].concat();
         for (_, secret) in &self.peers {
-            let mark = mark(secret, &packet[..MAGIC.len() + NONCE + 2], &self.own);
+            let mark = mark(secret, &packet[..MAGIC.len() + NONCE_BYTES + 2], &self.own);
             packet.extend_from_slice(&mark);
         }
         packet
@@ -42,20 +42,20 @@ impl Beacon {
 
     /// Returns the public key and port of the peer that sent `packet`, or `None` if the sender is not a known peer.
     pub fn recognise(&self, packet: &[u8]) -> Option<([u8; 32], u16)> {
-        let (head, marks) = packet.split_at_checked(MAGIC.len() + NONCE + 2)?;
-        if !head.starts_with(MAGIC) || marks.len() > MARK * MOST_PEERS {
+        let (head, marks) = packet.split_at_checked(MAGIC.len() + NONCE_BYTES + 2)?;
+        if !head.starts_with(MAGIC) || marks.len() > MARK_BYTES * MOST_PEERS {
             return None;
         }
         let port = u16::from_be_bytes(*head.last_chunk()?);
         let is_for_us = |(peer, secret): &&([u8; 32], [u8; 32])| {
             let expected = mark(secret, head, peer);
-            marks.chunks_exact(MARK).any(|mark| mark == expected)
+            marks.chunks_exact(MARK_BYTES).any(|mark| mark == expected)
         };
         self.peers.iter().find(is_for_us).map(|(peer, _)| (*peer, port))
     }
 }
 
-fn mark(secret: &[u8; 32], head: &[u8], from: &[u8; 32]) -> [u8; MARK] {
+fn mark(secret: &[u8; 32], head: &[u8], from: &[u8; 32]) -> [u8; MARK_BYTES] {
     let hash = blake3::keyed_hash(secret, &[head, from].concat());
     *hash.as_bytes().first_chunk().expect("a hash is longer")
 }

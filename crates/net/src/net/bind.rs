@@ -19,9 +19,10 @@ pub enum BindError {
 
 /// Returns true if the caller may try the next address of the same name after this bind error. A port that is in use or forbidden indicates
 /// a mistake, which listening on another address would hide.
-pub fn another_may_do(error: &io::Error) -> bool {
+pub fn may_try_next_address(error: &io::Error) -> bool {
     !matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied)
 }
+netbelt_machines::renamed!(another_may_do(error: &io::Error) -> bool => may_try_next_address);
 
 /// Calls `bind` on each of `addrs` and returns the first success. `listen` names the addresses in errors.
 ///
@@ -37,7 +38,7 @@ pub(super) fn bind_first<S>(
     for addr in addrs {
         match bind(*addr) {
             Ok(bound) => return Ok(bound),
-            Err(error) if another_may_do(&error) => last = error,
+            Err(error) if may_try_next_address(&error) => last = error,
             Err(error) => return Err(failed(error)),
         }
     }

@@ -16,11 +16,11 @@ use netbelt_machines::protocol::{Input, Protocol, Time};
 
 /// Lets other tasks send inputs to the machine and inspect its state.
 pub struct Handle<P: Protocol> {
-    queue: mpsc::Sender<Post<P>>,
+    queue: mpsc::Sender<QueueItem<P>>,
 }
 
 /// An item in the driver's queue.
-enum Post<P: Protocol> {
+enum QueueItem<P: Protocol> {
     Input(Input<P>),
     Inspect(Box<dyn FnOnce(&P) + Send>),
     Watch(Watch<P>),
@@ -40,7 +40,7 @@ impl<P: Protocol> Handle<P> {
     /// # Errors
     /// When the driver has stopped.
     pub async fn start(&self) -> Result<(), Stopped> {
-        self.post(Post::Input(Input::Started)).await
+        self.enqueue(QueueItem::Input(Input::Started)).await
     }
 
     /// Delivers a peer's message to the machine. Waits while the queue is full, which slows down a fast peer.
@@ -48,7 +48,7 @@ impl<P: Protocol> Handle<P> {
     /// # Errors
     /// When the driver has stopped.
     pub async fn received(&self, from: P::Peer, message: P::Message) -> Result<(), Stopped> {
-        self.post(Post::Input(Input::Received { from, message })).await
+        self.enqueue(QueueItem::Input(Input::Received { from, message })).await
     }
 
     /// Delivers a command of the application to the machine. Waits while the queue is full.
@@ -56,7 +56,7 @@ impl<P: Protocol> Handle<P> {
     /// # Errors
     /// When the driver has stopped.
     pub async fn request(&self, command: P::Command) -> Result<(), Stopped> {
-        self.post(Post::Input(Input::Requested(command))).await
+        self.enqueue(QueueItem::Input(Input::Requested(command))).await
     }
 
     /// Calls `look` with the machine between two inputs. The state may not be durable yet, so use the result only for reports, never for
@@ -67,7 +67,7 @@ impl<P: Protocol> Handle<P> {
     pub async fn inspect<T: Send + 'static>(&self, look: impl FnOnce(&P) -> T + Send + 'static) -> Result<T, Stopped> {
         let (answer, answered) = tokio::sync::oneshot::channel();
         let look = Box::new(move |machine: &P| drop(answer.send(look(machine))));
-        self.post(Post::Inspect(look)).await?;
+        self.enqueue(QueueItem::Inspect(look)).await?;
         answered.await.map_err(|_| Stopped)
     }
 
@@ -87,11 +87,11 @@ impl<P: Protocol> Handle<P> {
             }
             found.as_ref().is_some_and(|found| !found.is_closed())
         });
-        self.post(Post::Watch(watch)).await?;
+        self.enqueue(QueueItem::Watch(watch)).await?;
         is_found.await.map_err(|_| Stopped)
     }
 
-    async fn post(&self, post: Post<P>) -> Result<(), Stopped> {
+    async fn enqueue(&self, post: QueueItem<P>) -> Result<(), Stopped> {
         self.queue.send(post).await.map_err(|_| Stopped)
     }
 }
@@ -105,7 +105,7 @@ impl<P: Protocol> Clone for Handle<P> {
 /// Owns and runs a machine. `T` sends its messages, `J` stores its records, and `F` receives its events.
 pub struct Driver<P: Protocol, T, J, F> {
     host: Host<P>,
-    queue: mpsc::Receiver<Post<P>>,
+    queue: mpsc::Receiver<QueueItem<P>>,
     journal: J,
     transport: T,
     on_event: F,
@@ -114,7 +114,7 @@ pub struct Driver<P: Protocol, T, J, F> {
     /// Time of the driver's last wake-up.
     last_busy: Instant,
     /// True if the last two wake-ups were less than `busy_poll` apart.
-    polling: bool,
+    is_polling: bool,
 }
 
 impl<P, T, J, F> Driver<P, T, J, F>
@@ -130,7 +130,7 @@ where
         let (sender, queue) = mpsc::channel(DRIVER_QUEUE);
         let (host, epoch) = (Host::new(machine, seed), Instant::now());
         let driver =
-            Self { host, queue, journal, transport, on_event, epoch, busy_poll, last_busy: epoch, polling: false };
+            Self { host, queue, journal, transport, on_event, epoch, busy_poll, last_busy: epoch, is_polling: false };
         (driver, Handle { queue: sender })
     }
 
@@ -148,28 +148,28 @@ where
         let mut alarm = Alarm::default();
         let mut watches: Vec<Watch<P>> = Vec::new();
         loop {
-            self.carry_out();
+            self.apply_effects();
             alarm.set(self.host.next_deadline().map(|at| self.epoch + at.since_epoch()));
             self.busy_poll().await;
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
-                done = self.journal.done() => self.on_disk(done)?,
+                done = self.journal.done() => self.on_write_done(done)?,
                 count = self.queue.recv_many(&mut posts, DRIVER_BATCH) => {
                     if count == 0 {
                         break; // all handles were dropped
                     }
                 }
-                () = alarm.rings() => {}
+                () = alarm.wait() => {}
             }
             let now = self.now();
-            self.polling = self.last_busy.elapsed() < self.busy_poll;
+            self.is_polling = self.last_busy.elapsed() < self.busy_poll;
             self.last_busy = Instant::now();
             for post in posts.drain(..) {
                 match post {
-                    Post::Input(input) => self.host.step(now, input),
-                    Post::Inspect(look) => look(self.host.machine()),
-                    Post::Watch(watch) => watches.push(watch),
+                    QueueItem::Input(input) => self.host.step(now, input),
+                    QueueItem::Inspect(look) => look(self.host.machine()),
+                    QueueItem::Watch(watch) => watches.push(watch),
                 }
             }
             self.host.fire_due(now);
@@ -177,8 +177,8 @@ where
         }
         while self.journal.is_writing() {
             let done = tokio::time::timeout(DISK_PATIENCE, self.journal.done()).await;
-            self.on_disk(done.map_err(|_| disk::Error::StandsStill)?)?;
-            self.carry_out();
+            self.on_write_done(done.map_err(|_| disk::Error::StandsStill)?)?;
+            self.apply_effects();
         }
         Ok(())
     }
@@ -189,8 +189,8 @@ where
             tokio::select! {
                 () = stop.cancelled() => return,
                 post = self.queue.recv() => match post {
-                    Some(Post::Inspect(look)) => look(self.host.machine()),
-                    Some(Post::Input(_) | Post::Watch(_)) => {}
+                    Some(QueueItem::Inspect(look)) => look(self.host.machine()),
+                    Some(QueueItem::Input(_) | QueueItem::Watch(_)) => {}
                     None => return,
                 },
             }
@@ -199,7 +199,7 @@ where
 
     /// Sends the messages and events that are ready, then passes new records to the journal. Messages go first because a write on a
     /// follower takes longer than a local write.
-    fn carry_out(&mut self) {
+    fn apply_effects(&mut self) {
         let mut sent = false;
         while let Some(output) = self.host.next_output() {
             match output {
@@ -222,7 +222,7 @@ where
     /// takes about 20 us and happens several times per write. Three nodes and one client on two processors reach 4,300 writes per second
     /// with polling, and 3,300 without.
     async fn busy_poll(&mut self) {
-        if !self.polling {
+        if !self.is_polling {
             return;
         }
         while self.queue.is_empty() && !self.journal.is_done() && self.last_busy.elapsed() < self.busy_poll {
@@ -231,7 +231,7 @@ where
         }
     }
 
-    fn on_disk(&mut self, done: Result<(), disk::Error>) -> Result<(), disk::Error> {
+    fn on_write_done(&mut self, done: Result<(), disk::Error>) -> Result<(), disk::Error> {
         done?;
         self.host.batch_durable(self.now());
         Ok(())
@@ -262,7 +262,7 @@ impl Alarm {
         }
     }
 
-    async fn rings(&mut self) {
+    async fn wait(&mut self) {
         match &mut self.sleep {
             Some(sleep) => sleep.await,
             None => std::future::pending().await,

@@ -27,7 +27,7 @@ pub async fn compact(
                 tracing::info!("the log begins with a new snapshot, and older segments are deleted");
             }
             () = tokio::time::sleep(RESERVE_PAUSE) => match snapshot_bytes().await {
-                Ok(bytes) => reserve.is_for(bytes),
+                Ok(bytes) => reserve.set_snapshot_bytes(bytes),
                 Err(Stopped) => return,
             },
         }

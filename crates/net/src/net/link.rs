@@ -28,7 +28,7 @@ use netbelt_machines::wire::{Wire, WireError};
 #[derive(Debug, Default)]
 pub struct Outbox {
     queue: Mutex<Queue>,
-    bell: Notify,
+    wake_task: Notify,
     dropped: AtomicU64,
 }
 
@@ -71,7 +71,7 @@ impl Outbox {
     pub fn flush(&self) {
         let mut queue = self.queue();
         if queue.send().is_err() || !queue.frames.is_empty() {
-            self.bell.notify_one(); // the link's task sends the rest, or detects the error itself
+            self.wake_task.notify_one(); // the link's task sends the rest, or detects the error itself
         }
     }
 
@@ -99,7 +99,7 @@ impl Outbox {
     async fn drain_into(&self, stream: &TcpStream) -> io::Result<()> {
         loop {
             tokio::select! {
-                () = self.bell.notified() => loop {
+                () = self.wake_task.notified() => loop {
                     stream.writable().await?;
                     let mut queue = self.queue();
                     queue.send()?;
@@ -129,26 +129,26 @@ where
     E: std::fmt::Display,
 {
     let mut wait = *RECONNECT.start();
-    let mut said = String::new();
+    let mut last_warning = String::new();
     loop {
         match connect().await {
             Ok(Some((stream, session))) => {
                 let stream = Arc::new(stream);
                 outbox.connect(Some(Arc::clone(&stream)), session);
-                let ended = stand(name, outbox, &stream, &mut said).await;
+                let ended = run_connection(name, outbox, &stream, &mut last_warning).await;
                 outbox.connect(None, Session::default());
                 match ended {
-                    Ended::Later(error) => {
+                    Disconnect::Late(error) => {
                         wait = *RECONNECT.start();
                         tracing::info!("lost the connection to {name}: {error}");
                     }
-                    Ended::AtOnce(error) => say(&mut said, || {
+                    Disconnect::Early(error) => warn_once(&mut last_warning, || {
                         format!("lost the connection to {name} soon after it was made: {error}; trying again")
                     }),
                 }
             }
             Ok(None) => {}
-            Err(error) => say(&mut said, || format!("cannot connect to {name}: {error}; trying again")),
+            Err(error) => warn_once(&mut last_warning, || format!("cannot connect to {name}: {error}; trying again")),
         }
         tokio::time::sleep(wait).await;
         wait = (wait * 2).min(*RECONNECT.end());
@@ -156,38 +156,38 @@ where
 }
 
 /// The error that ended a connection, classified by how long the connection lasted.
-enum Ended {
+enum Disconnect {
     /// The connection failed soon after it was opened, which is likely to happen again.
-    AtOnce(io::Error),
+    Early(io::Error),
     /// The connection failed after it had been stable.
-    Later(io::Error),
+    Late(io::Error),
 }
 
 /// Sends until the stream fails. Logs "connected" immediately, or after an earlier failure only once the connection is stable.
-async fn stand(name: &str, outbox: &Outbox, stream: &TcpStream, said: &mut String) -> Ended {
+async fn run_connection(name: &str, outbox: &Outbox, stream: &TcpStream, last_warning: &mut String) -> Disconnect {
     let mut drained = pin!(outbox.drain_into(stream));
-    let was_well = said.is_empty();
+    let was_well = last_warning.is_empty();
     if was_well {
         tracing::info!("connected to {name}");
     }
     match tokio::time::timeout(LINK_STANDS, &mut drained).await {
-        Ok(Err(error)) => Ended::AtOnce(error),
-        Ok(Ok(())) => Ended::AtOnce(io::ErrorKind::ConnectionReset.into()),
+        Ok(Err(error)) => Disconnect::Early(error),
+        Ok(Ok(())) => Disconnect::Early(io::ErrorKind::ConnectionReset.into()),
         Err(_) => {
             if !was_well {
                 tracing::info!("connected to {name}");
-                said.clear();
+                last_warning.clear();
             }
-            Ended::Later(drained.await.err().unwrap_or_else(|| io::ErrorKind::ConnectionReset.into()))
+            Disconnect::Late(drained.await.err().unwrap_or_else(|| io::ErrorKind::ConnectionReset.into()))
         }
     }
 }
 
-fn say(said: &mut String, what: impl FnOnce() -> String) {
+fn warn_once(last_warning: &mut String, what: impl FnOnce() -> String) {
     let what = what();
-    if *said != what {
+    if *last_warning != what {
         tracing::warn!("{what}");
-        *said = what;
+        *last_warning = what;
     }
 }
 

@@ -18,7 +18,7 @@ pub struct Links<P>(Arc<Mutex<BTreeMap<P, Link>>>);
 struct Link {
     addr: String,
     outbox: Arc<Outbox>,
-    _up: DropGuard,
+    _task_guard: DropGuard,
 }
 
 /// The status of a link.
@@ -46,7 +46,7 @@ impl<P: Copy + Ord> Links<P> {
                 let kept = keep_up(*peer, addr.clone(), Arc::clone(&outbox));
                 let until = up.clone();
                 tokio::spawn(async move { until.run_until_cancelled(kept).await });
-                Link { addr: addr.clone(), outbox, _up: up.drop_guard() }
+                Link { addr: addr.clone(), outbox, _task_guard: up.drop_guard() }
             });
         }
     }
@@ -104,9 +104,9 @@ mod tests {
 
     /// Decrements the count of running link tasks when dropped.
     #[derive(Debug)]
-    struct Kept(Arc<AtomicUsize>);
+    struct TaskGuard(Arc<AtomicUsize>);
 
-    impl Drop for Kept {
+    impl Drop for TaskGuard {
         fn drop(&mut self) {
             self.0.fetch_sub(1, Ordering::Relaxed);
         }
@@ -119,7 +119,7 @@ mod tests {
         let keep = |_, _, _| {
             kept.fetch_add(1, Ordering::Relaxed);
             started.fetch_add(1, Ordering::Relaxed);
-            let kept = Kept(Arc::clone(&kept));
+            let kept = TaskGuard(Arc::clone(&kept));
             async move {
                 let _kept = kept;
                 std::future::pending::<()>().await;

@@ -16,10 +16,12 @@
 //! - [`identity`]: the owner of a data directory, detection of copies, and the known peers.
 
 pub mod address;
+pub mod advertise;
 pub mod beacon;
 pub mod bind;
 pub mod disk;
 pub mod driver;
+pub mod fault_injection;
 pub mod full_disk;
 pub mod identity;
 pub mod link;
@@ -28,13 +30,21 @@ pub mod node;
 pub mod noise;
 pub mod pairing;
 pub mod peer_addrs;
-pub mod place;
 pub mod receiver;
 pub mod session;
 pub mod tcp;
 pub mod tcp_info;
 pub mod transport;
-pub mod trouble;
 pub mod udp;
 pub mod unix;
 pub mod writer;
+
+#[deprecated = "renamed to `advertise`"]
+pub mod place {
+    pub use super::advertise::*;
+}
+
+#[deprecated = "renamed to `fault_injection`"]
+pub mod trouble {
+    pub use super::fault_injection::*;
+}

@@ -15,9 +15,9 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 /// Uses AES because processors accelerate it in hardware.
 const PATTERN: &str = "Noise_XX_25519_AESGCM_SHA256";
 /// Maximum size of a handshake message in bytes.
-const LONGEST: usize = 4096;
+const MAX_MESSAGE_BYTES: usize = 4096;
 /// Nonce of the record that accepts or rejects the initiator. No connection lasts long enough for its counter to reach this value.
-const VERDICT: u64 = 1 << 62;
+const VERDICT_NONCE: u64 = 1 << 62;
 
 /// The role of this side in the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub enum HandshakeError {
 }
 
 /// The result of a successful handshake.
-pub struct Shaken<T> {
+pub struct CompletedHandshake<T> {
     /// The session keys.
     pub state: Arc<StatelessTransportState>,
     /// The value that the `admit` callback returned for the peer.
@@ -70,6 +70,9 @@ pub struct Shaken<T> {
     /// The handshake hash, which is equal at both ends and unique to this connection (Noise, §11.2).
     pub binding: [u8; 32],
 }
+
+#[deprecated = "renamed to `CompletedHandshake`"]
+pub type Shaken<T> = CompletedHandshake<T>;
 
 /// Performs the handshake. `admit` receives the peer's key and hello, and may reject the peer with a reason. A responder sends this reason
 /// to the initiator.
@@ -81,7 +84,7 @@ pub async fn shake_hands<T>(
     end: End,
     own: &Introduction<'_>,
     admit: impl FnOnce(&VerifyingKey, &[u8]) -> Result<T, String>,
-) -> Result<Shaken<T>, HandshakeError> {
+) -> Result<CompletedHandshake<T>, HandshakeError> {
     stream.write_all(own.protocol.as_bytes()).await?;
     let mut said = vec![0; own.protocol.len()];
     if end == End::Listens {
@@ -103,28 +106,28 @@ pub async fn shake_hands<T>(
         check_protocol(stream, own.protocol, &mut said).await?;
         let theirs = read(stream, &mut state).await?;
         // Check the peer first, so that a rejected peer never learns this device's id.
-        let admitted = introduced(&state, &theirs)
+        let admitted = verify_introduction(&state, &theirs)
             .and_then(|(key, hello)| admit(&key, hello).map_err(HandshakeError::Unwanted))?;
         write(stream, &mut state, &introduction).await?;
         let binding = binding(&state);
         let state = Arc::new(state.into_stateless_transport_mode().map_err(|_| HandshakeError::Forged)?);
-        let refusal = read_record(stream, |record, plain| state.read_message(VERDICT, record, plain)).await?;
+        let refusal = read_record(stream, |record, plain| state.read_message(VERDICT_NONCE, record, plain)).await?;
         if !refusal.is_empty() {
             return Err(HandshakeError::Refused(String::from_utf8_lossy(&refusal).escape_debug().to_string()));
         }
-        return Ok(Shaken { state, admitted, binding });
+        return Ok(CompletedHandshake { state, admitted, binding });
     }
     read(stream, &mut state).await?;
     write(stream, &mut state, &introduction).await?;
     let theirs = read(stream, &mut state).await?;
-    let (key, hello) = introduced(&state, &theirs)?;
+    let (key, hello) = verify_introduction(&state, &theirs)?;
     let (admitted, binding) = (admit(&key, hello), binding(&state));
     let state = Arc::new(state.into_stateless_transport_mode().map_err(|_| HandshakeError::Forged)?);
     let refusal = admitted.as_ref().err().map(String::as_bytes).unwrap_or_default();
-    let mut record = vec![0; LONGEST];
-    let len = state.write_message(VERDICT, &refusal[..refusal.len().min(LONGEST / 2)], &mut record);
+    let mut record = vec![0; MAX_MESSAGE_BYTES];
+    let len = state.write_message(VERDICT_NONCE, &refusal[..refusal.len().min(MAX_MESSAGE_BYTES / 2)], &mut record);
     write_record(stream, &record[..len.expect("a refusal is short")]).await?;
-    Ok(Shaken { state, admitted: admitted.map_err(HandshakeError::Unwanted)?, binding })
+    Ok(CompletedHandshake { state, admitted: admitted.map_err(HandshakeError::Unwanted)?, binding })
 }
 
 fn binding(state: &HandshakeState) -> [u8; 32] {
@@ -144,7 +147,7 @@ async fn check_protocol(
 }
 
 /// Splits the peer's payload into its key and hello, and verifies that the handshake used this key.
-fn introduced<'a>(state: &HandshakeState, said: &'a [u8]) -> Result<(VerifyingKey, &'a [u8]), HandshakeError> {
+fn verify_introduction<'a>(state: &HandshakeState, said: &'a [u8]) -> Result<(VerifyingKey, &'a [u8]), HandshakeError> {
     let (key, hello) = said.split_first_chunk::<32>().ok_or(HandshakeError::Forged)?;
     let key = VerifyingKey::from_bytes(key).map_err(|_| HandshakeError::Forged)?;
     let is_its = state.get_remote_static() == Some(key.to_montgomery().as_bytes()) && !key.is_weak();
@@ -156,7 +159,7 @@ async fn write(
     state: &mut HandshakeState,
     payload: &[u8],
 ) -> Result<(), HandshakeError> {
-    let mut record = vec![0; LONGEST];
+    let mut record = vec![0; MAX_MESSAGE_BYTES];
     let len = state.write_message(payload, &mut record).map_err(|_| HandshakeError::Forged)?;
     Ok(write_record(stream, &record[..len]).await?)
 }
@@ -174,10 +177,10 @@ async fn read_record(
     decrypt: impl FnOnce(&[u8], &mut [u8]) -> Result<usize, snow::Error>,
 ) -> Result<Vec<u8>, HandshakeError> {
     let len = usize::from(stream.read_u16().await?);
-    if len > LONGEST {
+    if len > MAX_MESSAGE_BYTES {
         return Err(HandshakeError::Forged);
     }
-    let (mut record, mut plain) = (vec![0; len], vec![0; LONGEST]);
+    let (mut record, mut plain) = (vec![0; len], vec![0; MAX_MESSAGE_BYTES]);
     stream.read_exact(&mut record).await?;
     let len = decrypt(&record, &mut plain).map_err(|_| HandshakeError::Forged)?;
     plain.truncate(len);
@@ -205,7 +208,7 @@ mod tests {
         }
     }
 
-    async fn meet(
+    async fn handshake(
         mut stream: DuplexStream,
         end: End,
         key: u8,
@@ -223,7 +226,7 @@ mod tests {
     #[tokio::test]
     async fn known_peers_exchange_messages_and_detect_tampering() {
         let (a, b) = duplex(1 << 16);
-        let (a, b) = tokio::join!(meet(a, End::Dials, 1, "test 1", 2), meet(b, End::Listens, 2, "test 1", 1));
+        let (a, b) = tokio::join!(handshake(a, End::Dials, 1, "test 1", 2), handshake(b, End::Listens, 2, "test 1", 1));
         let (mut seals, mut opens) = (Session::noise(a.unwrap(), 1 << 20), Session::noise(b.unwrap(), 1 << 20));
         let mut stream = BytesMut::new();
         for len in [0, 10, 200_000] {
@@ -247,17 +250,17 @@ mod tests {
     #[tokio::test]
     async fn handshake_fails_for_unknown_peer_or_other_protocol() {
         let (a, b) = duplex(1 << 16);
-        let (a, b) = tokio::join!(meet(a, End::Dials, 1, "test 1", 2), meet(b, End::Listens, 2, "test 1", 9));
+        let (a, b) = tokio::join!(handshake(a, End::Dials, 1, "test 1", 2), handshake(b, End::Listens, 2, "test 1", 9));
         assert_eq!(a.unwrap_err().to_string(), "the peer rejected the connection: who are you?");
         assert!(matches!(b, Err(HandshakeError::Unwanted(_))));
 
         let (a, b) = duplex(1 << 16);
-        let (a, b) = tokio::join!(meet(a, End::Dials, 1, "test 1", 9), meet(b, End::Listens, 2, "test 1", 1));
+        let (a, b) = tokio::join!(handshake(a, End::Dials, 1, "test 1", 9), handshake(b, End::Listens, 2, "test 1", 1));
         assert!(matches!(a, Err(HandshakeError::Unwanted(_))), "who dials does not say who it is");
         assert!(matches!(b, Err(HandshakeError::Broken(_))));
 
         let (a, b) = duplex(1 << 16);
-        let (a, b) = tokio::join!(meet(a, End::Dials, 1, "test 2", 2), meet(b, End::Listens, 2, "test 1", 1));
+        let (a, b) = tokio::join!(handshake(a, End::Dials, 1, "test 2", 2), handshake(b, End::Listens, 2, "test 1", 1));
         assert!(a.is_err());
         assert_eq!(
             b.unwrap_err().to_string(),

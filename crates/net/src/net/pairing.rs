@@ -18,13 +18,17 @@ pub type Nonce = [u8; 16];
 
 /// A pairing message, sent over the encrypted connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Saying {
+pub enum PairingMessage {
     /// Hash of the nonce that the sender will reveal later.
     Commitment([u8; 32]),
     Nonce(Nonce),
     /// True if the user confirmed that both codes are equal.
     Verdict(bool),
 }
+
+/// Deprecated: renamed to [`PairingMessage`].
+#[doc(hidden)]
+pub use PairingMessage as Saying;
 
 /// The six-digit code that the users compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,36 +51,37 @@ pub struct Pairing {
     /// The hash of the handshake.
     binding: [u8; 32],
     own: Nonce,
-    promised: Option<[u8; 32]>,
+    peer_commitment: Option<[u8; 32]>,
 }
 
 impl Pairing {
     /// Starts a pairing with the nonce `own`. Also returns the first message to send, if this side is the initiator.
-    pub fn new(end: End, binding: [u8; 32], own: Nonce) -> (Self, Option<Saying>) {
-        let first = (end == End::Dials).then(|| Saying::Commitment(commitment(&own)));
-        (Self { end, binding, own, promised: None }, first)
+    pub fn new(end: End, binding: [u8; 32], own: Nonce) -> (Self, Option<PairingMessage>) {
+        let first = (end == End::Dials).then(|| PairingMessage::Commitment(commitment(&own)));
+        (Self { end, binding, own, peer_commitment: None }, first)
     }
 
     /// Handles a message from the peer. Returns the response, if any, and the code once both nonces are known.
     ///
     /// # Errors
     /// If the message is unexpected, or a nonce does not match its commitment.
-    pub fn hear(&mut self, saying: Saying) -> Result<(Option<Saying>, Option<Code>), Cheated> {
-        match (self.end, saying, self.promised) {
-            (End::Dials, Saying::Nonce(theirs), None) => {
-                self.promised = Some([0; 32]); // placeholder, so that a second nonce is rejected
-                Ok((Some(Saying::Nonce(self.own)), Some(code(&self.binding, &self.own, &theirs))))
+    pub fn receive(&mut self, saying: PairingMessage) -> Result<(Option<PairingMessage>, Option<Code>), Cheated> {
+        match (self.end, saying, self.peer_commitment) {
+            (End::Dials, PairingMessage::Nonce(theirs), None) => {
+                self.peer_commitment = Some([0; 32]); // placeholder, so that a second nonce is rejected
+                Ok((Some(PairingMessage::Nonce(self.own)), Some(code(&self.binding, &self.own, &theirs))))
             }
-            (End::Listens, Saying::Commitment(promised), None) => {
-                self.promised = Some(promised);
-                Ok((Some(Saying::Nonce(self.own)), None))
+            (End::Listens, PairingMessage::Commitment(promised), None) => {
+                self.peer_commitment = Some(promised);
+                Ok((Some(PairingMessage::Nonce(self.own)), None))
             }
-            (End::Listens, Saying::Nonce(theirs), Some(promised)) if commitment(&theirs) == promised => {
+            (End::Listens, PairingMessage::Nonce(theirs), Some(promised)) if commitment(&theirs) == promised => {
                 Ok((None, Some(code(&self.binding, &theirs, &self.own))))
             }
             _ => Err(Cheated),
         }
     }
+    netbelt_machines::renamed!(hear(self: &mut Self, saying: PairingMessage) -> Result<(Option<PairingMessage>, Option<Code>), Cheated> => Self::receive);
 }
 
 fn commitment(nonce: &Nonce) -> [u8; 32] {
@@ -90,7 +95,7 @@ fn code(binding: &[u8; 32], dialer: &Nonce, listener: &Nonce) -> Code {
     Code((number % 1_000_000) as u32)
 }
 
-impl Wire for Saying {
+impl Wire for PairingMessage {
     fn encode(&self, out: &mut BytesMut) {
         match self {
             Self::Commitment(hash) => {
@@ -145,13 +150,13 @@ mod tests {
         let (mut dials, first) = Pairing::new(End::Dials, [7; 32], [1; 16]);
         let (mut listens, nothing) = Pairing::new(End::Listens, [7; 32], [2; 16]);
         assert_eq!(nothing, None);
-        let (nonce, none) = listens.hear(first.unwrap()).unwrap();
+        let (nonce, none) = listens.receive(first.unwrap()).unwrap();
         assert_eq!(none, None);
-        let (revealed, one) = dials.hear(nonce.unwrap()).unwrap();
-        let (nothing, two) = listens.hear(revealed.unwrap()).unwrap();
+        let (revealed, one) = dials.receive(nonce.unwrap()).unwrap();
+        let (nothing, two) = listens.receive(revealed.unwrap()).unwrap();
         assert!(one.is_some() && one == two && nothing.is_none());
         assert_eq!(Code(1234).to_string(), "001 234");
-        assert_eq!(dials.hear(Saying::Nonce([3; 16])), Err(Cheated), "no second try");
+        assert_eq!(dials.receive(PairingMessage::Nonce([3; 16])), Err(Cheated), "no second try");
     }
 
     /// The attacker has a handshake with each side, and wins if both sides show the same code. The test compares only two digits, so
@@ -175,20 +180,20 @@ mod tests {
             for (strategy, wins) in wins.iter_mut().enumerate() {
                 let (mut dials, promise) = Pairing::new(End::Dials, left, random(&mut rng));
                 let (mut listens, _) = Pairing::new(End::Listens, right, random(&mut rng));
-                let Some(Saying::Commitment(_)) = promise else { unreachable!() };
+                let Some(PairingMessage::Commitment(_)) = promise else { unreachable!() };
                 let (seen_by_dialer, seen_by_listener) = if strategy == 0 {
                     // The attacker finishes with the listener first, then picks a nonce without knowing the dialler's nonce.
                     let own = random(&mut rng);
-                    listens.hear(Saying::Commitment(commitment(&own))).unwrap();
-                    let (_, theirs) = listens.hear(Saying::Nonce(own)).unwrap();
+                    listens.receive(PairingMessage::Commitment(commitment(&own))).unwrap();
+                    let (_, theirs) = listens.receive(PairingMessage::Nonce(own)).unwrap();
                     let chosen = best(two(theirs), &|nonce| code(&left, &[0; 16], nonce));
-                    (dials.hear(Saying::Nonce(chosen)).unwrap().1, theirs)
+                    (dials.receive(PairingMessage::Nonce(chosen)).unwrap().1, theirs)
                 } else {
                     // The attacker finishes with the dialler first, then must commit without knowing the listener's nonce.
-                    let (_, theirs) = dials.hear(Saying::Nonce(random(&mut rng))).unwrap();
+                    let (_, theirs) = dials.receive(PairingMessage::Nonce(random(&mut rng))).unwrap();
                     let chosen = best(two(theirs), &|nonce| code(&right, nonce, &[0; 16]));
-                    listens.hear(Saying::Commitment(commitment(&chosen))).unwrap();
-                    (theirs, listens.hear(Saying::Nonce(chosen)).unwrap().1)
+                    listens.receive(PairingMessage::Commitment(commitment(&chosen))).unwrap();
+                    (theirs, listens.receive(PairingMessage::Nonce(chosen)).unwrap().1)
                 };
                 *wins += u32::from(two(seen_by_dialer) == two(seen_by_listener));
             }
@@ -196,8 +201,8 @@ mod tests {
         assert!(wins.iter().all(|wins| (20..90).contains(wins)), "about 50 of {runs}: {wins:?}");
         // A nonce that differs from the commitment is detected.
         let (mut listens, _) = Pairing::new(End::Listens, [0; 32], [0; 16]);
-        listens.hear(Saying::Commitment(commitment(&[1; 16]))).unwrap();
-        assert_eq!(listens.hear(Saying::Nonce([2; 16])), Err(Cheated));
+        listens.receive(PairingMessage::Commitment(commitment(&[1; 16]))).unwrap();
+        assert_eq!(listens.receive(PairingMessage::Nonce([2; 16])), Err(Cheated));
         // Without a commitment, the attacker could always find a nonce that gives the wanted code.
         let chosen = best(42, &|nonce| code(&[5; 32], nonce, &[6; 16]));
         assert_eq!(code(&[5; 32], &chosen, &[6; 16]).0 % 100, 42);

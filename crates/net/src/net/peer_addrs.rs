@@ -13,7 +13,7 @@ pub struct PeerAddrs<P> {
     given: BTreeMap<P, String>,
     /// Addresses that peers reported when they connected. These are newer than the protocol's addresses, and are the only way to respond to
     /// a peer that the protocol does not know yet.
-    callers: BTreeMap<P, String>,
+    reported: BTreeMap<P, String>,
     /// Peers that this node temporarily ignores, to demonstrate a partition.
     cut: BTreeSet<P>,
 }
@@ -21,18 +21,18 @@ pub struct PeerAddrs<P> {
 impl<P: Copy + Ord> PeerAddrs<P> {
     /// Starts with the addresses that the operator gave.
     pub const fn given(given: BTreeMap<P, String>) -> Self {
-        Self { given, callers: BTreeMap::new(), cut: BTreeSet::new() }
+        Self { given, reported: BTreeMap::new(), cut: BTreeSet::new() }
     }
 
     /// Records the address that an accepted `peer` reported. Returns true if the address is valid and new.
     pub fn called(&mut self, peer: P, addr: &str) -> bool {
-        is_addr(addr) && self.callers.insert(peer, addr.to_owned()).is_none_or(|before| before != addr)
+        is_addr(addr) && self.reported.insert(peer, addr.to_owned()).is_none_or(|before| before != addr)
     }
 
     /// Removes the operator's addresses of peers that have left, and the reported addresses of peers that have moved.
     pub fn forget(&mut self, is_gone: impl Fn(P) -> bool, has_moved: impl Fn(P) -> bool) {
         self.given.retain(|peer, _| !is_gone(*peer));
-        self.callers.retain(|peer, _| !has_moved(*peer));
+        self.reported.retain(|peer, _| !has_moved(*peer));
     }
 
     /// Partitions this node from `peers`. Replaces any earlier partition.
@@ -48,7 +48,7 @@ impl<P: Copy + Ord> PeerAddrs<P> {
     /// Returns the address to dial for each peer. `known` holds the addresses known to the protocol.
     pub fn to_dial(&self, known: BTreeMap<P, String>) -> BTreeMap<P, String> {
         let mut addrs = known;
-        addrs.extend(self.callers.clone());
+        addrs.extend(self.reported.clone());
         for (peer, addr) in &self.given {
             if let Some(known) = addrs.get_mut(peer) {
                 known.clone_from(addr);

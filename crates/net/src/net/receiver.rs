@@ -112,7 +112,7 @@ impl Source {
 pub struct Receiver {
     /// `batch` slots of `slot_bytes` each. Unused pages are never touched.
     buffer: Vec<u8>,
-    kept: usize,
+    slot_bytes: usize,
     batch: usize,
     details: Details,
 }
@@ -123,9 +123,9 @@ impl Receiver {
     ///
     /// # Panics
     /// If `batch` is zero.
-    pub fn new(batch: usize, kept: usize, details: Details) -> Self {
+    pub fn new(batch: usize, slot_bytes: usize, details: Details) -> Self {
         assert!(batch > 0, "an empty batch never receives");
-        Self { buffer: vec![0; batch * kept.max(1)], kept, batch, details }
+        Self { buffer: vec![0; batch * slot_bytes.max(1)], slot_bytes, batch, details }
     }
 
     /// Enables kernel receive timestamps, unless they are already enabled.
@@ -173,8 +173,8 @@ impl Receiver {
             Details::Header => Some(cmsg_space!(timespec, in_pktinfo, in6_pktinfo, i32, i32, i32, i32)),
         };
         let mut headers = MultiHeaders::<SockaddrStorage>::preallocate(batch, control);
-        let parts = self.buffer.chunks_mut(self.kept.max(1)).take(batch);
-        let mut slices: Vec<_> = parts.map(|part| [IoSliceMut::new(&mut part[..self.kept])]).collect();
+        let parts = self.buffer.chunks_mut(self.slot_bytes.max(1)).take(batch);
+        let mut slices: Vec<_> = parts.map(|part| [IoSliceMut::new(&mut part[..self.slot_bytes])]).collect();
         // MSG_TRUNC makes the kernel report the original length of a truncated datagram.
         let flags = MsgFlags::MSG_DONTWAIT | MsgFlags::MSG_TRUNC;
         let mut count = 0;

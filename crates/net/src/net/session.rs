@@ -15,8 +15,8 @@ use netbelt_machines::wire::Wire;
 use netbelt_machines::wire::envelope::{self, EnvelopeError};
 
 /// Maximum size of a Noise record, and the size of its authentication tag (Noise 34, §3).
-const RECORD: usize = 65_535;
-const TAG: usize = 16;
+const MAX_RECORD_BYTES: usize = 65_535;
+const TAG_BYTES: usize = 16;
 
 /// One direction of a connection between peers.
 #[derive(Default)]
@@ -35,7 +35,7 @@ pub struct Noise {
     nonce: u64,
     /// Plaintext buffer: envelopes before encryption or after decryption.
     plain: BytesMut,
-    longest: usize,
+    max_message_bytes: usize,
 }
 
 /// An error that makes the rest of a stream unreadable.
@@ -60,8 +60,8 @@ impl fmt::Debug for Session {
 
 impl Session {
     /// Creates an encrypted session from a completed handshake. `longest` limits the size of a received message in bytes.
-    pub fn noise(state: Arc<StatelessTransportState>, longest: usize) -> Self {
-        Self::Noise(Noise { state, nonce: 0, plain: BytesMut::new(), longest })
+    pub fn noise(state: Arc<StatelessTransportState>, max_message_bytes: usize) -> Self {
+        Self::Noise(Noise { state, nonce: 0, plain: BytesMut::new(), max_message_bytes })
     }
 
     /// Encodes `message`, encrypts it in a Noise session, and appends the result to `frames`.
@@ -70,8 +70,8 @@ impl Session {
             Self::Plain => envelope::put(frames, |out| message.encode(out)),
             Self::Noise(Noise { state, nonce, plain, .. }) => {
                 envelope::put(plain, |out| message.encode(out));
-                for piece in plain.chunks(RECORD - TAG) {
-                    let record = piece.len() + TAG;
+                for piece in plain.chunks(MAX_RECORD_BYTES - TAG_BYTES) {
+                    let record = piece.len() + TAG_BYTES;
                     frames.put_u16(record as u16);
                     let start = frames.len();
                     frames.resize(start + record, 0);
@@ -91,8 +91,8 @@ impl Session {
     pub fn open(&mut self, arrived: &mut BytesMut) -> Result<Option<Bytes>, SessionError> {
         match self {
             Self::Plain => Ok(envelope::take(arrived, MAX_FRAME_BYTES)?),
-            Self::Noise(Noise { state, nonce, plain, longest }) => loop {
-                if let Some(message) = envelope::take(plain, *longest)? {
+            Self::Noise(Noise { state, nonce, plain, max_message_bytes }) => loop {
+                if let Some(message) = envelope::take(plain, *max_message_bytes)? {
                     return Ok(Some(message));
                 }
                 let Some(len) = arrived.first_chunk::<2>().map(|len| usize::from(u16::from_be_bytes(*len))) else {

@@ -150,12 +150,12 @@ impl Listen for TcpListener {
 #[derive(Debug)]
 pub struct Acceptor<L = TcpListener> {
     listener: L,
-    said_exhausted: bool,
+    has_logged_exhaustion: bool,
 }
 
 impl<L: Listen> Acceptor<L> {
     pub const fn new(listener: L) -> Self {
-        Self { listener, said_exhausted: false }
+        Self { listener, has_logged_exhaustion: false }
     }
 
     /// Waits for the next connection. Cancelling the future does not lose a connection.
@@ -163,12 +163,12 @@ impl<L: Listen> Acceptor<L> {
         loop {
             match self.listener.accept().await {
                 Ok(accepted) => {
-                    self.said_exhausted = false;
+                    self.has_logged_exhaustion = false;
                     return accepted;
                 }
                 Err(error) if is_exhaustion(&error) => {
                     // Wait until open connections close and free resources. New clients stay in the backlog.
-                    if !std::mem::replace(&mut self.said_exhausted, true) {
+                    if !std::mem::replace(&mut self.has_logged_exhaustion, true) {
                         tracing::error!("cannot accept connections until others close: {error}");
                     }
                     tokio::time::sleep(ACCEPT_PAUSE).await;

@@ -34,16 +34,16 @@ pub struct Udp {
     /// True for an IPv6 socket, which needs IPv4 addresses in IPv4-mapped form.
     is_v6: bool,
     /// Senders of the datagrams that the machine is processing. `None` if the socket is bound to a single address.
-    asked: Option<Arc<Mutex<Asked>>>,
+    requesters: Option<Arc<Mutex<Requesters>>>,
     metrics: UdpMetrics,
     outbox: Outbox,
 }
 
 /// Peers that sent datagrams to the same local address.
 #[derive(Debug, Default)]
-struct Asked {
-    at: Option<Destination>,
-    by: Vec<SocketAddr>,
+struct Requesters {
+    destination: Option<Destination>,
+    peers: Vec<SocketAddr>,
 }
 
 /// Datagrams that will be sent with one system call.
@@ -74,8 +74,9 @@ impl Udp {
     /// If binding fails. The error is that of the last address tried.
     pub fn bind(listen: &str, addrs: &[SocketAddr]) -> Result<Self, BindError> {
         let (socket, addr) = bind_first(listen, addrs, |addr| Ok((bind_to(addr)?, addr)))?;
-        let (socket, is_v6, asked) = (Arc::new(socket), addr.is_ipv6(), addr.ip().is_unspecified().then(Arc::default));
-        Ok(Self { socket, is_v6, asked, metrics: UdpMetrics::default(), outbox: Outbox::default() })
+        let (socket, is_v6, requesters) =
+            (Arc::new(socket), addr.is_ipv6(), addr.ip().is_unspecified().then(Arc::default));
+        Ok(Self { socket, is_v6, requesters, metrics: UdpMetrics::default(), outbox: Outbox::default() })
     }
 
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -95,7 +96,7 @@ impl Udp {
     where
         P: Protocol<Peer: From<SocketAddr>, Message: Wire>,
     {
-        let details = if self.asked.is_some() { Details::Destination } else { Details::None };
+        let details = if self.requesters.is_some() { Details::Destination } else { Details::None };
         let mut receiver = Receiver::new(UDP_RECEIVE_BATCH, MAX_MESSAGE_DATAGRAM, details);
         let mut arrived = Vec::with_capacity(UDP_RECEIVE_BATCH);
         loop {
@@ -112,9 +113,9 @@ impl Udp {
             take.await?;
             while let Some(&(at, ..)) = arrived.first() {
                 let count = arrived.iter().take_while(|(other, ..)| *other == at).count();
-                if let Some(mut asked) = self.asked() {
-                    asked.at = at;
-                    asked.by.extend(arrived[..count].iter().map(|(_, from, _)| *from));
+                if let Some(mut asked) = self.requesters() {
+                    asked.destination = at;
+                    asked.peers.extend(arrived[..count].iter().map(|(_, from, _)| *from));
                 }
                 for (_, from, message) in arrived.drain(..count) {
                     if handle.received(from.into(), message).await.is_err() {
@@ -122,16 +123,16 @@ impl Udp {
                     }
                 }
                 // Wait for the driver, so that its responses are sent before the list of requesters is cleared.
-                if self.asked.is_some() && handle.inspect(|_| ()).await.is_err() {
+                if self.requesters.is_some() && handle.inspect(|_| ()).await.is_err() {
                     return Ok(());
                 }
-                self.asked().into_iter().for_each(|mut asked| asked.by.clear());
+                self.requesters().into_iter().for_each(|mut asked| asked.peers.clear());
             }
         }
     }
 
-    fn asked(&self) -> Option<MutexGuard<'_, Asked>> {
-        self.asked.as_ref().map(|asked| asked.lock().unwrap_or_else(PoisonError::into_inner))
+    fn requesters(&self) -> Option<MutexGuard<'_, Requesters>> {
+        self.requesters.as_ref().map(|asked| asked.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn send_queued(&mut self) {
@@ -140,15 +141,15 @@ impl Udp {
         let datagrams: Vec<_> = starts.zip(ends).map(|(start, end)| [IoSlice::new(&bytes[*start..*end])]).collect();
         let source = from.map(Destination::as_source);
         let control = source.as_ref().map(|source| source.control_message());
-        let mut gone = 0;
-        while gone < datagrams.len() {
-            let (rest, to) = (&datagrams[gone..], &to[gone..]);
+        let mut done = 0;
+        while done < datagrams.len() {
+            let (rest, to) = (&datagrams[done..], &to[done..]);
             let mut headers =
                 MultiHeaders::preallocate(rest.len(), source.as_ref().map(super::receiver::Source::control_space));
             // Avoid tokio's `try_send_to`, which sends nothing until the runtime has polled the socket once.
             let sent =
                 sendmmsg(self.socket.as_raw_fd(), &mut headers, rest, to, control.as_slice(), MsgFlags::MSG_DONTWAIT);
-            gone += match sent.map(Iterator::count) {
+            done += match sent.map(Iterator::count) {
                 Ok(sent @ 1..) => sent, // after a partial send, the next call reports the error
                 Ok(0) | Err(_) => {
                     self.metrics.unsent.inc();
@@ -163,7 +164,7 @@ impl Udp {
 impl<P: Protocol<Peer: Into<SocketAddr>, Message: Wire>> Transport<P> for Udp {
     fn put(&mut self, to: P::Peer, message: &P::Message) {
         let to = to.into();
-        let from = self.asked().filter(|asked| asked.by.contains(&to)).and_then(|asked| asked.at);
+        let from = self.requesters().filter(|asked| asked.peers.contains(&to)).and_then(|asked| asked.destination);
         if from != self.outbox.from {
             self.send_queued();
             self.outbox.from = from;

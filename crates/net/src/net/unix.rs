@@ -24,10 +24,10 @@ use netbelt_machines::defaults::BACKLOG;
 pub const MAX_PATH: usize = 107;
 
 /// Interval between retries of operations for which the kernel gives no readiness notification.
-const PAUSE: Duration = Duration::from_millis(10);
+const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Maximum time to wait for the directory lock while another server binds a socket in the same directory.
-const TURN: Duration = Duration::from_secs(1);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The reason why a server cannot listen on a path.
 #[derive(Debug, Error)]
@@ -43,7 +43,7 @@ pub enum ListenError {
 /// Accepts connections on a Unix socket. Dropping the listener removes the socket file.
 #[derive(Debug)]
 pub struct Listener {
-    _file: Served, // dropped first, so that the file never exists without a listener
+    _file: SocketFile, // dropped first, so that the file never exists without a listener
     listener: UnixListener,
 }
 
@@ -55,15 +55,15 @@ impl Listener {
     pub async fn bind(path: &Path) -> Result<Self, ListenError> {
         let addr = SockAddr::unix(path)?;
         let socket = Socket::new(Domain::UNIX, Type::STREAM.nonblocking(), None)?;
-        let _turn = turn(path).await;
+        let _lock = lock_directory(path).await;
         match socket.bind(&addr) {
             Err(error) if error.kind() == ErrorKind::AddrInUse => {
-                remove_dead(path, &addr)?;
+                remove_stale(path, &addr)?;
                 socket.bind(&addr)?;
             }
             bound => bound?,
         }
-        let file = Served::at(path)?;
+        let file = SocketFile::at(path)?;
         socket.listen(BACKLOG)?;
         Ok(Self { _file: file, listener: UnixListener::from_std(OwnedFd::from(socket).into())? })
     }
@@ -82,20 +82,20 @@ impl Listen for Listener {
 
 /// Locks the directory of `path`, so that servers bind one at a time. Without the lock, a socket that is bound but not yet listening would
 /// look stale. Returns `None` if locking fails; the caller then continues, because the race is very rare.
-async fn turn(path: &Path) -> Option<File> {
+async fn lock_directory(path: &Path) -> Option<File> {
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let dir = File::open(dir).ok()?;
     let wait = async {
         while dir.try_lock().is_err() {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     };
-    tokio::time::timeout(TURN, wait).await.ok()?;
+    tokio::time::timeout(LOCK_TIMEOUT, wait).await.ok()?;
     Some(dir)
 }
 
 /// Removes the socket file if no server listens on it.
-fn remove_dead(path: &Path, addr: &SockAddr) -> Result<(), ListenError> {
+fn remove_stale(path: &Path, addr: &SockAddr) -> Result<(), ListenError> {
     if !fs::symlink_metadata(path)?.file_type().is_socket() {
         return Err(ListenError::NoSocket);
     }
@@ -108,18 +108,18 @@ fn remove_dead(path: &Path, addr: &SockAddr) -> Result<(), ListenError> {
 
 /// Removes the socket file when dropped.
 #[derive(Debug)]
-struct Served {
+struct SocketFile {
     path: PathBuf,
     file: (u64, u64),
 }
 
-impl Served {
+impl SocketFile {
     fn at(path: &Path) -> io::Result<Self> {
         Ok(Self { path: path.to_owned(), file: identity(path)? })
     }
 }
 
-impl Drop for Served {
+impl Drop for SocketFile {
     fn drop(&mut self) {
         // Check the inode, because another process may have replaced the file.
         if identity(&self.path).is_ok_and(|file| file == self.file)
@@ -145,7 +145,7 @@ pub async fn connect(path: &Path) -> io::Result<TcpStream> {
         match socket.connect(&addr) {
             Ok(()) => return TcpStream::from_std(socket.into()),
             // The server's backlog is full. Retry, because a TCP client would also wait in this case.
-            Err(error) if error.kind() == ErrorKind::WouldBlock => tokio::time::sleep(PAUSE).await,
+            Err(error) if error.kind() == ErrorKind::WouldBlock => tokio::time::sleep(RETRY_INTERVAL).await,
             Err(error) => return Err(error),
         }
     }

@@ -96,7 +96,7 @@ pub struct Writer<R> {
     /// A tokio channel, because the standard library's channel wakes the receiver while holding a lock that the receiver then needs.
     batches: mpsc::UnboundedSender<Vec<R>>,
     done: mpsc::UnboundedReceiver<Result<(), disk::Error>>,
-    writing: bool,
+    is_writing: bool,
     metrics: DiskMetrics,
 }
 
@@ -129,16 +129,18 @@ impl Default for DiskMetrics {
 
 impl DiskMetrics {
     /// Returns how long the current batch has been in flight, or zero if there is none.
-    pub fn in_hand(&self) -> Duration {
+    pub fn pending_write_time(&self) -> Duration {
         self.busy_since().map(|since| since.elapsed()).unwrap_or_default()
     }
+    netbelt_machines::renamed!(in_hand(self: &Self) -> Duration => Self::pending_write_time);
 
     /// Returns an error message if the current batch has been in flight for so long that the disk counts as stalled.
-    pub fn stands_still(&self) -> Option<String> {
-        let in_hand = self.in_hand();
+    pub fn stall_reason(&self) -> Option<String> {
+        let in_hand = self.pending_write_time();
         (in_hand >= DISK_PATIENCE)
             .then(|| format!("the disk has not finished a write for {:.1} s", in_hand.as_secs_f64()))
     }
+    netbelt_machines::renamed!(stands_still(self: &Self) -> Option<String> => Self::stall_reason);
 
     fn busy_since(&self) -> MutexGuard<'_, Option<tokio::time::Instant>> {
         self.busy_since.lock().unwrap_or_else(PoisonError::into_inner)
@@ -168,27 +170,27 @@ impl<R: Wire + Send + 'static> Writer<R> {
             batch: Batch::new(),
             encoded: BytesMut::new(),
             kind,
-            begins: false,
-            completes: false,
+            begins_snapshot: false,
+            completes_snapshot: false,
             candidate: None,
             complete: None,
         };
         let counted = metrics.clone();
         threads::spawn("disk", move || thread.run(queue, &report, &counted))?;
-        Ok(Self { batches, done, writing: false, metrics })
+        Ok(Self { batches, done, is_writing: false, metrics })
     }
 }
 
 impl<R> Journal<R> for Writer<R> {
     fn write(&mut self, records: Vec<R>) {
-        assert!(!self.writing, "one batch at a time");
-        self.writing = true;
+        assert!(!self.is_writing, "one batch at a time");
+        self.is_writing = true;
         *self.metrics.busy_since() = Some(tokio::time::Instant::now());
         self.batches.send(records).expect("the disk thread lives as long as its writer");
     }
 
     fn is_writing(&self) -> bool {
-        self.writing
+        self.is_writing
     }
 
     fn is_done(&self) -> bool {
@@ -196,11 +198,11 @@ impl<R> Journal<R> for Writer<R> {
     }
 
     async fn done(&mut self) -> Result<(), disk::Error> {
-        if !self.writing {
+        if !self.is_writing {
             std::future::pending::<()>().await;
         }
         let done = self.done.recv().await.expect("the disk thread answers every batch");
-        self.writing = false;
+        self.is_writing = false;
         *self.metrics.busy_since() = None;
         done
     }
@@ -213,9 +215,9 @@ struct Thread<R> {
     encoded: BytesMut,
     kind: RecordKind<R>,
     /// True if the batch starts with the first record of a snapshot.
-    begins: bool,
+    begins_snapshot: bool,
     /// True if the batch contains the record that completes a snapshot.
-    completes: bool,
+    completes_snapshot: bool,
     /// Offset of the latest snapshot, while that snapshot is incomplete.
     candidate: Option<LogOffset>,
     /// Offset of a complete snapshot to which the log can be compacted.
@@ -248,10 +250,10 @@ impl<R: Wire> Thread<R> {
         for record in records {
             if (self.kind.begins)(record) {
                 self.flush()?;
-                self.begins = true;
+                self.begins_snapshot = true;
             }
             self.push(record)?;
-            self.completes |= (self.kind.completes)(record);
+            self.completes_snapshot |= (self.kind.completes)(record);
         }
         self.flush()?;
         let Some(at) = self.complete.take() else { return Ok(()) };
@@ -284,10 +286,10 @@ impl<R: Wire> Thread<R> {
     /// Writes the current batch durably.
     fn flush(&mut self) -> Result<(), disk::Error> {
         let Some(at) = self.log.append(&mut self.batch)? else { return Ok(()) };
-        if std::mem::take(&mut self.begins) {
+        if std::mem::take(&mut self.begins_snapshot) {
             self.candidate = Some(at);
         }
-        if std::mem::take(&mut self.completes) {
+        if std::mem::take(&mut self.completes_snapshot) {
             self.complete = self.candidate.take().or(self.complete);
         }
         Ok(())

@@ -45,7 +45,7 @@ static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
 pub struct Hasher {
     size: u64,
     /// Number of bytes processed so far.
-    at: u64,
+    offset: u64,
     shortest: usize,
     longest: usize,
     /// A gear hash below this value ends a chunk.
@@ -55,7 +55,7 @@ pub struct Hasher {
     chunk_len: usize,
     chunks: Vec<(ChunkId, u32)>,
     /// Cached id of a maximum-length chunk of zeros.
-    hole: Option<ChunkId>,
+    zero_chunk: Option<ChunkId>,
 }
 
 impl Hasher {
@@ -65,7 +65,7 @@ impl Hasher {
         let is_whole = size <= WHOLE;
         Self {
             size,
-            at: 0,
+            offset: 0,
             shortest: if is_whole { 4 * average } else { average / 4 },
             longest: 4 * average,
             limit: u64::MAX / (average as u64 / 4 * 3),
@@ -73,7 +73,7 @@ impl Hasher {
             chunk: blake3::Hasher::new(),
             chunk_len: 0,
             chunks: Vec::new(),
-            hole: None,
+            zero_chunk: None,
         }
     }
 
@@ -88,13 +88,13 @@ impl Hasher {
     /// Processes `bytes` up to the end of the current chunk. Returns the number of bytes consumed.
     pub(super) fn update_chunk(&mut self, bytes: &[u8]) -> usize {
         let room = bytes.len().min(self.longest - self.chunk_len);
-        let (len, is_end) = match self.end_within(&bytes[..room]) {
+        let (len, is_end) = match self.find_boundary(&bytes[..room]) {
             Some(len) => (len, true),
             None => (room, self.chunk_len + room == self.longest),
         };
         self.chunk.update(&bytes[..len]);
         self.chunk_len += len;
-        self.at += len as u64;
+        self.offset += len as u64;
         if is_end {
             self.end_chunk();
         }
@@ -102,7 +102,7 @@ impl Hasher {
     }
 
     /// Searches `bytes` for the end of the current chunk. Returns the number of bytes up to that boundary.
-    fn end_within(&mut self, bytes: &[u8]) -> Option<usize> {
+    fn find_boundary(&mut self, bytes: &[u8]) -> Option<usize> {
         let until = |place: usize| place.saturating_sub(self.chunk_len).min(bytes.len());
         let (window, first) = (until(self.shortest - WINDOW), until(self.shortest));
         let mut gear = self.gear;
@@ -129,7 +129,7 @@ impl Hasher {
             let room = self.longest - self.chunk_len;
             let some = room.min(usize::try_from(count).unwrap_or(usize::MAX));
             if some == self.longest {
-                let hole = *self.hole.get_or_insert_with(|| chunk_of_zeros(some)); // zeros never end a chunk before the maximum length
+                let hole = *self.zero_chunk.get_or_insert_with(|| chunk_of_zeros(some)); // zeros never end a chunk before the maximum length
                 self.put_chunk(hole, some as u32);
             } else {
                 (0..some).step_by(ZEROS.len()).for_each(|done| self.update(&ZEROS[..ZEROS.len().min(some - done)]));
@@ -142,12 +142,12 @@ impl Hasher {
     pub(super) fn put_chunk(&mut self, chunk: ChunkId, len: u32) {
         assert!(self.is_between_chunks());
         self.chunks.push((chunk, len));
-        self.at += u64::from(len);
+        self.offset += u64::from(len);
     }
 
     /// Returns the number of bytes processed so far.
-    pub(super) const fn at(&self) -> u64 {
-        self.at
+    pub(super) const fn offset(&self) -> u64 {
+        self.offset
     }
 
     /// Returns true if the next byte starts a new chunk.
@@ -156,7 +156,7 @@ impl Hasher {
     }
 
     /// Returns true if contents of these two sizes have the same average chunk length.
-    pub(super) fn cuts_alike(size: u64, other: u64) -> bool {
+    pub(super) fn has_same_average(size: u64, other: u64) -> bool {
         average(size) == average(other)
     }
 
@@ -165,7 +165,7 @@ impl Hasher {
         if self.chunk_len > 0 {
             self.end_chunk();
         }
-        (self.at == self.size).then_some(Manifest { chunks: self.chunks })
+        (self.offset == self.size).then_some(Manifest { chunks: self.chunks })
     }
 }
 
@@ -202,7 +202,7 @@ mod tests {
     }
 
     /// A simple reference implementation of the chunking rules, for contents of less than 64 MiB.
-    fn by_the_rules(bytes: &[u8]) -> Manifest {
+    fn reference_manifest(bytes: &[u8]) -> Manifest {
         let (mut gear, mut start, mut chunks) = (0u64, 0, Vec::new());
         for (at, byte) in bytes.iter().enumerate() {
             gear = gear.wrapping_mul(2).wrapping_add(GEAR[usize::from(*byte)]);
@@ -258,7 +258,7 @@ mod tests {
                 all.extend_from_slice(part);
                 if is_hole { hasher.zeros(len as u64) } else { part.chunks(piece).for_each(|piece| hasher.update(piece)) }
             }
-            prop_assert_eq!(hasher.finish(), Some(by_the_rules(&all)));
+            prop_assert_eq!(hasher.finish(), Some(reference_manifest(&all)));
         }
 
         #[test]

@@ -48,7 +48,7 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         // For a large content, a current file may have the chunks that the store lacks.
         let Some(manifest) = self.store.manifest(self.disk, content)? else { return Ok(false) };
         for (chunk, _) in &manifest.chunks {
-            if !self.places()?.contains_key(chunk) && !self.store.has_chunk(self.disk, *chunk)? {
+            if !self.chunk_locations()?.contains_key(chunk) && !self.store.has_chunk(self.disk, *chunk)? {
                 return Ok(false);
             }
         }
@@ -101,14 +101,15 @@ impl<'a, F: FileSystem> Contents<'a, F> {
     }
 
     fn chunk(&self, chunk: ChunkId, len: usize) -> io::Result<Option<Vec<u8>>> {
-        let there = self.places()?.get(&chunk).map(|(path, at)| self.read(path, *at, len)).transpose()?.flatten();
+        let there =
+            self.chunk_locations()?.get(&chunk).map(|(path, at)| self.read(path, *at, len)).transpose()?.flatten();
         match there.filter(|bytes| blake3::hash(bytes) == chunk.0) {
             Some(bytes) => Ok(Some(bytes)),
             None => self.store.read_chunk(self.disk, chunk),
         }
     }
 
-    fn places(&self) -> io::Result<&BTreeMap<ChunkId, (RelPath, u64)>> {
+    fn chunk_locations(&self) -> io::Result<&BTreeMap<ChunkId, (RelPath, u64)>> {
         if let Some(places) = self.chunks.get() {
             return Ok(places);
         }

@@ -27,7 +27,7 @@ impl FileHasher {
     /// Creates a hasher for a file of `size` bytes. `old` is the manifest of the previous version, or empty if that version is unknown.
     pub fn new(size: u64, old: &Manifest) -> Self {
         let old_size = old.size();
-        let is_of_use = size > WHOLE && old_size > WHOLE && Hasher::cuts_alike(size, old_size);
+        let is_of_use = size > WHOLE && old_size > WHOLE && Hasher::has_same_average(size, old_size);
         let old = old.ranges().filter(|_| is_of_use).map(|(chunk, at)| (at.start, chunk, (at.end - at.start) as u32));
         let data = 0..if size <= WHOLE { size } else { 0 }; // small files are not worth a search for holes
         Self { hasher: Hasher::new(size), size, data, old: old.collect(), old_size }
@@ -38,30 +38,30 @@ impl FileHasher {
     /// # Errors
     /// Fails if the file cannot be read.
     pub fn work<F: FileSystem>(&mut self, disk: &F, file: &F::File, buffer: &mut [u8]) -> io::Result<bool> {
-        if self.hasher.at() >= self.data.end && self.hasher.at() < self.size {
-            self.data = match disk.next_data(file, self.hasher.at())? {
+        if self.hasher.offset() >= self.data.end && self.hasher.offset() < self.size {
+            self.data = match disk.next_data(file, self.hasher.offset())? {
                 Some(data) => data,
                 None => {
                     let end = disk.stat_file(file)?.size;
                     end..end
                 }
             };
-            self.hasher.zeros(self.data.start.min(self.size).saturating_sub(self.hasher.at()));
+            self.hasher.zeros(self.data.start.min(self.size).saturating_sub(self.hasher.offset()));
         }
-        if let Some((chunk, len)) = self.expected()
-            && hash(disk, file, self.hasher.at()..self.hasher.at() + u64::from(len), buffer)? == Some(chunk)
+        if let Some((chunk, len)) = self.old_chunk_here()
+            && hash(disk, file, self.hasher.offset()..self.hasher.offset() + u64::from(len), buffer)? == Some(chunk)
         {
             self.hasher.put_chunk(chunk, len);
             return Ok(true);
         }
-        let left = self.data.end.min(self.size).saturating_sub(self.hasher.at());
+        let left = self.data.end.min(self.size).saturating_sub(self.hasher.offset());
         let want = buffer.len().min(usize::try_from(left).unwrap_or(usize::MAX));
-        let read = disk.read_at(file, &mut buffer[..want], self.hasher.at())?;
+        let read = disk.read_at(file, &mut buffer[..want], self.hasher.offset())?;
         let mut bytes = &buffer[..read];
         while !bytes.is_empty() {
             let len = self.hasher.update_chunk(bytes);
             bytes = &bytes[len..];
-            if self.expected().is_some() {
+            if self.old_chunk_here().is_some() {
                 break;
             }
         }
@@ -69,8 +69,8 @@ impl FileHasher {
     }
 
     /// Returns the old chunk that started at the current offset, measured from either the start or the end of the file.
-    fn expected(&self) -> Option<(ChunkId, u32)> {
-        let at = self.hasher.at();
+    fn old_chunk_here(&self) -> Option<(ChunkId, u32)> {
+        let at = self.hasher.offset();
         if !self.hasher.is_between_chunks() || self.old.is_empty() {
             return None;
         }

@@ -7,7 +7,7 @@ use crate::merge::{RelPath, WallTime};
 use netbelt_machines::mutant;
 
 /// The buffer size for copies that the file system cannot perform itself.
-const COPY: usize = 256 * 1024;
+const COPY_BUFFER_BYTES: usize = 256 * 1024;
 
 /// Operations on a directory tree. All paths are relative to its root, including sync-peer's own files ([`RelPath::private`]).
 ///
@@ -81,7 +81,7 @@ pub trait FileSystem {
 
     /// Copies a byte range to another file. On many file systems, both files then share the same disk blocks.
     fn copy(&self, from: &Self::File, range: Range<u64>, to: &Self::File, offset: u64) -> io::Result<()> {
-        copy_by_hand(self, from, range, to, offset)
+        copy_with_buffer(self, from, range, to, offset)
     }
 
     /// Makes the empty file `to` a reflink copy of `from`, which uses no additional space. Many file systems do not support this.
@@ -170,17 +170,18 @@ pub(crate) fn not_a_file() -> io::Error {
 }
 
 /// Copies a byte range with ordinary reads and writes.
-pub(super) fn copy_by_hand<F: FileSystem + ?Sized>(
+pub(super) fn copy_with_buffer<F: FileSystem + ?Sized>(
     disk: &F,
     from: &F::File,
     range: Range<u64>,
     to: &F::File,
     offset: u64,
 ) -> io::Result<()> {
-    let mut buffer = vec![0; COPY.min(usize::try_from(range.end - range.start).unwrap_or(COPY))];
+    let mut buffer =
+        vec![0; COPY_BUFFER_BYTES.min(usize::try_from(range.end - range.start).unwrap_or(COPY_BUFFER_BYTES))];
     let mut at = range.start;
     while at < range.end {
-        let want = buffer.len().min(usize::try_from(range.end - at).unwrap_or(COPY));
+        let want = buffer.len().min(usize::try_from(range.end - at).unwrap_or(COPY_BUFFER_BYTES));
         let read = disk.read_at(from, &mut buffer[..want], at)?;
         if read == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());

@@ -14,10 +14,10 @@ use super::file_system::{FileSystem, Kind};
 use crate::merge::RelPath;
 
 /// The file with the rules for all peers.
-const SHARED: &str = ".syncignore";
+const SHARED_FILE: &str = ".syncignore";
 
 /// The maximum size of an ignore file, in bytes.
-const LONGEST: u64 = 256 * 1024;
+const MAX_FILE_BYTES: u64 = 256 * 1024;
 
 /// Rules that exclude paths from the synchronisation.
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ pub struct IgnoreRules(Gitignore);
 
 impl IgnoreRules {
     /// The file in `.sync` with the rules for this peer only.
-    pub(super) const OWN: &str = "ignore";
+    pub(super) const LOCAL_FILE: &str = "ignore";
 
     /// Reads both ignore files, either of which may be missing. Returns the rules, and an error message for each invalid line.
     ///
@@ -33,14 +33,14 @@ impl IgnoreRules {
     /// Fails if a file is unreadable or too large. The caller must then keep the old rules, or else it would publish all ignored files.
     pub fn read<F: FileSystem>(disk: &F) -> io::Result<(Self, Vec<String>)> {
         let (mut rules, mut wrong) = (GitignoreBuilder::new(""), Vec::new());
-        for path in [RelPath::new(SHARED).expect("it is a name"), RelPath::private(Self::OWN)] {
+        for path in [RelPath::new(SHARED_FILE).expect("it is a name"), RelPath::private(Self::LOCAL_FILE)] {
             let Some(stat) = disk.find(&path)? else { continue };
             if stat.kind != Kind::File {
                 wrong.push(format!("{path} is not a file, so it has no rules"));
                 continue;
             }
-            if stat.size > LONGEST {
-                let why = format!("{path} has {} bytes, but at most {LONGEST} are allowed", stat.size);
+            if stat.size > MAX_FILE_BYTES {
+                let why = format!("{path} has {} bytes, but at most {MAX_FILE_BYTES} are allowed", stat.size);
                 return Err(io::Error::new(io::ErrorKind::FileTooLarge, why));
             }
             let mut text = vec![0; stat.size as usize];
@@ -61,7 +61,7 @@ impl IgnoreRules {
 
     /// Returns true if `path` is `.syncignore`, which is synchronised like any other file.
     pub fn are_at(path: &RelPath) -> bool {
-        path.as_bytes() == SHARED.as_bytes()
+        path.as_bytes() == SHARED_FILE.as_bytes()
     }
 
     /// Returns true if the path or one of its parent directories is ignored.
@@ -71,7 +71,7 @@ impl IgnoreRules {
 
     /// Returns the rule that ignores `path`, and the file that contains the rule. Returns `None` if the path is synchronised.
     pub fn why(&self, path: &RelPath, is_directory: bool) -> Option<(&str, &Path)> {
-        if self.0.is_empty() || path.as_bytes() == SHARED.as_bytes() {
+        if self.0.is_empty() || path.as_bytes() == SHARED_FILE.as_bytes() {
             return None;
         }
         // As in git, no rule can re-include a path inside an ignored directory, so the outermost match decides.
@@ -81,7 +81,7 @@ impl IgnoreRules {
             decided.inner().filter(|_| decided.is_ignore()).copied()
         });
         let rule = rules.last()?;
-        Some((rule.original(), rule.from().unwrap_or(Path::new(SHARED))))
+        Some((rule.original(), rule.from().unwrap_or(Path::new(SHARED_FILE))))
     }
 }
 
@@ -97,7 +97,7 @@ mod tests {
     fn disk_with(shared: &[u8], own: &[u8]) -> SimDisk {
         let disk = SimDisk::new(Quirks::default());
         disk.make_directory(&RelPath::private("ignore").parent().unwrap(), 0o700).unwrap();
-        for (path, rules) in [(path(SHARED), shared), (RelPath::private("ignore"), own)] {
+        for (path, rules) in [(path(SHARED_FILE), shared), (RelPath::private("ignore"), own)] {
             disk.write_at(&disk.create(&path).unwrap(), rules, 0).unwrap();
         }
         disk
@@ -143,9 +143,9 @@ mod tests {
 
     #[test]
     fn oversized_or_unreadable_ignore_file_is_an_error() {
-        let disk = disk_with(&vec![b'a'; LONGEST as usize + 1], b"");
-        assert!(IgnoreRules::read(&disk).unwrap_err().to_string().contains(SHARED));
-        disk.set_error(path(SHARED), Some(rustix::io::Errno::IO));
+        let disk = disk_with(&vec![b'a'; MAX_FILE_BYTES as usize + 1], b"");
+        assert!(IgnoreRules::read(&disk).unwrap_err().to_string().contains(SHARED_FILE));
+        disk.set_error(path(SHARED_FILE), Some(rustix::io::Errno::IO));
         assert!(IgnoreRules::read(&disk).is_err());
         let none = SimDisk::new(Quirks::default());
         assert!(!IgnoreRules::read(&none).unwrap().0.is_ignored(&path("a"), false));

@@ -5,13 +5,13 @@ use std::io;
 
 use super::file_system::{FileSystem, is_absent};
 use super::manifest::content_of;
-use super::store::{CHUNKS, FILES, MANIFESTS, Store, contents_in, directories, place, remove};
+use super::store::{CHUNKS, FILES, MANIFESTS, Store, contents_in, directories, item_path, remove};
 use crate::merge::{ContentId, RelPath, WallTime};
 
 /// A list of all files in the store. The list is built one directory at a time, so that other work can run in between.
 #[derive(Debug)]
 pub struct Inventory {
-    left: Vec<(&'static str, RelPath)>,
+    unlisted: Vec<(&'static str, RelPath)>,
     items: Vec<Item>,
 }
 
@@ -28,7 +28,10 @@ pub struct Item {
 impl Default for Inventory {
     fn default() -> Self {
         let all = [CHUNKS, FILES, MANIFESTS].into_iter();
-        Self { left: all.flat_map(|kind| directories(kind).map(move |path| (kind, path))).collect(), items: Vec::new() }
+        Self {
+            unlisted: all.flat_map(|kind| directories(kind).map(move |path| (kind, path))).collect(),
+            items: Vec::new(),
+        }
     }
 }
 
@@ -38,10 +41,10 @@ impl Inventory {
     /// # Errors
     /// Fails if the directory cannot be listed.
     pub fn work<F: FileSystem>(&mut self, disk: &F) -> io::Result<bool> {
-        let Some((kind, directory)) = self.left.last() else { return Ok(false) };
+        let Some((kind, directory)) = self.unlisted.last() else { return Ok(false) };
         let contents = contents_in(disk, directory)?.into_iter();
         self.items.extend(contents.map(|(content, stat)| Item { since: stat.ctime, kind, content, bytes: stat.size }));
-        self.left.pop();
+        self.unlisted.pop();
         Ok(true)
     }
 
@@ -94,7 +97,7 @@ impl Store {
     pub fn are_open<F: FileSystem>(&self, disk: &F, items: &[Item]) -> io::Result<Vec<bool>> {
         let (mut files, mut places) = (Vec::new(), Vec::new());
         for (number, item) in items.iter().enumerate().filter(|(_, item)| item.kind != MANIFESTS) {
-            match disk.open(&place(item.kind, item.content)) {
+            match disk.open(&item_path(item.kind, item.content)) {
                 Err(error) if is_absent(&error) => {}
                 file => {
                     files.push(file?);
@@ -117,6 +120,6 @@ impl Store {
         if item.kind == FILES {
             return self.remove_file(disk, item.content);
         }
-        remove(disk, &place(item.kind, item.content))
+        remove(disk, &item_path(item.kind, item.content))
     }
 }

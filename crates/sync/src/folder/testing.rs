@@ -3,7 +3,7 @@
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
 /// Runs `test` without the capabilities that let root bypass file permissions.
-pub(crate) fn as_nobody_special(test: impl FnOnce() + Send) {
+pub(crate) fn run_unprivileged(test: impl FnOnce() + Send) {
     std::thread::scope(|scope| {
         let run = scope.spawn(|| {
             let mut rights = capabilities(None).unwrap();

@@ -58,7 +58,7 @@ pub struct Watcher {
     watches: BTreeMap<RelPath, i32>,
     directories: BTreeMap<i32, RelPath>,
     is_complete: bool,
-    is_told: bool,
+    has_warned: bool,
 }
 
 impl Watcher {
@@ -75,7 +75,7 @@ impl Watcher {
             error => error.into(),
         })?;
         let (watches, directories) = (BTreeMap::new(), BTreeMap::new());
-        let mut watcher = Self { inotify, watches, directories, is_complete: true, is_told: false };
+        let mut watcher = Self { inotify, watches, directories, is_complete: true, has_warned: false };
         watcher.watch(disk, RelPath::root(), &is_ignored)?;
         Ok(watcher)
     }
@@ -87,7 +87,7 @@ impl Watcher {
 
     /// Returns a warning for the user if some directories cannot be watched. Returns the warning only once.
     pub fn warning(&mut self) -> Option<&'static str> {
-        let is_new = !self.is_complete && !std::mem::replace(&mut self.is_told, true);
+        let is_new = !self.is_complete && !std::mem::replace(&mut self.has_warned, true);
         is_new.then_some(
             "the system cannot watch more directories, so changes in some are found only once an hour: raise sysctl fs.inotify.max_user_watches",
         )
@@ -121,8 +121,8 @@ impl Watcher {
             let path = match name {
                 None => directory.clone(),
                 Some(name) if directory.is_private() => {
-                    if is_home(&directory) {
-                        changes.extend((name == IgnoreRules::OWN.as_bytes()).then_some(Change::Rules));
+                    if is_sync_directory(&directory) {
+                        changes.extend((name == IgnoreRules::LOCAL_FILE.as_bytes()).then_some(Change::Rules));
                     } else {
                         changes.extend(store::content_in(&name).map(Change::Old));
                     }
@@ -189,13 +189,13 @@ impl Watcher {
     fn watch(&mut self, disk: &Disk, path: RelPath, is_ignored: &impl Fn(&RelPath) -> bool) -> io::Result<()> {
         let mut next = vec![path];
         if next[0].is_root() {
-            next.extend(RelPath::private(IgnoreRules::OWN).parent());
+            next.extend(RelPath::private(IgnoreRules::LOCAL_FILE).parent());
             next.extend(store::directories_of_files());
         }
         while let Some(path) = next.pop() {
             let events = match path.is_private() {
                 false => EVENTS,
-                true if is_home(&path) => WatchFlags::CLOSE_WRITE | WatchFlags::MOVED_TO | WatchFlags::DELETE,
+                true if is_sync_directory(&path) => WatchFlags::CLOSE_WRITE | WatchFlags::MOVED_TO | WatchFlags::DELETE,
                 true => WatchFlags::CLOSE_WRITE,
             } | WatchFlags::ONLYDIR;
             let directory = match disk.open_at(&path, OFlags::RDONLY | OFlags::DIRECTORY) {
@@ -253,7 +253,7 @@ impl Watcher {
 }
 
 /// Returns true if `directory` is `.sync` itself.
-fn is_home(directory: &RelPath) -> bool {
+fn is_sync_directory(directory: &RelPath) -> bool {
     directory.as_bytes() == PRIVATE
 }
 
@@ -272,21 +272,21 @@ mod tests {
 
     use super::*;
     use crate::folder::Stat;
-    use crate::sim::conformance::{Call, call, make};
+    use crate::sim::conformance::{Call, call, run_call};
 
     fn path(text: &str) -> RelPath {
         RelPath::new(text.as_bytes().to_vec()).unwrap()
     }
 
     /// A model of the directory, which is built by one full scan and then updated only at the reported paths.
-    type Known = BTreeMap<RelPath, (Kind, u32, u64, Option<(u64, i64)>)>;
+    type Model = BTreeMap<RelPath, (Kind, u32, u64, Option<(u64, i64)>)>;
 
-    fn note(known: &mut Known, path: &RelPath, stat: &Stat) {
+    fn record(known: &mut Model, path: &RelPath, stat: &Stat) {
         let content = (stat.kind != Kind::Directory).then_some((stat.size, stat.mtime.0));
         known.insert(path.clone(), (stat.kind, stat.mode, stat.inode, content));
     }
 
-    fn look(disk: &Disk, change: &Change, known: &mut Known) {
+    fn rescan(disk: &Disk, change: &Change, known: &mut Model) {
         let (Change::Path(path) | Change::Closed(path) | Change::Tree(path)) = change else { return };
         let stat = disk.find(path).unwrap();
         let is_directory = stat.is_some_and(|stat| stat.kind == Kind::Directory);
@@ -294,11 +294,11 @@ mod tests {
             known.retain(|at, _| at != path && !at.is_below(path));
         }
         if let Some(stat) = stat {
-            note(known, path, &stat);
+            record(known, path, &stat);
         }
         if is_directory && matches!(change, Change::Tree(_)) {
             for (name, _) in disk.list(path).unwrap() {
-                look(disk, &Change::Tree(path.join(&name).unwrap()), known);
+                rescan(disk, &Change::Tree(path.join(&name).unwrap()), known);
             }
         }
     }
@@ -316,24 +316,24 @@ mod tests {
             let directory = TempDir::new_in(place.path()).unwrap();
             let disk = Disk::open(directory.path()).unwrap();
             let mut watcher = Watcher::new(&disk, |_| false).unwrap();
-            let mut known = Known::new();
-            look(&disk, &Change::Tree(RelPath::root()), &mut known);
+            let mut known = Model::new();
+            rescan(&disk, &Change::Tree(RelPath::root()), &mut known);
             for (call, is_read) in calls {
-                let _ = make(&disk, &match call {
+                let _ = run_call(&disk, &match call {
                     Call::SetMtime(path, _) => Call::Stat(path),
                     Call::SetMode(path, mode) => Call::SetMode(path, mode | 0o700),
                     Call::MakeDirectory(path, mode) => Call::MakeDirectory(path, mode | 0o700),
                     call => call,
                 });
                 if is_read {
-                    watcher.changes(&disk, |_| false).unwrap().iter().for_each(|change| look(&disk, change, &mut known));
+                    watcher.changes(&disk, |_| false).unwrap().iter().for_each(|change| rescan(&disk, change, &mut known));
                 }
             }
             while has_more(&watcher) {
-                watcher.changes(&disk, |_| false).unwrap().iter().for_each(|change| look(&disk, change, &mut known));
+                watcher.changes(&disk, |_| false).unwrap().iter().for_each(|change| rescan(&disk, change, &mut known));
             }
-            let mut all = Known::new();
-            look(&disk, &Change::Tree(RelPath::root()), &mut all);
+            let mut all = Model::new();
+            rescan(&disk, &Change::Tree(RelPath::root()), &mut all);
             prop_assert_eq!(known, all);
         });
     }

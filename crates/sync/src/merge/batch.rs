@@ -20,7 +20,7 @@ use super::id::{Author, EventId, WallTime};
 pub const MAX_BATCH: usize = 16 * 1024 * 1024;
 
 /// The size in bytes at which a new batch starts. This limits how much data a small edit has to wait for.
-const LONG: usize = 1024 * 1024;
+const TARGET_BATCH_BYTES: usize = 1024 * 1024;
 
 /// The maximum number of events that one event can replace. Any further events stay in conflict with the new event, so no data is lost.
 pub const MAX_REPLACES: usize = 1000;
@@ -62,7 +62,7 @@ impl Batch {
         assert_eq!(key.verifying_key().to_bytes(), author.device.0, "an author signs with the key of his device");
         let mut text = Vec::new();
         let events = write_events(author, after, time, changes, &mut text);
-        let signature = key.sign(&sealed(events.last().expect("a batch has an event").id)).to_bytes();
+        let signature = key.sign(&seal_message(events.last().expect("a batch has an event").id)).to_bytes();
         serde_json::to_writer(&mut text, &Seal { seal: BASE64.encode(signature) }).expect("memory takes it");
         text.push(b'\n');
         assert!(
@@ -94,7 +94,7 @@ impl Batch {
             *end += length;
             Some(*end)
         });
-        ends.take_while(|end| *end <= LONG).count().max(1)
+        ends.take_while(|end| *end <= TARGET_BATCH_BYTES).count().max(1)
     }
 
     /// Parses exactly one batch, and checks that each event follows the previous one. Does not verify the signature.
@@ -108,7 +108,7 @@ impl Batch {
             let end = memchr(b'\n', rest).ok_or_else(|| bad("the seal is missing or incomplete".into()))?;
             let line = &rest[..end];
             rest = &rest[end + 1..];
-            if line.starts_with(SEAL) {
+            if line.starts_with(SEAL_PREFIX) {
                 let seal: Seal = serde_json::from_slice(line).map_err(|error| bad(error.to_string()))?;
                 let signature = BASE64.decode(seal.seal).ok().and_then(|bytes| bytes.try_into().ok());
                 let signature = signature.ok_or_else(|| bad("the seal is not a signature".into()))?;
@@ -139,7 +139,7 @@ impl Batch {
         let last = self.events.last().expect("a batch has an event");
         let signature = Signature::from_bytes(&self.signature);
         let key = VerifyingKey::from_bytes(&last.author.device.0);
-        if key.is_ok_and(|key| key.verify_strict(&sealed(last.id), &signature).is_ok()) {
+        if key.is_ok_and(|key| key.verify_strict(&seal_message(last.id), &signature).is_ok()) {
             return Ok(());
         }
         Err(BadBatch { line: self.events.len() + 1, why: format!("it is not signed by peer {}", last.author.device) })
@@ -163,10 +163,10 @@ fn write_events(
 }
 
 /// The prefix of every seal line. No event line has this prefix.
-const SEAL: &[u8] = b"{\"seal\"";
+const SEAL_PREFIX: &[u8] = b"{\"seal\"";
 
 /// Returns the message that a seal signs. The message starts with its purpose, because the same key also signs other data.
-fn sealed(head: EventId) -> Vec<u8> {
+fn seal_message(head: EventId) -> Vec<u8> {
     [b"netbelt: events up to ", &head.0[..]].concat()
 }
 
@@ -213,7 +213,7 @@ pub fn batches(log: &[u8]) -> impl Iterator<Item = Result<(Range<usize>, Batch),
             }
             Err(bad) => {
                 start = log.len();
-                Err(what_happened(log, from, line, bad))
+                Err(classify_error(log, from, line, bad))
             }
         })
     })
@@ -221,7 +221,7 @@ pub fn batches(log: &[u8]) -> impl Iterator<Item = Result<(Range<usize>, Batch),
 
 /// Distinguishes an interrupted write from corruption. After a power failure, the log ends with the start of the last write, and blocks
 /// that did not reach the disk contain zeros. No data after such a block was synced.
-fn what_happened(log: &[u8], from: usize, first: usize, bad: BadBatch) -> BadLog {
+fn classify_error(log: &[u8], from: usize, first: usize, bad: BadBatch) -> BadLog {
     let mut lines = log[from..].split_inclusive(|byte| *byte == b'\n');
     let at = from + lines.by_ref().take(bad.line - 1).map(<[u8]>::len).sum::<usize>();
     let is_cut = lines.next().is_none_or(|line| line.contains(&0)) || lines.next().is_none();

@@ -9,12 +9,12 @@ use netbelt_machines::wire::hex;
 const MARK: &[u8] = b".sync-conflict-";
 
 /// Number of digits of the content id in a name. A name gets more digits only after a collision.
-const DIGITS: usize = 8;
+const CONTENT_DIGITS: usize = 8;
 
-const DEVICE: usize = 7;
+const DEVICE_DIGITS: usize = 7;
 
 /// The maximum length of an extension, including its dot. A longer suffix counts as part of the stem. Extensions are never truncated.
-const EXTENSION: usize = 32;
+const MAX_EXTENSION: usize = 32;
 
 /// Returns the hash that identifies the content of a file or link. Returns `None` for a directory, which never has conflict copies.
 pub(super) fn digest(entry: &Entry) -> Option<[u8; 32]> {
@@ -30,7 +30,7 @@ pub(super) fn digest(entry: &Entry) -> Option<[u8; 32]> {
 pub(super) fn of(path: &RelPath, digest: &[u8; 32], device: u32) -> Option<RelPath> {
     let whole = Name { stem: path.name(), copy: None, extension: b"" };
     let name = if mutant!("merge_copy_of_copy") { whole } else { Name::read(path.name()) };
-    Name { copy: Some((DIGITS, format!("{:07x}", device >> 4).as_bytes())), ..name }.write(path, digest)
+    Name { copy: Some((CONTENT_DIGITS, format!("{:07x}", device >> 4).as_bytes())), ..name }.write(path, digest)
 }
 
 /// Doubles the number of content digits in the name of a copy, after a name collision. Returns `None` if the name has all digits.
@@ -52,7 +52,7 @@ impl<'a> Name<'a> {
     fn read(name: &'a [u8]) -> Self {
         Self::read_copy(name).unwrap_or_else(|| {
             let dot =
-                name.iter().rposition(|byte| *byte == b'.').filter(|dot| *dot > 0 && name.len() - dot <= EXTENSION);
+                name.iter().rposition(|byte| *byte == b'.').filter(|dot| *dot > 0 && name.len() - dot <= MAX_EXTENSION);
             let (stem, extension) = name.split_at(dot.unwrap_or(name.len()));
             Self { stem, copy: None, extension }
         })
@@ -62,11 +62,11 @@ impl<'a> Name<'a> {
         let mark = memchr::memmem::rfind(name, MARK).filter(|mark| *mark > 0)?;
         let rest = &name[mark + MARK.len()..];
         let digits = rest.iter().position(|byte| !byte.is_ascii_hexdigit())?;
-        let (device, extension) = rest.get(digits + 1..)?.split_at_checked(DEVICE)?;
+        let (device, extension) = rest.get(digits + 1..)?.split_at_checked(DEVICE_DIGITS)?;
         let is_copy = rest[digits] == b'-'
             && [8, 16, 32, 64].contains(&digits)
             && device.iter().all(u8::is_ascii_hexdigit)
-            && (extension.is_empty() || extension[0] == b'.' && extension.len() <= EXTENSION);
+            && (extension.is_empty() || extension[0] == b'.' && extension.len() <= MAX_EXTENSION);
         is_copy.then_some(Self { stem: &name[..mark], copy: Some((digits, device)), extension })
     }
 

@@ -139,8 +139,8 @@ impl Event {
             (Some(_), true) => Kind::Create,
             (Some(_), false) => Kind::Update,
         };
-        let (path, path_b64) = text_of(change.path.as_bytes());
-        let (from, from_b64) = text_of(change.moved_from.as_ref().map_or(&[], RelPath::as_bytes));
+        let (path, path_b64) = encode_bytes(change.path.as_bytes());
+        let (from, from_b64) = encode_bytes(change.moved_from.as_ref().map_or(&[], RelPath::as_bytes));
         let (seq, prev) = after.map_or((1, None), |(seq, id)| (seq + 1, Some(id)));
         let mut line = Line {
             author,
@@ -172,7 +172,7 @@ impl Event {
             Some(Entry::Directory { mode }) => (line.what, line.mode) = (Type::Directory, octal(mode)),
             Some(Entry::Symlink { target }) => {
                 line.what = Type::Symlink;
-                (line.target, line.target_b64) = text_of(target);
+                (line.target, line.target_b64) = encode_bytes(target);
             }
         }
         let start = log.len();
@@ -193,7 +193,7 @@ impl Event {
             error.to_string().replace(char::is_control, "?").chars().take(200).collect::<String>()
         })?;
         let path = |text: &str, base64: &str, name: &str| {
-            let path = bytes_of(text, base64).ok_or_else(|| format!("{name}_b64 is not Base64"))?;
+            let path = decode_bytes(text, base64).ok_or_else(|| format!("{name}_b64 is not Base64"))?;
             RelPath::new(path).map_err(|error| format!("{name}: {error}"))
         };
         let mode = || {
@@ -210,7 +210,7 @@ impl Event {
             }),
             Type::Directory => Some(Entry::Directory { mode: mode()? }),
             Type::Symlink => {
-                let target = bytes_of(&line.target, &line.target_b64).ok_or("target_b64 is not Base64")?;
+                let target = decode_bytes(&line.target, &line.target_b64).ok_or("target_b64 is not Base64")?;
                 if target.is_empty() || target.len() > MAX_PATH || target.contains(&0) {
                     return Err("a link cannot have this target".into());
                 }
@@ -233,7 +233,7 @@ impl Event {
 }
 
 /// Returns `(text, "")` if the bytes are valid UTF-8, and `("", base64)` otherwise.
-fn text_of(bytes: &[u8]) -> (Cow<'_, str>, Cow<'_, str>) {
+fn encode_bytes(bytes: &[u8]) -> (Cow<'_, str>, Cow<'_, str>) {
     match str::from_utf8(bytes) {
         Ok(text) => (Cow::Borrowed(text), Cow::default()),
         Err(_) => (Cow::default(), Cow::Owned(BASE64.encode(bytes))),
@@ -241,14 +241,14 @@ fn text_of(bytes: &[u8]) -> (Cow<'_, str>, Cow<'_, str>) {
 }
 
 /// Decodes `base64`, or returns the bytes of `text` if `base64` is empty.
-fn bytes_of(text: &str, base64: &str) -> Option<Vec<u8>> {
+fn decode_bytes(text: &str, base64: &str) -> Option<Vec<u8>> {
     if base64.is_empty() { Some(text.into()) } else { BASE64.decode(base64).ok() }
 }
 
 /// A serde visitor that parses a JSON string with `FromStr`.
-struct Text<T>(PhantomData<T>);
+struct FromStrVisitor<T>(PhantomData<T>);
 
-impl<T: FromStr<Err: fmt::Display>> de::Visitor<'_> for Text<T> {
+impl<T: FromStr<Err: fmt::Display>> de::Visitor<'_> for FromStrVisitor<T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -270,7 +270,7 @@ macro_rules! text_in_json {
 
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-                from.deserialize_str(Text(PhantomData))
+                from.deserialize_str(FromStrVisitor(PhantomData))
             }
         }
     )*};

@@ -8,11 +8,11 @@ use thiserror::Error;
 use super::batch::Batch;
 use super::entry::{Entry, Node};
 use super::event::{Change, Event};
-use super::few::Few;
+use super::event_numbers::EventNumbers;
 use super::id::{Author, ContentId, EventId, WallTime};
-use super::known::Known;
 use super::path::RelPath;
-use super::record::{Fate, Record};
+use super::record::{EventStatus, Record};
+use super::summary::Known;
 use super::tree::Tree;
 
 /// The maximum number of branches in the summary for a peer. The summary omits the oldest branches, so the peer sends their events again.
@@ -43,7 +43,7 @@ struct Origin {
 #[derive(Clone, Copy, Debug)]
 struct Position {
     branch: u32,
-    nth: u32,
+    index: u32,
 }
 
 /// Consecutive events of one author. An author has several branches only if a copied or restored directory continued to write events with
@@ -52,7 +52,7 @@ struct Position {
 struct Branch {
     author: Author,
     /// The event in another branch from which this branch forks.
-    from: Option<u32>,
+    fork_point: Option<u32>,
     /// Sequence number of the first event in this branch.
     first_seq: u64,
     events: Vec<u32>,
@@ -106,13 +106,13 @@ impl History {
     /// # Errors
     /// Fails in the same cases as [`Self::add`].
     pub fn add_more(&mut self, mut batch: Batch) -> Result<Added, NotAdded> {
-        batch.events.drain(..self.known_of(&batch));
-        let (last, replaces) = self.built_on(&batch.events)?;
+        batch.events.drain(..self.count_known(&batch));
+        let (last, replaces) = self.dependencies(&batch.events)?;
         let Some(first) = batch.events.first() else { return Ok(Added { new: 0, forked: false }) };
         let (branch, forked) = self.branch_after(last, first.author, first.seq);
         let new = batch.events.len();
         for (event, replaces) in batch.events.into_iter().zip(replaces) {
-            self.take(event, replaces, branch);
+            self.insert_event(event, replaces, branch);
         }
         self.batches.push(self.origins.last().expect("there is a new one").position);
         Ok(Added { new, forked })
@@ -120,7 +120,7 @@ impl History {
 
     /// Updates the tree with the events that were added since the last update.
     pub fn settle(&mut self) {
-        self.tree.settle();
+        self.tree.update();
     }
 
     /// Checks that [`Self::add`] would accept the batch.
@@ -128,17 +128,17 @@ impl History {
     /// # Errors
     /// Fails in the same cases as [`Self::add`].
     pub fn check(&self, batch: &Batch) -> Result<(), NotAdded> {
-        self.built_on(&batch.events[self.known_of(batch)..]).map(drop)
+        self.dependencies(&batch.events[self.count_known(batch)..]).map(drop)
     }
 
     /// Returns the number of known events in a batch. Known events are always at the start of the batch, because the history has no gaps.
-    fn known_of(&self, batch: &Batch) -> usize {
+    fn count_known(&self, batch: &Batch) -> usize {
         batch.events.iter().take_while(|event| self.number(&event.id).is_some()).count()
     }
 
     /// Looks up the dependencies of new events. Returns the number of the event before the first one, and for each event the numbers of the
     /// events that it replaces.
-    fn built_on(&self, events: &[Event]) -> Result<(Option<u32>, Vec<Few>), NotAdded> {
+    fn dependencies(&self, events: &[Event]) -> Result<(Option<u32>, Vec<EventNumbers>), NotAdded> {
         let number =
             |event: &Event, id: &EventId| self.number(id).ok_or(NotAdded::Gap { event: event.id, missing: *id });
         let Some(first) = events.first() else { return Ok((None, Vec::new())) };
@@ -146,8 +146,9 @@ impl History {
         if last.is_some_and(|last| (self.author(last), self.seq(last) + 1) != (first.author, first.seq)) {
             return Err(NotAdded::NotNext { event: first.id });
         }
-        let numbers =
-            |event: &Event| event.change.replaces.iter().map(|id| number(event, id)).collect::<Result<Few, _>>();
+        let numbers = |event: &Event| {
+            event.change.replaces.iter().map(|id| number(event, id)).collect::<Result<EventNumbers, _>>()
+        };
         Ok((last, events.iter().map(numbers).collect::<Result<_, _>>()?))
     }
 
@@ -155,23 +156,23 @@ impl History {
     /// author's chain.
     fn branch_after(&mut self, last: Option<u32>, author: Author, seq: u64) -> (u32, bool) {
         if let Some(last) = last {
-            let Position { branch, nth } = self.origins[last as usize].position;
-            if self.branches[branch as usize].events.len() == nth as usize + 1 {
+            let Position { branch, index } = self.origins[last as usize].position;
+            if self.branches[branch as usize].events.len() == index as usize + 1 {
                 return (branch, false);
             }
         }
         let forked = self.branches.iter().any(|branch| branch.author == author);
-        self.branches.push(Branch { author, from: last, first_seq: seq, events: Vec::new() });
+        self.branches.push(Branch { author, fork_point: last, first_seq: seq, events: Vec::new() });
         (self.branches.len() as u32 - 1, forked)
     }
 
-    fn take(&mut self, event: Event, replaces: Few, branch: u32) {
+    fn insert_event(&mut self, event: Event, replaces: EventNumbers, branch: u32) {
         let Event { id, author, time, change, .. } = event;
         let number = self.origins.len() as u32;
         let events = &mut self.branches[branch as usize].events;
-        let position = Position { branch, nth: events.len() as u32 };
+        let position = Position { branch, index: events.len() as u32 };
         events.push(number);
-        self.ids.insert((beginning(&id), number));
+        self.ids.insert((id_prefix(&id), number));
         let record = Record {
             id,
             path: change.path,
@@ -179,7 +180,7 @@ impl History {
             time,
             device: u32::from_be_bytes(*author.device.0.first_chunk().expect("it has 32 bytes")),
             replaces,
-            fate: Fate::Head,
+            status: EventStatus::Head,
         };
         self.tree.add(record);
         self.forgets.extend(change.forgets.then_some(number));
@@ -203,9 +204,9 @@ impl History {
 
     /// Returns the number of the previous event of the same author.
     pub(super) fn previous(&self, number: u32) -> Option<u32> {
-        let Position { branch, nth } = self.origins[number as usize].position;
+        let Position { branch, index } = self.origins[number as usize].position;
         let branch = &self.branches[branch as usize];
-        if nth == 0 { branch.from } else { Some(branch.events[nth as usize - 1]) }
+        if index == 0 { branch.fork_point } else { Some(branch.events[index as usize - 1]) }
     }
 
     /// Returns the sequence number and id of the author's last event. If the author has several branches, uses the highest sequence number.
@@ -238,19 +239,19 @@ impl History {
         // For each branch, the number of events that the peer has.
         let mut have = vec![0; self.branches.len()];
         let has = |have: &mut [u32], number: u32| {
-            let Position { branch, nth } = self.origins[number as usize].position;
-            have[branch as usize] = have[branch as usize].max(nth + 1);
+            let Position { branch, index } = self.origins[number as usize].position;
+            have[branch as usize] = have[branch as usize].max(index + 1);
         };
         for number in theirs.0.values().flatten().filter_map(|id| self.number(id)) {
             has(&mut have, number);
         }
         for (branch, from) in self.branches.iter().enumerate().rev() {
             // A peer that has part of a branch also has the event from which the branch forks. That event is always in an earlier branch.
-            if let Some(from) = from.from.filter(|_| have[branch] > 0) {
+            if let Some(from) = from.fork_point.filter(|_| have[branch] > 0) {
                 has(&mut have, from);
             }
         }
-        let lacks = |last: &Position| have[last.branch as usize] <= last.nth;
+        let lacks = |last: &Position| have[last.branch as usize] <= last.index;
         self.batches.iter().enumerate().filter(|(_, last)| lacks(last)).map(|(number, _)| number).collect()
     }
 
@@ -271,7 +272,7 @@ impl History {
             while let Some((path, end)) = open.pop().filter(|(path, _)| seen.insert(*path)) {
                 for number in all.get(path).into_iter().flatten().copied().take_while(|number| *number < end) {
                     let record = &self.tree.records[number];
-                    let is_over = record.fate == Fate::Replaced && record.node.is_some();
+                    let is_over = record.status == EventStatus::Replaced && record.node.is_some();
                     events.extend(is_over.then_some(record.id));
                     open.extend(self.origins[number as usize].moved_from.as_deref().map(|from| (from, number)));
                 }
@@ -317,7 +318,7 @@ impl History {
     }
 
     /// Returns the paths in the tree that still have a content of one of the `forgotten` paths. Ignores empty files.
-    pub fn still_have(&self, forgotten: &[RelPath]) -> Vec<RelPath> {
+    pub fn paths_with_forgotten_content(&self, forgotten: &[RelPath]) -> Vec<RelPath> {
         let records = &self.tree.records;
         let forgotten: BTreeSet<_> = forgotten.iter().collect();
         let forgets =
@@ -327,6 +328,7 @@ impl History {
         let has = |entry: &Entry| matches!(entry, Entry::File { content, size: 1.., .. } if contents.contains(content));
         self.tree.iter().filter(|(_, node)| has(&node.entry)).map(|(path, _)| path.clone()).collect()
     }
+    netbelt_machines::renamed!(still_have(self: &Self, forgotten: &[RelPath]) -> Vec<RelPath> => Self::paths_with_forgotten_content);
 
     pub fn tree(&self) -> &Tree {
         &self.tree
@@ -338,7 +340,7 @@ impl History {
     }
 
     pub(super) fn number(&self, id: &EventId) -> Option<u32> {
-        let beginning = beginning(id);
+        let beginning = id_prefix(id);
         let alike = self.ids.range((beginning, 0)..=(beginning, u32::MAX)).map(|(_, number)| *number);
         alike.into_iter().find(|number| self.tree.records[*number].id == *id)
     }
@@ -348,8 +350,8 @@ impl History {
     }
 
     fn seq(&self, number: u32) -> u64 {
-        let Position { branch, nth } = self.origins[number as usize].position;
-        self.branches[branch as usize].first_seq + u64::from(nth)
+        let Position { branch, index } = self.origins[number as usize].position;
+        self.branches[branch as usize].first_seq + u64::from(index)
     }
 }
 
@@ -360,6 +362,6 @@ fn content(record: &Record) -> Option<ContentId> {
     }
 }
 
-fn beginning(id: &EventId) -> u64 {
+fn id_prefix(id: &EventId) -> u64 {
     u64::from_be_bytes(*id.0.first_chunk().expect("it has 32 bytes"))
 }

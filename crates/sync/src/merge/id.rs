@@ -19,7 +19,7 @@ impl InvalidId {
 }
 
 /// Decodes exactly `N` pairs of hexadecimal digits. This function must be fast, because each line of a log has several ids.
-fn bytes_of<const N: usize>(text: &str) -> Option<[u8; N]> {
+fn decode_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
     const VALUES: [u8; 256] = {
         let mut values = [u8::MAX; 256];
         let mut value = 0;
@@ -62,7 +62,7 @@ macro_rules! id {
             type Err = InvalidId;
 
             fn from_str(text: &str) -> Result<Self, InvalidId> {
-                bytes_of(text).map(Self).ok_or_else(|| InvalidId::new(text, 64))
+                decode_hex(text).map(Self).ok_or_else(|| InvalidId::new(text, 64))
             }
         }
     };
@@ -112,7 +112,7 @@ impl FromStr for Author {
 
     fn from_str(text: &str) -> Result<Self, InvalidId> {
         let author = text.split_once('.').and_then(|(device, life)| {
-            let (device, life) = (DeviceId(bytes_of(device)?), bytes_of(life)?);
+            let (device, life) = (DeviceId(decode_hex(device)?), decode_hex(life)?);
             Some(Self { device, incarnation: u64::from_be_bytes(life) })
         });
         author.ok_or_else(|| InvalidId::new(text, 80))

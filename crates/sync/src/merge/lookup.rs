@@ -7,7 +7,7 @@ use super::event::Event;
 use super::history::History;
 use super::id::{ContentId, EventId};
 use super::path::RelPath;
-use super::record::{Fate, Record};
+use super::record::{EventStatus, Record};
 
 impl History {
     /// Returns a hash of all known events. Peers with the same events have the same digest, regardless of the order of arrival.
@@ -70,9 +70,10 @@ impl History {
     }
 
     /// Returns true if the event is known and no user has changed or deleted its version. The version can be a conflict copy.
-    pub fn counts(&self, event: &EventId) -> bool {
-        self.number(event).is_some_and(|number| self.tree().records[number].fate != Fate::Replaced)
+    pub fn is_live(&self, event: &EventId) -> bool {
+        self.number(event).is_some_and(|number| self.tree().records[number].status != EventStatus::Replaced)
     }
+    netbelt_machines::renamed!(counts(self: &Self, event: &EventId) -> bool => Self::is_live);
 
     /// Returns `events` and all events that they replace, directly or indirectly.
     pub fn seen_with(&self, events: &[EventId]) -> BTreeSet<EventId> {

@@ -144,15 +144,15 @@ impl Ord for RelPath {
     fn cmp(&self, other: &Self) -> Ordering {
         let (a, b) = (&self.0[..], &other.0[..]);
         // Paths often share a long prefix, so skip it in steps of 128 bytes, and then of 8 bytes.
-        let (a, b) = after_equal_chunks::<128>(a, b);
-        let (a, b) = after_equal_chunks::<8>(a, b);
+        let (a, b) = skip_equal_blocks::<128>(a, b);
+        let (a, b) = skip_equal_blocks::<8>(a, b);
         let rest = a.iter().zip(b).find(|(a, b)| a != b);
         rest.map_or(a.len().cmp(&b.len()), |(a, b)| (*a != b'/', a).cmp(&(*b != b'/', b)))
     }
 }
 
 /// Strips the leading blocks of `N` bytes that are equal in `a` and `b`.
-fn after_equal_chunks<'a, const N: usize>(a: &'a [u8], b: &'a [u8]) -> (&'a [u8], &'a [u8]) {
+fn skip_equal_blocks<'a, const N: usize>(a: &'a [u8], b: &'a [u8]) -> (&'a [u8], &'a [u8]) {
     let chunks = a.as_chunks::<N>().0.iter().zip(b.as_chunks::<N>().0);
     let equal = N * chunks.take_while(|(a, b)| a == b).count();
     (&a[equal..], &b[equal..])

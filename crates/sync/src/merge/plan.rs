@@ -83,19 +83,19 @@ pub enum Step {
 /// most two steps.
 pub fn plan(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> Vec<Step> {
     let paths = affected(tree, disk, changed);
-    let place = |path| Place {
+    let place = |path| Slot {
         path,
         want: tree.at(path).map(|node| &node.entry),
         have: disk.at(path),
         source: None,
-        taker: None,
+        target: None,
         is_emptied: false,
         is_filled: false,
     };
-    let mut planner = Planner { tree, disk, places: paths.iter().map(place).collect(), steps: Vec::new() };
+    let mut planner = Planner { tree, disk, slots: paths.iter().map(place).collect(), steps: Vec::new() };
 
-    let (mut directories, mut files, mut late, mut gone) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-    for (nth, place) in planner.places.iter().enumerate() {
+    let (mut directories, mut files, mut late, mut obsolete) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    for (nth, place) in planner.slots.iter().enumerate() {
         let (want, have) = (place.want, place.have());
         match want {
             Some(want) if have.is_some_and(|have| want.is_alike(have)) => continue,
@@ -105,18 +105,18 @@ pub fn plan(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> Vec<S
             Some(_) => files.push(nth),
             None => {}
         }
-        gone.extend(have.map(|_| nth));
+        obsolete.extend(have.map(|_| nth));
     }
     if mutant!("plan_parent_after_child") {
         directories.reverse();
     }
 
-    planner.keep();
-    planner.find_moves(&gone, &files);
+    planner.update_metadata();
+    planner.find_moves(&obsolete, &files);
     directories.iter().for_each(|nth| planner.clear(*nth));
     directories.iter().for_each(|nth| planner.install(*nth, None));
     files.iter().for_each(|nth| planner.fill_chain(*nth));
-    gone.iter().rev().for_each(|nth| planner.remove(*nth));
+    obsolete.iter().rev().for_each(|nth| planner.remove(*nth));
     late.iter().for_each(|nth| planner.install(*nth, None));
     planner.steps
 }
@@ -124,15 +124,16 @@ pub fn plan(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> Vec<S
 /// Returns the changed paths, their missing parent directories, and the descendants of directories that must be removed.
 fn affected(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> BTreeSet<RelPath> {
     let is_directory = |path: &RelPath| disk.at(path).is_some_and(|on_disk| on_disk.entry.is_directory());
-    let is_to_go = |path: &RelPath| is_directory(path) && !tree.at(path).is_some_and(|node| node.entry.is_directory());
+    let is_removed =
+        |path: &RelPath| is_directory(path) && !tree.at(path).is_some_and(|node| node.entry.is_directory());
     let mut paths = changed.clone();
     for path in changed {
         if tree.at(path).is_some() {
             paths.extend(path.ancestors().take_while(|parent| !parent.is_root() && !is_directory(parent)));
         }
         // If the parent is removed too, the descendants of the parent already include those of this path.
-        let goes_along = || path.parent().is_some_and(|parent| changed.contains(&parent) && is_to_go(&parent));
-        if is_to_go(path) && !goes_along() {
+        let is_parent_removed = || path.parent().is_some_and(|parent| changed.contains(&parent) && is_removed(&parent));
+        if is_removed(path) && !is_parent_removed() {
             paths.extend(disk.below(path));
         }
     }
@@ -143,11 +144,11 @@ fn affected(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> BTree
 struct Planner<'a, D> {
     tree: &'a Tree,
     disk: &'a D,
-    places: Vec<Place<'a>>,
+    slots: Vec<Slot<'a>>,
     steps: Vec<Step>,
 }
 
-struct Place<'a> {
+struct Slot<'a> {
     path: &'a RelPath,
     want: Option<&'a Entry>,
     /// The entry on the disk before the first step.
@@ -155,14 +156,14 @@ struct Place<'a> {
     /// Index of a slot whose file can be renamed to this path, because the file has the right content and is obsolete at its own path.
     source: Option<usize>,
     /// Index of the slot to which this slot's file can be renamed. The inverse of `source`.
-    taker: Option<usize>,
+    target: Option<usize>,
     /// True if a planned step has moved the old file away.
     is_emptied: bool,
     /// True if a planned step has put the new entry in place.
     is_filled: bool,
 }
 
-impl<'a> Place<'a> {
+impl<'a> Slot<'a> {
     fn have(&self) -> Option<&'a Entry> {
         self.have.map(|on_disk| &on_disk.entry)
     }
@@ -170,8 +171,8 @@ impl<'a> Place<'a> {
 
 impl<D: Disk> Planner<'_, D> {
     /// Plans the steps for paths that already have the right content. These paths need at most new metadata or a new base.
-    fn keep(&mut self) {
-        for Place { path, want, have, .. } in &self.places {
+    fn update_metadata(&mut self) {
+        for Slot { path, want, have, .. } in &self.slots {
             let Some((want, have)) = want.zip(*have).filter(|(want, have)| want.is_alike(&have.entry)) else {
                 continue;
             };
@@ -186,36 +187,36 @@ impl<D: Disk> Planner<'_, D> {
 
     /// Pairs each new file with an obsolete file of the same content, so that a rename can create the new file. Prefers deleted files to
     /// overwritten files. Pairs the files in path order, so that files with equal content keep their names when their directory is renamed.
-    fn find_moves(&mut self, gone: &[usize], files: &[usize]) {
+    fn find_moves(&mut self, obsolete: &[usize], files: &[usize]) {
         let mut contents = BTreeMap::<_, VecDeque<_>>::new();
         let (vanishing, replaced): (Vec<usize>, Vec<usize>) =
-            gone.iter().partition(|nth| self.places[**nth].want.is_none());
+            obsolete.iter().partition(|nth| self.slots[**nth].want.is_none());
         for from in vanishing.into_iter().chain(replaced) {
-            if let Some(Entry::File { content, .. }) = self.places[from].have() {
+            if let Some(Entry::File { content, .. }) = self.slots[from].have() {
                 contents.entry(content).or_default().push_back(from);
             }
         }
         for to in files.iter().copied() {
-            let Some(Entry::File { content, .. }) = self.places[to].want else { continue };
+            let Some(Entry::File { content, .. }) = self.slots[to].want else { continue };
             if let Some(from) = contents.get_mut(content).and_then(VecDeque::pop_front) {
-                (self.places[to].source, self.places[from].taker) = (Some(from), Some(to));
+                (self.slots[to].source, self.slots[from].target) = (Some(from), Some(to));
             }
         }
     }
 
     /// Frees a path for a new directory. If the file at this path can already be renamed to its target, renames it. Otherwise, removes it.
     fn clear(&mut self, nth: usize) {
-        let Place { path, taker, .. } = self.places[nth];
-        let Some(was) = self.places[nth].have() else { return };
+        let Slot { path, target, .. } = self.slots[nth];
+        let Some(was) = self.slots[nth].have() else { return };
         let is_directory =
             |path: RelPath| path.is_root() || self.disk.at(&path).is_some_and(|there| there.entry.is_directory());
         let is_open =
-            |to: &usize| self.places[*to].have.is_none() && self.places[*to].path.parent().is_some_and(is_directory);
-        if let Some(to) = taker.filter(is_open) {
+            |to: &usize| self.slots[*to].have.is_none() && self.slots[*to].path.parent().is_some_and(is_directory);
+        if let Some(to) = target.filter(is_open) {
             return self.rename(nth, to, None);
         }
-        if let Some(to) = taker {
-            (self.places[to].source, self.places[nth].taker) = (None, None);
+        if let Some(to) = target {
+            (self.slots[to].source, self.slots[nth].target) = (None, None);
         }
         self.steps.push(Step::Remove { path: path.clone(), was: was.clone() });
     }
@@ -223,20 +224,20 @@ impl<D: Disk> Planner<'_, D> {
     /// Plans the whole chain of renames that contains slot `nth`. Each file is moved away before its path is filled again. In a cycle, the
     /// first step overwrites one file, so that file is installed again from the old versions.
     fn fill_chain(&mut self, nth: usize) {
-        if self.places[nth].is_filled {
+        if self.slots[nth].is_filled {
             return;
         }
-        let is_wanted = |from: &usize| self.places[*from].want.is_some();
+        let is_wanted = |from: &usize| self.slots[*from].want.is_some();
         let mut first = nth;
-        while let Some(from) = self.places[first].source.filter(|from| is_wanted(from) && *from != nth) {
+        while let Some(from) = self.slots[first].source.filter(|from| is_wanted(from) && *from != nth) {
             first = from;
         }
-        let takers = std::iter::successors(Some(first), |nth| self.places[*nth].taker.filter(|taker| *taker != first));
+        let takers = std::iter::successors(Some(first), |nth| self.slots[*nth].target.filter(|taker| *taker != first));
         for to in takers.collect::<Vec<_>>().into_iter().rev() {
-            let instead_of = self.places[to].have().filter(|_| !self.places[to].is_emptied);
+            let instead_of = self.slots[to].have().filter(|_| !self.slots[to].is_emptied);
             // A source that waits for an install keeps its old file until then, so that file is copied instead of renamed.
-            let is_free = |from: &Place<'_>| !from.is_filled && (from.want.is_none() || from.source.is_some());
-            match self.places[to].source.filter(|from| is_free(&self.places[*from])) {
+            let is_free = |from: &Slot<'_>| !from.is_filled && (from.want.is_none() || from.source.is_some());
+            match self.slots[to].source.filter(|from| is_free(&self.slots[*from])) {
                 Some(from) => self.rename(from, to, instead_of),
                 None => self.install(to, instead_of),
             }
@@ -244,31 +245,31 @@ impl<D: Disk> Planner<'_, D> {
     }
 
     fn rename(&mut self, from: usize, to: usize, instead_of: Option<&Entry>) {
-        let Place { path, want, .. } = self.places[to];
+        let Slot { path, want, .. } = self.slots[to];
         self.steps.push(Step::Move {
-            from: self.places[from].path.clone(),
+            from: self.slots[from].path.clone(),
             to: path.clone(),
             entry: want.expect("it is wanted").clone(),
             instead_of: instead_of.cloned(),
             heads: self.tree.heads(path),
         });
-        (self.places[from].is_emptied, self.places[to].is_filled) = (true, true);
+        (self.slots[from].is_emptied, self.slots[to].is_filled) = (true, true);
     }
 
     fn install(&mut self, nth: usize, instead_of: Option<&Entry>) {
-        let Place { path, want, .. } = self.places[nth];
+        let Slot { path, want, .. } = self.slots[nth];
         self.steps.push(Step::Install {
             path: path.clone(),
             entry: want.expect("it is wanted").clone(),
             instead_of: instead_of.cloned(),
             heads: self.tree.heads(path),
         });
-        self.places[nth].is_filled = true;
+        self.slots[nth].is_filled = true;
     }
 
     /// Removes an obsolete entry, unless another step renames or overwrites it.
     fn remove(&mut self, nth: usize) {
-        let place = &self.places[nth];
+        let place = &self.slots[nth];
         let was = place.have().expect("it is there");
         if !place.is_emptied && (place.want.is_none() || was.is_directory()) {
             self.steps.push(Step::Remove { path: place.path.clone(), was: was.clone() });

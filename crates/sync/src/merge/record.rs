@@ -3,7 +3,7 @@
 use std::ops::{Index, IndexMut};
 
 use super::entry::{Entry, Node};
-use super::few::Few;
+use super::event_numbers::EventNumbers;
 use super::id::{EventId, WallTime};
 use super::path::RelPath;
 use netbelt_machines::mutant;
@@ -18,18 +18,18 @@ pub(super) struct Record {
     pub(super) time: WallTime,
     /// The first 32 bits of the device id of the author.
     pub(super) device: u32,
-    pub(super) replaces: Few,
-    pub(super) fate: Fate,
+    pub(super) replaces: EventNumbers,
+    pub(super) status: EventStatus,
 }
 
 /// Shows whether later events have replaced an event. The status only moves to a later variant, so the order in which events arrive does
 /// not matter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Fate {
+pub(super) enum EventStatus {
     /// No other event replaces this event.
     Head,
     /// The event lost a conflict, and a later event replaced the winner. The content of this event stays as a conflict copy.
-    Aside,
+    ConflictCopy,
     /// A user had this version on the disk, and changed or deleted it.
     Replaced,
 }

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use tempfile::TempDir;
 
 use super::disk::{Quirks, SimDisk};
-use crate::folder::testing::as_nobody_special;
+use crate::folder::testing::run_unprivileged;
 use crate::folder::{Disk, FileSystem, Kind, Stat};
 use crate::merge::{RelPath, WallTime};
 
@@ -16,7 +16,7 @@ pub(crate) enum Call {
     Stat(RelPath),
     ReadLink(RelPath),
     Read(RelPath),
-    WriteWhatWasOpened(RelPath),
+    WriteToReadOnlyHandle(RelPath),
     Create(RelPath, Vec<(u16, Vec<u8>)>, u32, i64),
     SetMode(RelPath, u32),
     SetMtime(RelPath, i64),
@@ -48,7 +48,7 @@ pub(crate) fn call() -> impl Strategy<Value = Call> {
         1 => path().prop_map(Call::Stat),
         1 => path().prop_map(Call::ReadLink),
         1 => path().prop_map(Call::Read),
-        1 => path().prop_map(Call::WriteWhatWasOpened),
+        1 => path().prop_map(Call::WriteToReadOnlyHandle),
         3 => (path(), parts, mode(), 0..1000i64).prop_map(|(path, parts, mode, mtime)| Call::Create(path, parts, mode, mtime)),
         1 => (path(), mode()).prop_map(|(path, mode)| Call::SetMode(path, mode)),
         1 => (path(), 0..1000i64).prop_map(|(path, mtime)| Call::SetMtime(path, mtime)),
@@ -65,7 +65,7 @@ pub(crate) fn call() -> impl Strategy<Value = Call> {
 }
 
 /// Formats the metadata on which both disks must agree. Omits the size of directories, and times that the test did not set.
-fn seen(stat: &Stat) -> String {
+fn format_stat(stat: &Stat) -> String {
     let Stat { kind, size, mode, mtime, links, .. } = *stat;
     match kind {
         Kind::File | Kind::Symlink => {
@@ -76,13 +76,13 @@ fn seen(stat: &Stat) -> String {
     }
 }
 
-pub(crate) fn make<F: FileSystem>(disk: &F, call: &Call) -> io::Result<String> {
+pub(crate) fn run_call<F: FileSystem>(disk: &F, call: &Call) -> io::Result<String> {
     match call {
         Call::List(path) => {
             let all = disk.list(path)?;
-            Ok(all.iter().map(|(name, stat)| format!("{} {}, ", name.escape_ascii(), seen(stat))).collect())
+            Ok(all.iter().map(|(name, stat)| format!("{} {}, ", name.escape_ascii(), format_stat(stat))).collect())
         }
-        Call::Stat(path) => disk.stat(path).map(|stat| seen(&stat)),
+        Call::Stat(path) => disk.stat(path).map(|stat| format_stat(&stat)),
         Call::ReadLink(path) => disk.read_link(path).map(|target| target.escape_ascii().to_string()),
         Call::Read(path) => {
             let file = disk.open(path)?;
@@ -97,7 +97,7 @@ pub(crate) fn make<F: FileSystem>(disk: &F, call: &Call) -> io::Result<String> {
             all.resize(size as usize, 0);
             Ok(blake3::hash(&all).to_string())
         }
-        Call::WriteWhatWasOpened(path) => {
+        Call::WriteToReadOnlyHandle(path) => {
             let file = disk.open(path)?;
             disk.set_len(&file, 0).unwrap_err();
             disk.write_at(&file, b"x", 0).map(|()| String::new())
@@ -110,7 +110,7 @@ pub(crate) fn make<F: FileSystem>(disk: &F, call: &Call) -> io::Result<String> {
             }
             disk.set_attributes(&file, *mode, WallTime(*mtime))?;
             disk.sync(&file)?;
-            disk.stat_file(&file).map(|stat| seen(&stat))
+            disk.stat_file(&file).map(|stat| format_stat(&stat))
         }
         call => change(disk, call).map(|()| String::new()),
     }
@@ -134,12 +134,12 @@ fn change<F: FileSystem>(disk: &F, call: &Call) -> io::Result<()> {
 }
 
 /// Makes all directories writable, so that the test can remove them.
-fn open_up(disk: &Disk, directory: &RelPath) {
+fn make_writable(disk: &Disk, directory: &RelPath) {
     for (name, stat) in disk.list(directory).unwrap() {
         if stat.kind == Kind::Directory {
             let path = directory.join(&name).unwrap();
             disk.set_mode(&path, 0o700).unwrap();
-            open_up(disk, &path);
+            make_writable(disk, &path);
         }
     }
 }
@@ -148,7 +148,7 @@ fn compare(real: &Disk, calls: &[Call]) -> Result<(), TestCaseError> {
     let simulated = SimDisk::new(Quirks::default());
     simulated.set_now(WallTime(i64::MAX));
     for call in calls {
-        let (real, simulated) = (make(real, call), make(&simulated, call));
+        let (real, simulated) = (run_call(real, call), run_call(&simulated, call));
         let kind = |error: io::Error| (error.kind(), error.raw_os_error());
         prop_assert_eq!(simulated.map_err(kind), real.map_err(kind), "simulated, real: {:?}", call);
     }
@@ -158,14 +158,14 @@ fn compare(real: &Disk, calls: &[Call]) -> Result<(), TestCaseError> {
 #[test]
 fn simulated_disk_behaves_like_real_disk() {
     let place = TempDir::new().unwrap();
-    as_nobody_special(|| {
+    run_unprivileged(|| {
         let calls = proptest::collection::vec(call(), 1..60);
         proptest!(ProptestConfig::with_cases(200), |(calls in calls, is_old: bool)| {
             let directory = TempDir::new_in(place.path()).unwrap();
             let real = Disk::open(directory.path()).unwrap();
             let real = if is_old { real.without_openat2() } else { real };
             let same = compare(&real, &calls);
-            open_up(&real, &RelPath::root());
+            make_writable(&real, &RelPath::root());
             same?;
         });
     });

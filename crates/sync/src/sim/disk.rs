@@ -9,9 +9,9 @@ use std::rc::Rc;
 use rand_chacha::ChaCha8Rng;
 use rustix::io::Errno;
 
-use super::inodes::{Inodes, Node};
+use super::inodes::{Inode, Inodes};
 pub use super::state::Quirks;
-use super::state::{Rename, State, Visit};
+use super::state::{Rename, ScheduledSave, State};
 use crate::folder::{FileSystem, Kind, Stat, not_a_file};
 use crate::merge::{RelPath, WallTime};
 
@@ -46,7 +46,16 @@ impl SimDisk {
     /// Creates an empty disk with practically unlimited space. Its clock starts at 0.
     pub fn new(quirks: Quirks) -> Self {
         let (inodes, now, space, errors) = (Inodes::new(), WallTime(0), 1 << 50, BTreeMap::new());
-        let state = State { inodes, quirks, now, space, errors, calls: None, visit: None, written: BTreeSet::new() };
+        let state = State {
+            inodes,
+            quirks,
+            now,
+            space,
+            errors,
+            calls_left: None,
+            scheduled_save: None,
+            open_for_writing: BTreeSet::new(),
+        };
         Self { state: Rc::new(RefCell::new(state)), is_peer: true }
     }
 
@@ -97,34 +106,35 @@ impl SimDisk {
         let mut state = self.state.borrow_mut();
         let inode = state.find(path)?;
         let node = state.inodes.get_mut(inode).expect("it was found");
-        (node.device, node.is_away) = (MOUNTED, !is_mounted);
+        (node.device, node.is_unmounted) = (MOUNTED, !is_mounted);
         Ok(())
     }
 
     /// Simulates a kill of the peer after `calls` more disk calls. All later calls fail and have no effect.
     pub fn stop_after(&self, calls: u64) {
-        self.state.borrow_mut().calls = Some(calls);
+        self.state.borrow_mut().calls_left = Some(calls);
     }
 
     /// Returns true if the peer has used up the calls that `stop_after` allowed.
     pub fn has_stopped(&self) -> bool {
-        self.state.borrow().calls == Some(0)
+        self.state.borrow().calls_left == Some(0)
     }
 
     /// Lets the peer use the disk again after a kill. The disk keeps all data that the peer wrote.
     pub fn restart(&self) {
-        self.state.borrow_mut().calls = None;
+        self.state.borrow_mut().calls_left = None;
     }
 
     /// Schedules a user to save a file between two disk calls of the peer, after `calls` more calls. If the file does not exist at that
     /// point, the save is retried before each later call.
     pub fn save_after(&self, calls: u64, path: RelPath, bytes: Vec<u8>, is_in_place: bool) {
-        self.state.borrow_mut().visit = Some(Visit { after: calls, path, bytes, is_in_place, was: None });
+        self.state.borrow_mut().scheduled_save =
+            Some(ScheduledSave { calls_before: calls, path, bytes, is_in_place, old_content: None });
     }
 
     /// If the scheduled save has happened, clears it and returns the content that it overwrote.
     pub fn saved_over(&self) -> Option<Vec<u8>> {
-        self.state.borrow_mut().visit.take_if(|visit| visit.was.is_some())?.was
+        self.state.borrow_mut().scheduled_save.take_if(|visit| visit.old_content.is_some())?.old_content
     }
 
     /// Returns `path` with each existing component spelled as on the disk.
@@ -139,7 +149,7 @@ impl SimDisk {
 
     /// Returns true if this disk would store the last name of the path in another form.
     pub(super) fn changes_name(&self, path: &RelPath) -> bool {
-        *self.state.borrow().names_of(path.name()).1 != *path.name()
+        *self.state.borrow().key_and_spelling(path.name()).1 != *path.name()
     }
 
     /// Returns the content of a file, regardless of its permissions. Returns an empty vector if the file does not exist.
@@ -158,13 +168,13 @@ impl SimDisk {
     /// Simulates a program that opens a file for writing.
     pub fn open_to_edit(&self, path: &RelPath) -> io::Result<SimFile> {
         let file = self.editor().open(path)?;
-        self.state.borrow_mut().written.insert(file.inode);
+        self.state.borrow_mut().open_for_writing.insert(file.inode);
         Ok(file)
     }
 
     /// Closes a file from `open_to_edit`.
     pub fn close_edited(&self, file: &SimFile) {
-        self.state.borrow_mut().written.remove(&file.inode);
+        self.state.borrow_mut().open_for_writing.remove(&file.inode);
     }
 
     /// Returns a copy of all files.
@@ -187,25 +197,25 @@ impl SimDisk {
     /// Ends all faults, and cancels any scheduled save.
     pub fn heal(&self) {
         let mut state = self.state.borrow_mut();
-        (state.space, state.calls, state.visit) = (1 << 50, None, None);
+        (state.space, state.calls_left, state.scheduled_save) = (1 << 50, None, None);
         state.errors.clear();
     }
 
     /// Simulates a power failure, which loses a random part of the unsynced data and closes all files.
     pub fn cut_power(&self, rng: &mut ChaCha8Rng) {
         let mut state = self.state.borrow_mut();
-        state.calls = None;
-        let before = state.inodes.taken();
+        state.calls_left = None;
+        let before = state.inodes.allocated_bytes();
         state.inodes.cut_power(rng);
-        state.space = (state.space + before).saturating_sub(state.inodes.taken());
+        state.space = (state.space + before).saturating_sub(state.inodes.allocated_bytes());
     }
 
     /// Starts a disk call that accesses `paths`. For the peer, first runs any scheduled save and returns any injected error.
     fn call(&self, paths: &[&RelPath]) -> io::Result<RefMut<'_, State>> {
         let mut state = self.state.borrow_mut();
         if self.is_peer {
-            state.meet_visitor();
-            match &mut state.calls {
+            state.run_scheduled_save();
+            match &mut state.calls_left {
                 Some(0) => return Err(Errno::IO.into()),
                 Some(calls) => *calls -= 1,
                 None => {}
@@ -220,7 +230,7 @@ impl SimDisk {
 }
 
 impl SimFile {
-    fn node<'a>(&self, state: &'a mut State) -> Result<&'a mut Node, Errno> {
+    fn node<'a>(&self, state: &'a mut State) -> Result<&'a mut Inode, Errno> {
         state.inodes.get_mut(self.inode).ok_or(Errno::BADF)
     }
 }
@@ -237,7 +247,7 @@ impl FileSystem for SimDisk {
         match node.kind {
             Kind::Directory if node.mode & 0o400 == 0 => Err(Errno::ACCESS.into()),
             Kind::Directory if node.mode & 0o100 == 0 && !node.names.is_empty() => Err(Errno::ACCESS.into()),
-            Kind::Directory if node.is_away => Ok(Vec::new()),
+            Kind::Directory if node.is_unmounted => Ok(Vec::new()),
             Kind::Directory => {
                 let stat = |(name, inode): &(Box<[u8]>, u64)| (name.clone(), stat_of(*inode, state.node(*inode)));
                 let mut all: Vec<_> = node.names.values().map(stat).collect();
@@ -305,14 +315,14 @@ impl FileSystem for SimDisk {
         let node = file.node(&mut state)?;
         // Overwriting existing bytes needs no additional space. On a nearly full disk, the write is partial.
         let (start, len) = (offset as usize, node.bytes.len());
-        let room = space + (len as u64).saturating_sub(offset).min(node.taken);
+        let room = space + (len as u64).saturating_sub(offset).min(node.allocated_bytes);
         let fits = &bytes[..bytes.len().min(usize::try_from(room).unwrap_or(usize::MAX))];
         if !fits.is_empty() {
             node.bytes.resize(len.max(start + fits.len()), 0);
             node.bytes[start..start + fits.len()].copy_from_slice(fits);
             (node.mtime, node.ctime) = (now, now);
-            let taken = (node.taken + fits.len() as u64).min(node.bytes.len() as u64);
-            let more = taken - std::mem::replace(&mut node.taken, taken);
+            let taken = (node.allocated_bytes + fits.len() as u64).min(node.bytes.len() as u64);
+            let more = taken - std::mem::replace(&mut node.allocated_bytes, taken);
             state.space = space.saturating_sub(more);
         }
         if fits.len() < bytes.len() { Err(Errno::NOSPC.into()) } else { Ok(()) }
@@ -327,14 +337,14 @@ impl FileSystem for SimDisk {
         let node = file.node(&mut state)?;
         node.bytes.resize(len as usize, 0);
         (node.mtime, node.ctime) = (now, now);
-        let less = node.taken.saturating_sub(len);
-        node.taken -= less;
+        let less = node.allocated_bytes.saturating_sub(len);
+        node.allocated_bytes -= less;
         state.space += less;
         Ok(())
     }
 
     fn has_writer(&self, file: &SimFile) -> bool {
-        self.state.borrow().written.contains(&file.inode)
+        self.state.borrow().open_for_writing.contains(&file.inode)
     }
 
     fn next_data(&self, file: &SimFile, offset: u64) -> io::Result<Option<Range<u64>>> {
@@ -443,9 +453,9 @@ impl FileSystem for SimDisk {
     }
 }
 
-fn stat_of(inode: u64, node: &Node) -> Stat {
-    let Node { kind, mode, mtime, ctime, links, device, is_away, .. } = *node;
-    let device = if is_away { 1 } else { device };
+fn stat_of(inode: u64, node: &Inode) -> Stat {
+    let Inode { kind, mode, mtime, ctime, links, device, is_unmounted, .. } = *node;
+    let device = if is_unmounted { 1 } else { device };
     Stat { kind, size: node.bytes.len() as u64, mode, mtime, ctime, inode, device, links }
 }
 

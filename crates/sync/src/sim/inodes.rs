@@ -18,7 +18,7 @@ pub(super) const ROOT: u64 = 1;
 pub(super) type Names = BTreeMap<Box<[u8]>, (Box<[u8]>, u64)>;
 
 #[derive(Clone, Debug)]
-pub(super) struct Node {
+pub(super) struct Inode {
     pub(super) kind: Kind,
     /// The content of a file, or the target of a symbolic link.
     pub(super) bytes: Vec<u8>,
@@ -27,14 +27,14 @@ pub(super) struct Node {
     pub(super) ctime: WallTime,
     pub(super) links: u64,
     /// Disk space in use, in bytes. Holes use no space.
-    pub(super) taken: u64,
+    pub(super) allocated_bytes: u64,
     pub(super) device: u64,
     /// True if this directory is a mount point whose file system is currently unmounted.
-    pub(super) is_away: bool,
+    pub(super) is_unmounted: bool,
     pub(super) names: Names,
     /// The content, mode and modification time at the last sync.
-    saved: (Vec<u8>, u32, WallTime),
-    saved_names: Names,
+    durable: (Vec<u8>, u32, WallTime),
+    durable_names: Names,
 }
 
 /// A change of a directory entry: the directory, the lookup key, and the new spelling and inode (`None` for a removal).
@@ -42,7 +42,7 @@ type Change = (u64, Box<[u8]>, Option<(Box<[u8]>, u64)>);
 
 /// An atomic group of changes to directory entries that is not yet synced.
 #[derive(Clone, Debug)]
-struct Step {
+struct Transaction {
     changes: Vec<Change>,
     /// The directories that this transaction created, removed or moved.
     directories: Vec<u64>,
@@ -51,34 +51,47 @@ struct Step {
 #[derive(Clone, Debug)]
 pub(super) struct Inodes {
     /// All inodes by number. Unlinked inodes stay until the next power failure, because they may still be open.
-    all: BTreeMap<u64, Node>,
-    steps: Vec<Step>,
-    last: u64,
+    all: BTreeMap<u64, Inode>,
+    unsynced: Vec<Transaction>,
+    last_inode: u64,
 }
 
 impl Inodes {
     pub(super) fn new() -> Self {
-        let mut inodes = Self { all: BTreeMap::new(), steps: Vec::new(), last: 0 };
+        let mut inodes = Self { all: BTreeMap::new(), unsynced: Vec::new(), last_inode: 0 };
         inodes.add(Kind::Directory, 0o755, Vec::new(), WallTime(0));
         inodes
     }
 
     /// Creates an inode without a name, and returns its number.
     pub(super) fn add(&mut self, kind: Kind, mode: u32, bytes: Vec<u8>, now: WallTime) -> u64 {
-        let saved = (if kind == Kind::File { Vec::new() } else { bytes.clone() }, mode, now);
-        let (names, saved_names) = (Names::new(), Names::new());
-        let (mtime, ctime, links, taken, device, is_away) = (now, now, 0, 0, 1, false);
-        let node = Node { kind, bytes, mode, mtime, ctime, links, taken, device, is_away, names, saved, saved_names };
-        self.last += 1;
-        self.all.insert(self.last, node);
-        self.last
+        let durable = (if kind == Kind::File { Vec::new() } else { bytes.clone() }, mode, now);
+        let (names, durable_names) = (Names::new(), Names::new());
+        let (mtime, ctime, links, allocated_bytes, device, is_unmounted) = (now, now, 0, 0, 1, false);
+        let node = Inode {
+            kind,
+            bytes,
+            mode,
+            mtime,
+            ctime,
+            links,
+            allocated_bytes,
+            device,
+            is_unmounted,
+            names,
+            durable,
+            durable_names,
+        };
+        self.last_inode += 1;
+        self.all.insert(self.last_inode, node);
+        self.last_inode
     }
 
-    pub(super) fn get(&self, inode: u64) -> Option<&Node> {
+    pub(super) fn get(&self, inode: u64) -> Option<&Inode> {
         self.all.get(&inode)
     }
 
-    pub(super) fn get_mut(&mut self, inode: u64) -> Option<&mut Node> {
+    pub(super) fn get_mut(&mut self, inode: u64) -> Option<&mut Inode> {
         self.all.get_mut(&inode)
     }
 
@@ -101,33 +114,33 @@ impl Inodes {
                 directories.extend(inode.filter(|_| node.kind == Kind::Directory));
             }
         }
-        self.steps.push(Step { changes, directories });
+        self.unsynced.push(Transaction { changes, directories });
     }
 
     /// Returns a durable copy of all files, as a backup would create it. The copies have new inode numbers, and `now` as their ctime.
     pub(super) fn copied(&self, now: WallTime) -> Self {
-        let first = self.last;
+        let first = self.last_inode;
         let new = |inode: u64| if inode == ROOT { ROOT } else { first + inode };
         let renamed = |names: &Names| -> Names {
             names.iter().map(|(key, (name, inode))| (key.clone(), (name.clone(), new(*inode)))).collect()
         };
-        let copy = |(inode, node): (&u64, &Node)| {
-            let (names, saved_names) = (renamed(&node.names), renamed(&node.names));
-            (new(*inode), Node { names, saved_names, ctime: now, ..node.clone() })
+        let copy = |(inode, node): (&u64, &Inode)| {
+            let (names, durable_names) = (renamed(&node.names), renamed(&node.names));
+            (new(*inode), Inode { names, durable_names, ctime: now, ..node.clone() })
         };
-        let mut copied = Self { all: self.all.iter().map(copy).collect(), steps: Vec::new(), last: 2 * first };
+        let mut copied = Self { all: self.all.iter().map(copy).collect(), unsynced: Vec::new(), last_inode: 2 * first };
         copied.sync_all();
         copied
     }
 
-    pub(super) fn taken(&self) -> u64 {
-        self.all.values().map(|node| node.taken).sum()
+    pub(super) fn allocated_bytes(&self) -> u64 {
+        self.all.values().map(|node| node.allocated_bytes).sum()
     }
 
     /// Makes the content and metadata of an inode durable.
     pub(super) fn sync(&mut self, inode: u64) {
         if let Some(node) = self.all.get_mut(&inode) {
-            node.saved = (node.bytes.clone(), node.mode, node.mtime);
+            node.durable = (node.bytes.clone(), node.mode, node.mtime);
         }
     }
 
@@ -135,7 +148,7 @@ impl Inodes {
     pub(super) fn sync_names(&mut self, directory: u64) {
         let (mut names, mut directories, mut all) = (BTreeSet::new(), BTreeSet::from([directory]), false);
         let mut kept = Vec::new();
-        for step in std::mem::take(&mut self.steps).into_iter().rev() {
+        for step in std::mem::take(&mut self.unsynced).into_iter().rev() {
             let is_needed = all
                 || step.directories.iter().any(|moved| directories.contains(moved))
                 || step.changes.iter().any(|(at, key, _)| *at == directory || names.contains(&(*at, key.clone())));
@@ -145,22 +158,22 @@ impl Inodes {
                 names.extend(step.changes.iter().map(|(at, key, _)| (*at, key.clone())));
                 kept.push(step);
             } else {
-                self.steps.push(step);
+                self.unsynced.push(step);
             }
         }
-        self.steps.reverse();
-        kept.into_iter().rev().for_each(|step| self.save(step));
+        self.unsynced.reverse();
+        kept.into_iter().rev().for_each(|step| self.commit(step));
     }
 
     pub(super) fn sync_all(&mut self) {
         let inodes: Vec<_> = self.all.keys().copied().collect();
         inodes.into_iter().for_each(|inode| self.sync(inode));
-        std::mem::take(&mut self.steps).into_iter().for_each(|step| self.save(step));
+        std::mem::take(&mut self.unsynced).into_iter().for_each(|step| self.commit(step));
     }
 
-    fn save(&mut self, step: Step) {
+    fn commit(&mut self, step: Transaction) {
         for (directory, key, entry) in step.changes {
-            let names = &mut self.all.get_mut(&directory).expect("directories stay").saved_names;
+            let names = &mut self.all.get_mut(&directory).expect("directories stay").durable_names;
             match entry {
                 Some(entry) => names.insert(key, entry),
                 None => names.remove(&key),
@@ -172,7 +185,7 @@ impl Inodes {
     pub(super) fn cut_power(&mut self, rng: &mut ChaCha8Rng) {
         self.lose_names(rng);
         for node in self.all.values_mut() {
-            node.names = node.saved_names.clone();
+            node.names = node.durable_names.clone();
             node.links = 0;
             node.lose_content(rng);
         }
@@ -193,7 +206,7 @@ impl Inodes {
     /// Discards some unsynced transactions. Like most file systems, one mode keeps all transactions up to a random point. The other mode
     /// keeps a random subset, in which no transaction depends on a lost one.
     fn lose_names(&mut self, rng: &mut ChaCha8Rng) {
-        let steps = std::mem::take(&mut self.steps);
+        let steps = std::mem::take(&mut self.unsynced);
         let until = rng.next_u64().is_multiple_of(2).then(|| rng.next_u64() as usize % (steps.len() + 1));
         let (mut names, mut directories, mut lost) = (BTreeSet::new(), BTreeSet::new(), false);
         for (number, step) in steps.into_iter().enumerate() {
@@ -207,7 +220,7 @@ impl Inodes {
                 None => !rests_on_lost && rng.next_u64().is_multiple_of(2),
             };
             if stays {
-                self.save(step);
+                self.commit(step);
             } else {
                 lost = true;
                 directories.extend(step.directories);
@@ -217,11 +230,11 @@ impl Inodes {
     }
 }
 
-impl Node {
+impl Inode {
     /// Discards a random part of the unsynced content. The file keeps a prefix of the new bytes, followed by nothing, by zeros or by the
     /// old bytes.
     fn lose_content(&mut self, rng: &mut ChaCha8Rng) {
-        let (old, old_mode, old_mtime) = std::mem::take(&mut self.saved);
+        let (old, old_mode, old_mtime) = std::mem::take(&mut self.durable);
         if self.kind == Kind::File && self.bytes != old {
             let len = self.bytes.len();
             // The unchanged prefix of the synced content survives, so an append never damages earlier data.
@@ -234,11 +247,11 @@ impl Node {
                 _ => self.bytes.extend_from_slice(old.get(self.bytes.len()..).unwrap_or_default()),
             }
         }
-        self.taken = self.taken.min(self.bytes.len() as u64);
+        self.allocated_bytes = self.allocated_bytes.min(self.bytes.len() as u64);
         if rng.next_u64().is_multiple_of(2) {
             (self.mode, self.mtime) = (old_mode, old_mtime);
         }
-        self.saved = (self.bytes.clone(), self.mode, self.mtime);
+        self.durable = (self.bytes.clone(), self.mode, self.mtime);
     }
 }
 
@@ -249,7 +262,7 @@ mod tests {
 
     use crate::folder::{FileSystem, Kind, is_absent};
     use crate::merge::RelPath;
-    use crate::sim::conformance::{Call, call, make};
+    use crate::sim::conformance::{Call, call, run_call};
     use crate::sim::disk::{Quirks, SimDisk};
 
     use super::*;
@@ -266,12 +279,12 @@ mod tests {
     }
 
     /// Runs `work` and then a power failure, with 300 seeds. Returns the distinct results of `inspect`.
-    fn left_of<T: Ord>(work: impl Fn(&SimDisk), look: impl Fn(&SimDisk) -> T) -> BTreeSet<T> {
+    fn power_cut_outcomes<T: Ord>(work: impl Fn(&SimDisk), inspect: impl Fn(&SimDisk) -> T) -> BTreeSet<T> {
         let after_cut = |seed| {
             let disk = SimDisk::new(Quirks::default());
             work(&disk);
             disk.cut_power(&mut ChaCha8Rng::seed_from_u64(seed));
-            look(&disk)
+            inspect(&disk)
         };
         (0..300).map(after_cut).collect()
     }
@@ -290,7 +303,7 @@ mod tests {
             let stat = disk.stat(&path("new/file")).unwrap();
             (stat.mode, stat.mtime, content(disk, &path("new/file")))
         };
-        assert_eq!(left_of(work, look), BTreeSet::from([(0o640, WallTime(5), Some(b"content".to_vec()))]));
+        assert_eq!(power_cut_outcomes(work, look), BTreeSet::from([(0o640, WallTime(5), Some(b"content".to_vec()))]));
     }
 
     #[test]
@@ -310,7 +323,7 @@ mod tests {
         let renamed = [[b.clone(), none.clone()], [none, b]];
         let all =
             exchanged.iter().flat_map(|a| renamed.iter().map(|b| [a.clone(), b.clone()].concat().try_into().unwrap()));
-        assert_eq!(left_of(work, look), all.collect());
+        assert_eq!(power_cut_outcomes(work, look), all.collect());
     }
 
     #[test]
@@ -323,7 +336,7 @@ mod tests {
             disk.write_at(&new, b"new", 0).unwrap();
             disk.rename_over(&path("new"), &path("file")).unwrap();
         };
-        let left = left_of(work, |disk| content(disk, &path("file")).unwrap());
+        let left = power_cut_outcomes(work, |disk| content(disk, &path("file")).unwrap());
         for way in ["old!", "new", "", "\0\0\0", "ne"] {
             assert!(left.contains(way.as_bytes()), "{way:?} is not among {left:?}");
         }
@@ -357,7 +370,7 @@ mod tests {
                     disk.sync_directory(&path("b/c")).unwrap();
                 }
             };
-            let left = left_of(work, |disk| tree(disk).into_values().collect::<Vec<_>>());
+            let left = power_cut_outcomes(work, |disk| tree(disk).into_values().collect::<Vec<_>>());
             assert!(left.iter().all(|tree| tree.len() == 3), "{left:?}");
             assert_eq!(left.len(), if is_synced { 1 } else { 3 });
         }
@@ -373,13 +386,13 @@ mod tests {
             let cut = || {
                 let disk = SimDisk::new(Quirks::default());
                 for call in &before {
-                    let _ = make(&disk, call);
+                    let _ = run_call(&disk, call);
                 }
                 let synced = tree(&disk);
                 disk.sync_all().unwrap();
                 for call in &renames {
                     if let Call::RenameNew(..) | Call::Exchange(..) | Call::MakeDirectory(..) | Call::SyncDirectory(..) = call {
-                        let _ = make(&disk, call);
+                        let _ = run_call(&disk, call);
                     }
                 }
                 disk.cut_power(&mut ChaCha8Rng::seed_from_u64(seed));

@@ -17,13 +17,13 @@ use netbelt_machines::sim::observe::{Facts, Label, Look, facts};
 use netbelt_machines::sim::trace::{Flight, Keep, Loss, Trace, What};
 
 /// The wall-clock time at virtual time 0, before each peer's clock offset is added.
-const WALL: i64 = 1_800_000_000_000_000_000;
+const WALL_EPOCH: i64 = 1_800_000_000_000_000_000;
 /// More steps than this without any virtual time passing count as a livelock.
-const MOST_STEPS: u64 = 20_000;
+const LIVELOCK_STEPS: u64 = 20_000;
 /// The log size at which an engine compresses its log, in bytes. This is about ten events.
-const PACKED: u64 = 4 << 10;
+const PACK_THRESHOLD: u64 = 4 << 10;
 /// The maximum number of messages that a peer sends to another peer in one step.
-const MOST_MESSAGES: usize = 20;
+const MAX_MESSAGES_PER_STEP: usize = 20;
 
 /// Peers, and the connections between them.
 pub struct Net {
@@ -38,8 +38,8 @@ pub struct Net {
     pub(super) trace: Trace,
     /// The messages in flight on each connection, by sender and receiver.
     links: BTreeMap<(usize, usize), VecDeque<(u64, Message)>>,
-    flights: u64,
-    lives: u64,
+    last_message_id: u64,
+    last_incarnation: u64,
 }
 
 pub struct Peer {
@@ -71,7 +71,7 @@ pub fn path(text: &str) -> RelPath {
 }
 
 /// The maximum number of peers, because each key is derived from a different byte.
-const MOST_PEERS: usize = 255;
+const MAX_PEERS: usize = 255;
 
 fn key(peer: usize) -> SigningKey {
     SigningKey::from_bytes(&[peer as u8 + 1; 32])
@@ -80,7 +80,7 @@ fn key(peer: usize) -> SigningKey {
 pub fn id(peer: usize) -> DeviceId {
     // Cache the ids. The simulator needs an id for each message, and deriving a key takes longer than handling most messages.
     static IDS: LazyLock<Vec<DeviceId>> =
-        LazyLock::new(|| (0..MOST_PEERS).map(|peer| DeviceId(key(peer).verifying_key().to_bytes())).collect());
+        LazyLock::new(|| (0..MAX_PEERS).map(|peer| DeviceId(key(peer).verifying_key().to_bytes())).collect());
     IDS[peer]
 }
 
@@ -102,8 +102,8 @@ impl Net {
             steps: 0,
             trace: Trace::new(keep),
             links: BTreeMap::new(),
-            flights: 0,
-            lives: 0,
+            last_message_id: 0,
+            last_incarnation: 0,
         };
         for quirks in disks {
             let disk = SimDisk::new(quirks);
@@ -135,7 +135,7 @@ impl Net {
 
     /// Returns the current time on the peer's clock.
     fn clock(&self, peer: usize) -> Clock {
-        let wall = WALL + self.now.as_nanos() as i64 + self.peers[peer].is_ahead;
+        let wall = WALL_EPOCH + self.now.as_nanos() as i64 + self.peers[peer].is_ahead;
         Clock { now: Time::after_epoch(self.now), wall: WallTime(wall) }
     }
 
@@ -158,14 +158,14 @@ impl Net {
     }
 
     fn open(&mut self, peer: usize) {
-        self.lives += 2;
-        self.pass(Duration::ZERO);
+        self.last_incarnation += 2;
+        self.advance_time(Duration::ZERO);
         let clock = self.clock(peer);
         let one = &mut self.peers[peer];
-        let life = Life { incarnation: one.incarnation, next: self.lives, lost_power: one.lost_power };
+        let life = Life { incarnation: one.incarnation, next: self.last_incarnation, lost_power: one.lost_power };
         match Engine::open(one.disk.peer(), key(peer), life, clock) {
             Ok(mut engine) => {
-                engine.pack_log_from(PACKED);
+                engine.pack_log_from(PACK_THRESHOLD);
                 one.engine = Some(engine);
             }
             Err(_) if one.disk.has_errors() || one.disk.is_full() || one.disk.has_stopped() => {}
@@ -173,7 +173,7 @@ impl Net {
         }
         one.next_at = None;
         if self.peers[peer].engine.is_some() {
-            self.note(|| What::Started { node: peer + 1, records: 0 });
+            self.record(|| What::Started { node: peer + 1, records: 0 });
         }
     }
 
@@ -185,7 +185,7 @@ impl Net {
         self.cut(a, b);
         for (a, b) in [(a, b), (b, a)] {
             self.links.insert((a, b), VecDeque::new());
-            self.note(|| What::Joined { from: a + 1, to: b + 1 });
+            self.record(|| What::Joined { from: a + 1, to: b + 1 });
             if let Some(engine) = &mut self.peers[a].engine {
                 engine.join(id(b));
             }
@@ -203,9 +203,9 @@ impl Net {
     pub fn cut(&mut self, a: usize, b: usize) {
         for (a, b) in [(a, b), (b, a)] {
             let Some(lost) = self.links.remove(&(a, b)) else { continue };
-            self.note(|| What::Cut { from: a + 1, to: b + 1 });
+            self.record(|| What::Cut { from: a + 1, to: b + 1 });
             for (flight, message) in lost {
-                self.note(|| What::Lost(flight_of(flight, a, b, &message), Loss::Cut));
+                self.record(|| What::Lost(flight_of(flight, a, b, &message), Loss::Cut));
             }
             if let Some(engine) = &mut self.peers[a].engine {
                 engine.leave(id(b));
@@ -222,11 +222,11 @@ impl Net {
         if in_order {
             let _ = engine.close(); // if this fails, the next start scans all files
         }
-        self.note(|| What::Crashed { node: peer + 1 });
+        self.record(|| What::Crashed { node: peer + 1 });
     }
 
     /// Advances the virtual time without running any engine.
-    pub(super) fn pass(&mut self, time: Duration) {
+    pub(super) fn advance_time(&mut self, time: Duration) {
         self.now += time;
         for peer in 0..self.peers.len() {
             self.peers[peer].disk.set_now(self.clock(peer).wall);
@@ -243,8 +243,8 @@ impl Net {
             let before = self.steps;
             while self.step() {
                 assert!(
-                    self.steps < before + MOST_STEPS,
-                    "livelock: more than {MOST_STEPS} steps while no time passes: {:?}",
+                    self.steps < before + LIVELOCK_STEPS,
+                    "livelock: more than {LIVELOCK_STEPS} steps while no time passes: {:?}",
                     self.state()
                 );
             }
@@ -277,14 +277,15 @@ impl Net {
     }
 
     /// Returns true if the peer has sent a change since its notices were last cleared.
-    pub fn has_told(&self, peer: usize) -> bool {
+    pub fn has_published(&self, peer: usize) -> bool {
         self.peers[peer].told.iter().any(|notice| matches!(notice, Notice::Sent { .. }))
     }
+    netbelt_machines::renamed!(has_told(self: &Self, peer: usize) -> bool => Self::has_published);
 
     /// Advances the time until an engine has work, but at most until `end`.
     fn sleep(&mut self, end: Duration) {
         let next = self.peers.iter().filter_map(|peer| peer.next_at).min().unwrap_or(end);
-        self.pass(next.max(self.now + Duration::from_millis(1)).min(end) - self.now);
+        self.advance_time(next.max(self.now + Duration::from_millis(1)).min(end) - self.now);
     }
 
     /// Delivers the messages in flight, runs one work step of each engine, and sends new messages. Returns false if all are idle.
@@ -299,7 +300,7 @@ impl Net {
             }
             self.peers[peer].next_at = None;
             let clock = self.clock(peer);
-            let Some(work) = self.ask(peer, |engine| engine.work(clock)) else { continue };
+            let Some(work) = self.with_engine(peer, |engine| engine.work(clock)) else { continue };
             is_busy |= work == Work::More;
             self.peers[peer].next_at = match work {
                 Work::More => None,
@@ -307,13 +308,15 @@ impl Net {
             };
             let others: Vec<_> = self.links.keys().filter(|(from, _)| *from == peer).map(|(_, to)| *to).collect();
             for other in others {
-                for _ in 0..MOST_MESSAGES {
-                    let Some(Some(message)) = self.ask(peer, |engine| engine.next_message(id(other))) else { break };
+                for _ in 0..MAX_MESSAGES_PER_STEP {
+                    let Some(Some(message)) = self.with_engine(peer, |engine| engine.next_message(id(other))) else {
+                        break;
+                    };
                     is_busy = true;
                     self.send(peer, other, message);
                 }
             }
-            self.hear(peer);
+            self.collect_notices(peer);
         }
         is_busy
     }
@@ -323,33 +326,33 @@ impl Net {
             self.bytes += bytes.len();
             self.peers[from].sent += bytes.len();
         }
-        self.flights += 1;
-        let flight = self.flights;
-        self.note(|| What::Sent(flight_of(flight, from, to, &message)));
+        self.last_message_id += 1;
+        let flight = self.last_message_id;
+        self.record(|| What::Sent(flight_of(flight, from, to, &message)));
         self.links.entry((from, to)).or_default().push_back((flight, message));
     }
 
     /// Delivers the messages in flight, except those for paused peers. Returns true if any message was delivered.
     fn deliver(&mut self) -> bool {
-        let mut has_come = false;
+        let mut has_delivered = false;
         for (from, to) in self.links.keys().copied().collect::<Vec<_>>() {
             if self.now < self.peers[to].sleeps_until {
                 continue;
             }
             while let Some((flight, message)) = self.links.get_mut(&(from, to)).and_then(VecDeque::pop_front) {
-                has_come = true;
-                self.note(|| What::Delivered(flight_of(flight, from, to, &message)));
-                let taken = self.ask(to, |engine| engine.receive(id(from), message));
+                has_delivered = true;
+                self.record(|| What::Delivered(flight_of(flight, from, to, &message)));
+                let taken = self.with_engine(to, |engine| engine.receive(id(from), message));
                 if let Some(Err(what)) = taken {
                     panic!("peer {} rejects a message of peer {}: {what}", to + 1, from + 1);
                 }
             }
         }
-        has_come
+        has_delivered
     }
 
     /// Calls `act` on the engine of a peer. Returns `None` if the peer is down, or if a kill or a disk fault stops it during the call.
-    fn ask<T>(&mut self, peer: usize, act: impl FnOnce(&mut Engine<SimDisk>) -> io::Result<T>) -> Option<T> {
+    fn with_engine<T>(&mut self, peer: usize, act: impl FnOnce(&mut Engine<SimDisk>) -> io::Result<T>) -> Option<T> {
         let one = &mut self.peers[peer];
         let done = act(one.engine.as_mut()?);
         if one.disk.has_stopped() {
@@ -366,19 +369,19 @@ impl Net {
         }
     }
 
-    fn hear(&mut self, peer: usize) {
+    fn collect_notices(&mut self, peer: usize) {
         while let Some(notice) = self.peers[peer].engine.as_mut().and_then(Engine::next_notice) {
             match notice {
                 Notice::Reborn { incarnation } => self.peers[peer].incarnation = incarnation,
                 Notice::Recovered => self.peers[peer].lost_power = false,
                 _ => {}
             }
-            self.see(peer, "notice", || facts([("says", json!(format!("{notice:?}")))]));
+            self.trace_event(peer, "notice", || facts([("says", json!(format!("{notice:?}")))]));
             self.peers[peer].told.push(notice);
         }
     }
 
-    fn note(&mut self, what: impl FnOnce() -> What) {
+    fn record(&mut self, what: impl FnOnce() -> What) {
         if !self.trace.keeps_anything() {
             return;
         }
@@ -388,8 +391,8 @@ impl Net {
     }
 
     /// Adds an event of a peer to the trace.
-    pub(super) fn see(&mut self, peer: usize, event: &'static str, facts: impl FnOnce() -> Facts) {
-        self.note(|| What::Changed { node: peer + 1, look: Look::new(event, facts()) });
+    pub(super) fn trace_event(&mut self, peer: usize, event: &'static str, facts: impl FnOnce() -> Facts) {
+        self.record(|| What::Changed { node: peer + 1, look: Look::new(event, facts()) });
     }
 
     /// Returns each path on the peer's disk with a text that describes its content.
@@ -416,10 +419,10 @@ impl Net {
     }
 
     /// Adds the pending work of each engine to the trace.
-    pub(super) fn tell_states(&mut self) {
+    pub(super) fn trace_states(&mut self) {
         for peer in 0..self.peers.len() {
             let state = self.peers[peer].engine.as_ref().map(Engine::state);
-            self.see(peer, "state", || facts([("says", json!(state))]));
+            self.trace_event(peer, "state", || facts([("says", json!(state))]));
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rustix::io::Errno;
 
-use super::inodes::{Inodes, Names, Node, ROOT};
+use super::inodes::{Inode, Inodes, Names, ROOT};
 use crate::folder::Kind;
 use crate::merge::{RelPath, WallTime};
 
@@ -28,23 +28,23 @@ pub(super) struct State {
     /// Injected errors. Each call of the peer at or below one of these paths fails with the error.
     pub(super) errors: BTreeMap<RelPath, Errno>,
     /// Number of disk calls that the peer can make before it is killed.
-    pub(super) calls: Option<u64>,
-    pub(super) visit: Option<Visit>,
+    pub(super) calls_left: Option<u64>,
+    pub(super) scheduled_save: Option<ScheduledSave>,
     /// Inodes of the files that a program has open for writing.
-    pub(super) written: BTreeSet<u64>,
+    pub(super) open_for_writing: BTreeSet<u64>,
 }
 
 /// A save by a user, scheduled to happen between two disk calls of the peer.
 #[derive(Debug)]
-pub(super) struct Visit {
+pub(super) struct ScheduledSave {
     /// Number of disk calls of the peer that remain before the save.
-    pub(super) after: u64,
+    pub(super) calls_before: u64,
     pub(super) path: RelPath,
     pub(super) bytes: Vec<u8>,
     /// True if the user overwrites the existing file. False if the user renames a new file over it.
     pub(super) is_in_place: bool,
     /// The overwritten content, or `None` until the save has happened.
-    pub(super) was: Option<Vec<u8>>,
+    pub(super) old_content: Option<Vec<u8>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub(super) enum Rename {
 
 impl State {
     /// Returns two forms of a name: the key for lookups, and the spelling in directory listings.
-    pub(super) fn names_of(&self, name: &[u8]) -> (Box<[u8]>, Box<[u8]>) {
+    pub(super) fn key_and_spelling(&self, name: &[u8]) -> (Box<[u8]>, Box<[u8]>) {
         let mut listed = name.to_vec();
         if self.quirks.normalises {
             listed = String::from_utf8_lossy(name).replace('ä', "a\u{308}").into_bytes();
@@ -65,7 +65,7 @@ impl State {
         (compared.into(), listed.into())
     }
 
-    pub(super) fn node(&self, inode: u64) -> &Node {
+    pub(super) fn node(&self, inode: u64) -> &Inode {
         self.inodes.get(inode).expect("what has a name is there")
     }
 
@@ -79,8 +79,9 @@ impl State {
     pub(super) fn has_spelling(&self, path: &RelPath) -> bool {
         let Some(parent) = path.parent() else { return true };
         let names = self.find(&parent).map(|directory| &self.node(directory).names);
-        let is_listed =
-            |names: &Names| names.get(&self.names_of(path.name()).0).is_some_and(|(name, _)| **name == *path.name());
+        let is_listed = |names: &Names| {
+            names.get(&self.key_and_spelling(path.name()).0).is_some_and(|(name, _)| **name == *path.name())
+        };
         names.is_ok_and(is_listed) && self.has_spelling(&parent)
     }
 
@@ -88,7 +89,8 @@ impl State {
     pub(super) fn spelled(&self, path: &RelPath) -> RelPath {
         let Some(parent) = path.parent() else { return path.clone() };
         let names = self.find(&parent).map(|directory| &self.node(directory).names);
-        let listed = names.ok().and_then(|names| names.get(&self.names_of(path.name()).0)).map(|(name, _)| &**name);
+        let listed =
+            names.ok().and_then(|names| names.get(&self.key_and_spelling(path.name()).0)).map(|(name, _)| &**name);
         self.spelled(&parent).join(listed.unwrap_or(path.name())).expect("it is a path already")
     }
 
@@ -96,32 +98,32 @@ impl State {
         let node = self.node(directory);
         match node.kind {
             Kind::Directory if node.mode & 0o100 == 0 => Err(Errno::ACCESS),
-            Kind::Directory if node.is_away => Ok(None),
-            Kind::Directory => Ok(node.names.get(&self.names_of(name).0).map(|(_, inode)| *inode)),
+            Kind::Directory if node.is_unmounted => Ok(None),
+            Kind::Directory => Ok(node.names.get(&self.key_and_spelling(name).0).map(|(_, inode)| *inode)),
             Kind::File | Kind::Symlink | Kind::Other(_) => Err(Errno::NOTDIR),
         }
     }
 
     /// Runs the scheduled save if it is due. Called before each disk call of the peer.
-    pub(super) fn meet_visitor(&mut self) {
-        let Some(mut visit) = self.visit.take() else { return };
-        if visit.after == 0 && visit.was.is_none() {
-            visit.was = self.save_over(&visit);
+    pub(super) fn run_scheduled_save(&mut self) {
+        let Some(mut save) = self.scheduled_save.take() else { return };
+        if save.calls_before == 0 && save.old_content.is_none() {
+            save.old_content = self.save_over(&save);
         }
-        visit.after = visit.after.saturating_sub(1);
-        self.visit = Some(visit);
+        save.calls_before = save.calls_before.saturating_sub(1);
+        self.scheduled_save = Some(save);
     }
 
     /// Performs the save, and returns the overwritten content. Returns `None` if the path is not a file or cannot be written.
-    fn save_over(&mut self, visit: &Visit) -> Option<Vec<u8>> {
-        let Visit { path, bytes, is_in_place, .. } = visit;
+    fn save_over(&mut self, save: &ScheduledSave) -> Option<Vec<u8>> {
+        let ScheduledSave { path, bytes, is_in_place, .. } = save;
         let there = self.find(path).ok().filter(|there| self.node(*there).kind == Kind::File)?;
         let was = self.node(there).bytes.clone();
         if *is_in_place {
             let now = self.now;
             let node = self.inodes.get_mut(there)?;
             (node.bytes, node.mtime, node.ctime) = (bytes.clone(), now, now);
-            node.taken = node.taken.min(bytes.len() as u64);
+            node.allocated_bytes = node.allocated_bytes.min(bytes.len() as u64);
             self.inodes.sync(there);
             self.inodes.sync_names(self.directory_of(path).ok()?);
         } else {
@@ -135,7 +137,7 @@ impl State {
     }
 
     /// Returns the inode of the parent directory, and the inode of `path` if it exists.
-    fn place(&self, path: &RelPath) -> Result<(u64, Option<u64>), Errno> {
+    fn parent_and_inode(&self, path: &RelPath) -> Result<(u64, Option<u64>), Errno> {
         let directory = self.directory_of(path)?;
         Ok((directory, self.look_up(directory, path.name())?))
     }
@@ -148,13 +150,13 @@ impl State {
     fn check_writable(&self, inode: u64) -> Result<(), Errno> {
         match self.node(inode) {
             node if node.mode & 0o200 == 0 => Err(Errno::ACCESS),
-            node if node.is_away => Err(Errno::ROFS),
+            node if node.is_unmounted => Err(Errno::ROFS),
             _ => Ok(()),
         }
     }
 
     pub(super) fn make(&mut self, path: &RelPath, kind: Kind, mode: u32, bytes: &[u8]) -> Result<u64, Errno> {
-        let (directory, there) = self.place(path)?;
+        let (directory, there) = self.parent_and_inode(path)?;
         if there.is_some() {
             return Err(Errno::EXIST);
         }
@@ -165,13 +167,13 @@ impl State {
         let inode = self.inodes.add(kind, mode, bytes.to_vec(), self.now);
         let device = self.node(directory).device;
         self.inodes.get_mut(inode).expect("it is new").device = device;
-        let (compared, listed) = self.names_of(path.name());
+        let (compared, listed) = self.key_and_spelling(path.name());
         self.inodes.link(vec![(directory, compared, Some((listed, inode)))], self.now);
         Ok(inode)
     }
 
     pub(super) fn remove(&mut self, path: &RelPath, is_directory: bool) -> Result<(), Errno> {
-        let (directory, there) = self.place(path)?;
+        let (directory, there) = self.parent_and_inode(path)?;
         let inode = there.ok_or(Errno::NOENT)?;
         self.check_writable(directory)?;
         match self.node(inode) {
@@ -180,7 +182,7 @@ impl State {
             node if !node.names.is_empty() => return Err(Errno::NOTEMPTY),
             _ => {}
         }
-        self.inodes.link(vec![(directory, self.names_of(path.name()).0, None)], self.now);
+        self.inodes.link(vec![(directory, self.key_and_spelling(path.name()).0, None)], self.now);
         self.free(inode);
         Ok(())
     }
@@ -188,7 +190,7 @@ impl State {
     /// Frees the space of an inode that has no links left.
     fn free(&mut self, inode: u64) {
         if let Some(node) = self.inodes.get_mut(inode).filter(|node| node.links == 0) {
-            self.space += std::mem::take(&mut node.taken);
+            self.space += std::mem::take(&mut node.allocated_bytes);
         }
     }
 
@@ -229,7 +231,8 @@ impl State {
         if how == Rename::Over && new.is_some_and(|new| !self.node(new).names.is_empty()) {
             return Err(Errno::NOTEMPTY);
         }
-        let ((old_key, old_listed), (new_key, mut new_listed)) = (self.names_of(from.name()), self.names_of(to.name()));
+        let ((old_key, old_listed), (new_key, mut new_listed)) =
+            (self.key_and_spelling(from.name()), self.key_and_spelling(to.name()));
         // If the target exists, its name keeps the existing spelling.
         if let Some((listed, _)) = self.node(new_directory).names.get(&new_key) {
             new_listed.clone_from(listed);

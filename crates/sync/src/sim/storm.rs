@@ -21,7 +21,7 @@ use crate::merge::{DeviceId, RelPath};
 use crate::sync::{Engine, Notice};
 use netbelt_machines::sim::faults::{Kind, Tally};
 use netbelt_machines::sim::observe::facts;
-use netbelt_machines::sim::scenario::{Experiment, Plan, Report, Violation, outlive};
+use netbelt_machines::sim::scenario::{Experiment, Plan, Report, Violation, catch_panic};
 
 /// A power failure, which loses unsynced data.
 const POWER: Kind = Kind::Own("power");
@@ -51,9 +51,9 @@ const LARGE: usize = 200_000;
 /// The time after the last fault within which the peers must converge. The engine retries failed operations after at most one minute.
 const RECOVERY: Duration = Duration::from_secs(100);
 /// The time after the recovery during which no peer may report a change.
-const REST: Duration = Duration::from_secs(20);
+const QUIET_PERIOD: Duration = Duration::from_secs(20);
 /// The maximum number of steps that the recovery may take.
-const MOST_STEPS: u64 = 50_000;
+const MAX_RECOVERY_STEPS: u64 = 50_000;
 const DAY: i64 = 86_400_000_000_000;
 
 /// The statistics of a storm.
@@ -100,20 +100,20 @@ pub struct Storm {
     tally: Tally,
     figures: Figures,
     /// The saved contents that no user has replaced or deleted, each with the path and peer of its save.
-    alive: BTreeMap<String, String>,
+    must_survive: BTreeMap<String, String>,
     /// All contents that users have ever saved.
-    ever: BTreeSet<String>,
-    count: u64,
+    all_saved: BTreeSet<String>,
+    text_counter: u64,
     /// The base content of large files.
     large: Vec<u8>,
     /// The backup of each peer. The flag is true if the peer had not yet recovered from a power failure when the backup was made.
     backups: Vec<Option<(Backup, bool)>>,
     /// The path and content of the scheduled save on each peer.
-    visits: Vec<Option<(RelPath, String)>>,
+    scheduled_saves: Vec<Option<(RelPath, String)>>,
     is_mounted: bool,
     /// A device that forked its chain of events although no directory was restored.
-    forked: Option<DeviceId>,
-    lives: u64,
+    forked_device: Option<DeviceId>,
+    last_incarnation: u64,
 }
 
 impl fmt::Display for Storm {
@@ -144,7 +144,7 @@ impl Experiment for Storm {
         let mut storm = Self::draw(seed, plan);
         let most = plan.choice("steps").and_then(|steps| steps.parse().ok()).unwrap_or(u64::MAX);
         let began = storm.net.now;
-        outlive(|| storm.whole(began + plan.faults_for, most))
+        catch_panic(|| storm.run_and_check(began + plan.faults_for, most))
             .map(|recovery| Report {
                 faults: storm.tally.clone(),
                 recovery,
@@ -154,7 +154,7 @@ impl Experiment for Storm {
                 figures: storm.figures,
             })
             .map_err(|what| {
-                storm.net.tell_states();
+                storm.net.trace_states();
                 Violation { what, trace: storm.net.trace.take_moments() }
             })
     }
@@ -178,15 +178,15 @@ impl Storm {
             net: Net::with_disks(disks, plan.keep),
             tally: Tally::default(),
             figures: Figures::default(),
-            alive: BTreeMap::new(),
-            ever: BTreeSet::new(),
-            count: 0,
+            must_survive: BTreeMap::new(),
+            all_saved: BTreeSet::new(),
+            text_counter: 0,
             large,
             backups: (0..plan.nodes).map(|_| None).collect(),
-            visits: vec![None; plan.nodes],
+            scheduled_saves: vec![None; plan.nodes],
             is_mounted: false,
-            forked: None,
-            lives: 1 << 32,
+            forked_device: None,
+            last_incarnation: 1 << 32,
         }
     }
 
@@ -195,46 +195,49 @@ impl Storm {
         15 + self.weights.iter().map(|(_, weight)| weight).sum::<usize>()
     }
 
-    fn below(&mut self, end: usize) -> usize {
+    fn random_below(&mut self, end: usize) -> usize {
         (self.rng.next_u64() % end as u64) as usize
     }
 
     fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
-        all[self.below(all.len())]
+        all[self.random_below(all.len())]
     }
 
     /// Runs actions until `end` or `max_actions` is reached, ends the faults, and checks the result. Returns the recovery time.
-    fn whole(&mut self, end: Duration, most: u64) -> Result<Duration, String> {
+    fn run_and_check(&mut self, end: Duration, max_actions: u64) -> Result<Duration, String> {
         if self.weights.iter().any(|(kind, weight)| *kind == MOUNT && *weight > 0) {
             let disk = self.net.peers[0].disk.editor();
             crate::folder::FileSystem::make_directory(&disk, &path(MOUNTED), 0o755).expect("the disk is empty");
             disk.set_mounted(&path(MOUNTED), true).expect("it is there");
             self.is_mounted = true;
         }
-        let mut deeds = 0;
-        while self.net.now < end && deeds < most {
-            self.deed();
+        let mut actions = 0;
+        while self.net.now < end && actions < max_actions {
+            self.random_action();
             self.let_time_pass();
-            deeds += 1;
+            actions += 1;
         }
         self.end_faults();
         let (healed, steps) = (self.net.now, self.net.steps);
         let recovery = self.recover(healed);
-        if self.net.steps > steps + MOST_STEPS {
-            return Err(format!("liveness: recovery took {} steps, more than {MOST_STEPS}", self.net.steps - steps));
+        if self.net.steps > steps + MAX_RECOVERY_STEPS {
+            return Err(format!(
+                "liveness: recovery took {} steps, more than {MAX_RECOVERY_STEPS}",
+                self.net.steps - steps
+            ));
         }
         self.check()?;
         Ok(recovery)
     }
 
-    fn deed(&mut self) {
-        let peer = self.below(self.net.peers.len());
-        let mut drawn = self.below(self.all_weights());
+    fn random_action(&mut self) {
+        let peer = self.random_below(self.net.peers.len());
+        let mut drawn = self.random_below(self.all_weights());
         for (kind, weight) in self.weights.clone() {
             if drawn < weight {
-                if self.fault(kind, peer) {
+                if self.inject_fault(kind, peer) {
                     self.tally.count(kind);
-                    self.net.see(peer, "fault", || facts([("kind", json!(kind.as_str()))]));
+                    self.net.trace_event(peer, "fault", || facts([("kind", json!(kind.as_str()))]));
                 }
                 return;
             }
@@ -243,7 +246,7 @@ impl Storm {
         match drawn {
             0 | 1 if self.net.peers[peer].engine.is_none() => self.net.start(peer),
             0..3 => {
-                let other = self.below(self.net.peers.len());
+                let other = self.random_below(self.net.peers.len());
                 self.net.connect(peer, other);
             }
             _ => self.edit(peer),
@@ -251,7 +254,7 @@ impl Storm {
     }
 
     /// Injects a fault at a peer. Returns false if no fault was injected.
-    fn fault(&mut self, kind: Kind, peer: usize) -> bool {
+    fn inject_fault(&mut self, kind: Kind, peer: usize) -> bool {
         let is_up = self.net.peers[peer].engine.is_some();
         let disk = self.net.peers[peer].disk.peer();
         match kind {
@@ -263,14 +266,15 @@ impl Storm {
                 let other = self.one_of(&others);
                 self.net.cut(peer, other);
             }
-            Kind::Crash if is_up => match self.below(5) {
+            Kind::Crash if is_up => match self.random_below(5) {
                 0 => self.net.stop(peer, true),
                 1 => self.net.stop(peer, false),
-                2 => self.live_shortly(peer),
-                _ => disk.stop_after(1 + self.below(300) as u64),
+                2 => self.crash_loop(peer),
+                _ => disk.stop_after(1 + self.random_below(300) as u64),
             },
             Kind::Pause => {
-                self.net.peers[peer].sleeps_until = self.net.now + Duration::from_millis(self.below(5000) as u64);
+                self.net.peers[peer].sleeps_until =
+                    self.net.now + Duration::from_millis(self.random_below(5000) as u64);
             }
             POWER if !self.has_mounted(peer) => {
                 self.net.stop(peer, false);
@@ -282,7 +286,7 @@ impl Storm {
                 disk.set_space(space);
             }
             ERROR => {
-                let at = if self.below(4) == 0 {
+                let at = if self.random_below(4) == 0 {
                     RelPath::private(self.one_of(&PRIVATE))
                 } else {
                     path(self.one_of(&NAMES))
@@ -291,12 +295,12 @@ impl Storm {
                 disk.set_error(at, error);
             }
             MOUNT => {
-                let is_there = self.below(2) == 0;
+                let is_there = self.random_below(2) == 0;
                 self.mount(is_there);
             }
             CLOCK => {
                 let off = self.one_of(&[DAY, -DAY, DAY / 24, -DAY / 24, 0]);
-                self.net.peers[peer].is_ahead = off + self.below(1_000_000_000) as i64;
+                self.net.peers[peer].is_ahead = off + self.random_below(1_000_000_000) as i64;
             }
             RESTORE if !self.has_mounted(peer) => match self.backups[peer].take() {
                 None => {
@@ -312,18 +316,18 @@ impl Storm {
 
     /// Kills a peer repeatedly, so soon after it publishes a change that its index may not yet have the change. The user edits files
     /// between the kills.
-    fn live_shortly(&mut self, peer: usize) {
-        for _ in 0..2 + self.below(3) {
-            self.meet_visitors(); // record the completed saves first, because the next edits may delete their files
+    fn crash_loop(&mut self, peer: usize) {
+        for _ in 0..2 + self.random_below(3) {
+            self.collect_notices_and_saves(); // record the completed saves first, because the next edits may delete their files
             self.net.stop(peer, false);
-            (0..self.below(4)).for_each(|_| self.edit(peer));
+            (0..self.random_below(4)).for_each(|_| self.edit(peer));
             self.net.start(peer);
-            if self.below(2) == 0 {
+            if self.random_below(2) == 0 {
                 self.net.connect_all();
             }
-            self.meet_visitors(); // clears the notices, so that only new changes end the wait below
-            self.net.run_until(Duration::from_secs(3), |net| net.has_told(peer));
-            for _ in 0..self.below(4) {
+            self.collect_notices_and_saves(); // clears the notices, so that only new changes end the wait below
+            self.net.run_until(Duration::from_secs(3), |net| net.has_published(peer));
+            for _ in 0..self.random_below(4) {
                 self.net.step();
             }
         }
@@ -351,34 +355,34 @@ impl Storm {
             .collect();
         let here: BTreeSet<_> = self.net.tree(peer).into_values().collect();
         // A content on this disk need not survive either, because another peer may have replaced its own copy of the content.
-        self.alive.retain(|text, _| others.contains(text) && !here.contains(text));
+        self.must_survive.retain(|text, _| others.contains(text) && !here.contains(text));
         // Make the other disks durable, or else a later power failure could destroy the only remaining copy of a content.
         self.net.peers.iter().for_each(|peer| peer.disk.settle());
-        let is_elsewhere = self.below(2) == 0;
-        let lost_power = self.below(2) == 0;
+        let is_elsewhere = self.random_below(2) == 0;
+        let lost_power = self.random_below(2) == 0;
         let one = &mut self.net.peers[peer];
         one.disk.restore(backup);
         one.lost_power |= lost_power || had_lost_power;
         if is_elsewhere {
-            self.lives += 1;
-            one.incarnation = self.lives;
+            self.last_incarnation += 1;
+            one.incarnation = self.last_incarnation;
         }
     }
 
     /// Runs either a few steps, which may leave work unfinished, or up to two seconds of virtual time.
     fn let_time_pass(&mut self) {
-        match self.below(6) {
+        match self.random_below(6) {
             0 | 1 => {
-                for _ in 0..self.below(8) {
+                for _ in 0..self.random_below(8) {
                     self.net.step();
                 }
             }
             longer => self.net.run(Duration::from_millis([0, 10, 400, 2000][longer - 2])),
         }
-        self.meet_visitors();
+        self.collect_notices_and_saves();
     }
 
-    fn meet_visitors(&mut self) {
+    fn collect_notices_and_saves(&mut self) {
         let mut replaced = Vec::new();
         for peer in 0..self.net.peers.len() {
             for notice in self.net.peers[peer].told.drain(..) {
@@ -386,26 +390,26 @@ impl Storm {
                     Notice::Sent { .. } => self.figures.told += 1,
                     Notice::Received { .. } => self.figures.installed += 1,
                     Notice::Conflict { .. } => self.figures.copies += 1,
-                    Notice::Forked { device } if self.tally.of(RESTORE) == 0 => self.forked = Some(device),
+                    Notice::Forked { device } if self.tally.of(RESTORE) == 0 => self.forked_device = Some(device),
                     _ => {}
                 }
             }
             let Some(was) = self.net.peers[peer].disk.saved_over() else { continue };
-            let (at, text) = self.visits[peer].take().expect("somebody has come");
+            let (at, text) = self.scheduled_saves[peer].take().expect("somebody has come");
             replaced.push(text_of(&was));
             self.figures.between += 1;
             let at = self.net.peers[peer].disk.spelled(&at);
-            self.net.see(peer, "visit", || facts([("path", json!(at.to_string())), ("text", json!(text))]));
-            self.has_saved(peer, &at, text);
+            self.net.trace_event(peer, "visit", || facts([("path", json!(at.to_string())), ("text", json!(text))]));
+            self.record_save(peer, &at, text);
             self.net.touch(peer, &at);
         }
-        self.forget(replaced); // do this last, because one save may have overwritten the content of another save in this loop
+        self.allow_loss(replaced); // do this last, because one save may have overwritten the content of another save in this loop
     }
 
-    fn has_saved(&mut self, peer: usize, at: &RelPath, text: String) {
+    fn record_save(&mut self, peer: usize, at: &RelPath, text: String) {
         self.figures.saved += 1;
-        self.ever.insert(text.clone());
-        self.alive.insert(text, format!("{at} at peer {}", peer + 1));
+        self.all_saved.insert(text.clone());
+        self.must_survive.insert(text, format!("{at} at peer {}", peer + 1));
     }
 
     /// Returns the contents at and below a path. A user who changes the path knowingly discards these contents.
@@ -413,33 +417,33 @@ impl Storm {
         self.net.peers[peer].tree(at).into_values().map(|(text, _)| text).collect()
     }
 
-    fn forget(&mut self, texts: Vec<String>) {
+    fn allow_loss(&mut self, texts: Vec<String>) {
         for text in texts {
-            self.alive.remove(&text);
+            self.must_survive.remove(&text);
         }
     }
 
     fn new_text(&mut self) -> String {
-        self.count += 1;
-        format!("text {}.", self.count) // the final dot ensures that no text is a prefix of another text
+        self.text_counter += 1;
+        format!("text {}.", self.text_counter) // the final dot ensures that no text is a prefix of another text
     }
 
     /// Performs a random file operation as the user of `peer`. Ignores errors of the disk.
     fn edit(&mut self, peer: usize) {
-        let names = if self.has_mounted(peer) && self.below(3) == 0 { &ON_MOUNTED[..] } else { &NAMES };
+        let names = if self.has_mounted(peer) && self.random_below(3) == 0 { &ON_MOUNTED[..] } else { &NAMES };
         let (at, new) = (path(self.one_of(names)), path(self.one_of(names)));
         let disk = self.net.peers[peer].disk.editor();
         let (at, other) = (disk.spelled(&at), disk.spelled(&new));
         let (there, seen) = (self.net.kind(peer, &at), self.texts(peer, &at));
-        match self.below(16) {
+        match self.random_below(16) {
             0 | 1 if there.is_some() => {
                 let _ = self.net.remove_all(peer, &at);
-                self.forget(seen);
+                self.allow_loss(seen);
             }
             2 | 3 if there.is_some() && at != other => {
                 let replaced = self.texts(peer, &other);
                 if self.net.rename_over(peer, &at, &other).is_ok() {
-                    self.forget(replaced);
+                    self.allow_loss(replaced);
                 }
             }
             // Where the file system ignores case, a user needs two steps to change the case of a name.
@@ -449,7 +453,7 @@ impl Storm {
             4 if there.is_none() => {
                 let target = self.new_text();
                 if self.net.link(peer, &at, &target).is_ok() {
-                    self.has_saved(peer, &at, format!("-> {target}"));
+                    self.record_save(peer, &at, format!("-> {target}"));
                 }
             }
             5 if there.is_some() => {
@@ -468,14 +472,15 @@ impl Storm {
                 let _ = self.net.write_bytes(peer, &at, text.as_bytes(), offset);
                 let text = text_of(&self.net.peers[peer].disk.contents(&at));
                 if !seen.contains(&text) {
-                    self.forget(seen);
-                    self.has_saved(peer, &at, text);
+                    self.allow_loss(seen);
+                    self.record_save(peer, &at, text);
                 }
             }
-            8 | 9 if there == Some(FileKind::File) && self.visits[peer].is_none() => {
-                let (text, after, is_in_place) = (self.new_text(), self.below(60) as u64, self.below(2) == 0);
+            8 | 9 if there == Some(FileKind::File) && self.scheduled_saves[peer].is_none() => {
+                let (text, after, is_in_place) =
+                    (self.new_text(), self.random_below(60) as u64, self.random_below(2) == 0);
                 self.net.peers[peer].disk.save_after(after, at.clone(), text.as_bytes().to_vec(), is_in_place);
-                self.visits[peer] = Some((at, text));
+                self.scheduled_saves[peer] = Some((at, text));
             }
             kind if there != Some(FileKind::Directory) => {
                 let text = self.new_text();
@@ -485,8 +490,8 @@ impl Storm {
                     bytes.clone_from(&self.large);
                 }
                 if self.net.save_bytes(peer, &at, &bytes).is_ok() {
-                    self.forget(seen);
-                    self.has_saved(peer, &at, text_of(&bytes));
+                    self.allow_loss(seen);
+                    self.record_save(peer, &at, text_of(&bytes));
                 }
             }
             _ => {}
@@ -499,7 +504,7 @@ impl Storm {
             self.net.peers[peer].disk.heal();
             self.net.peers[peer].sleeps_until = Duration::ZERO;
         }
-        self.meet_visitors();
+        self.collect_notices_and_saves();
         if self.is_mounted {
             self.mount(true);
         }
@@ -515,7 +520,7 @@ impl Storm {
     fn recover(&mut self, healed: Duration) -> Duration {
         let mut last = Duration::ZERO;
         while self.net.now < healed + RECOVERY {
-            self.meet_visitors();
+            self.collect_notices_and_saves();
             self.net.run(Duration::from_secs(1));
             if self.net.peers.iter().any(|peer| peer.told.iter().any(is_change)) {
                 last = self.net.now - healed;
@@ -540,11 +545,11 @@ impl Storm {
     }
 
     fn check(&mut self) -> Result<(), String> {
-        if let Some(device) = self.forked {
+        if let Some(device) = self.forked_device {
             return Err(format!("identity: {device} used a sequence number twice, although no directory was restored"));
         }
         self.net.peers.iter_mut().for_each(|peer| peer.told.clear());
-        self.net.run(REST);
+        self.net.run(QUIET_PERIOD);
         for (number, peer) in (1..).zip(&self.net.peers) {
             if let Some(notice) = peer.told.iter().find(|notice| is_change(notice)) {
                 return Err(format!(
@@ -601,10 +606,10 @@ impl Storm {
             }
         }
         let there: BTreeSet<_> = trees.iter().flat_map(BTreeMap::values).map(|(text, _)| text).collect();
-        if let Some((text, place)) = self.alive.iter().find(|(text, _)| !there.contains(text)) {
+        if let Some((text, place)) = self.must_survive.iter().find(|(text, _)| !there.contains(text)) {
             return Err(format!("durability: {text:?}, saved as {place}, is lost, although no user replaced it"));
         }
-        let is_new = |text: &&&String| **text != "/" && !self.ever.contains(**text);
+        let is_new = |text: &&&String| **text != "/" && !self.all_saved.contains(**text);
         if let Some(text) = there.iter().find(is_new) {
             return Err(format!("integrity: {text:?} exists, although no user saved it"));
         }

@@ -19,7 +19,7 @@ impl Net {
     /// # Errors
     /// Returns the error of the disk. The old file is then unchanged.
     pub fn save_bytes(&mut self, peer: usize, at: &RelPath, bytes: &[u8]) -> io::Result<()> {
-        self.pass(Duration::from_millis(1));
+        self.advance_time(Duration::from_millis(1));
         let disk = self.peers[peer].disk.editor();
         let parent = at.parent().unwrap_or_default();
         for directory in at.ancestors().collect::<Vec<_>>().into_iter().rev().filter(|at| !at.is_root()) {
@@ -41,7 +41,7 @@ impl Net {
             return saved;
         }
         disk.sync_directory(&parent)?;
-        self.changed(peer, "save", at, &super::net::text_of(bytes));
+        self.report_change(peer, "save", at, &super::net::text_of(bytes));
         Ok(())
     }
 
@@ -50,14 +50,14 @@ impl Net {
     /// # Errors
     /// Returns the error of the disk. The write may then be partial.
     pub fn write_bytes(&mut self, peer: usize, at: &RelPath, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.pass(Duration::from_millis(1));
+        self.advance_time(Duration::from_millis(1));
         let disk = self.peers[peer].disk.editor();
         let file = disk.open(at)?;
         let written = disk.write_at(&file, bytes, offset);
         // On a journalling file system, syncing a file also makes its name durable.
         disk.sync(&file)?;
         disk.sync_directory(&at.parent().unwrap_or_default())?;
-        self.changed(peer, "write", at, &super::net::text_of(&disk.contents(at)));
+        self.report_change(peer, "write", at, &super::net::text_of(&disk.contents(at)));
         written
     }
 
@@ -66,7 +66,7 @@ impl Net {
     /// # Errors
     /// Returns the error of the disk. Some entries may then already be removed.
     pub fn remove_all(&mut self, peer: usize, at: &RelPath) -> io::Result<()> {
-        self.pass(Duration::from_millis(1));
+        self.advance_time(Duration::from_millis(1));
         let disk = self.peers[peer].disk.editor();
         let mut open = vec![at.clone()];
         while let Some(path) = open.pop() {
@@ -83,7 +83,7 @@ impl Net {
                     removed => removed?,
                 }
             }
-            self.changed(peer, "remove", &path, "");
+            self.report_change(peer, "remove", &path, "");
         }
         Ok(())
     }
@@ -93,10 +93,10 @@ impl Net {
     /// # Errors
     /// Returns the error of the disk. The disk is then unchanged.
     pub fn rename_over(&mut self, peer: usize, from: &RelPath, to: &RelPath) -> io::Result<()> {
-        self.pass(Duration::from_millis(1));
+        self.advance_time(Duration::from_millis(1));
         self.peers[peer].disk.editor().rename_over(from, to)?;
         self.touch(peer, from);
-        self.changed(peer, "rename", to, &from.to_string());
+        self.report_change(peer, "rename", to, &from.to_string());
         Ok(())
     }
 
@@ -113,7 +113,7 @@ impl Net {
             return Err(error);
         }
         self.touch(peer, from);
-        self.changed(peer, "rename", to, &from.to_string());
+        self.report_change(peer, "rename", to, &from.to_string());
         Ok(())
     }
 
@@ -122,11 +122,11 @@ impl Net {
     /// # Errors
     /// Returns the error of the disk. The disk is then unchanged.
     pub fn link(&mut self, peer: usize, at: &RelPath, target: &str) -> io::Result<()> {
-        self.pass(Duration::from_millis(1));
+        self.advance_time(Duration::from_millis(1));
         let disk = self.peers[peer].disk.editor();
         disk.make_symlink(at, target.as_bytes())?;
         disk.sync_directory(&at.parent().unwrap_or_default())?;
-        self.changed(peer, "link", at, target);
+        self.report_change(peer, "link", at, target);
         Ok(())
     }
 
@@ -135,9 +135,9 @@ impl Net {
     /// # Errors
     /// Returns the error of the disk. The disk is then unchanged.
     pub fn set_mode(&mut self, peer: usize, at: &RelPath, mode: u32) -> io::Result<()> {
-        self.pass(Duration::from_millis(1));
+        self.advance_time(Duration::from_millis(1));
         self.peers[peer].disk.editor().set_mode(at, mode)?;
-        self.changed(peer, "chmod", at, &format!("{mode:o}"));
+        self.report_change(peer, "chmod", at, &format!("{mode:o}"));
         Ok(())
     }
 
@@ -166,8 +166,8 @@ impl Net {
     }
 
     /// Adds a change by a user to the trace, and reports it to the engine.
-    fn changed(&mut self, peer: usize, event: &'static str, at: &RelPath, text: &str) {
-        self.see(peer, event, || facts([("path", json!(at.to_string())), ("text", json!(text))]));
+    fn report_change(&mut self, peer: usize, event: &'static str, at: &RelPath, text: &str) {
+        self.trace_event(peer, event, || facts([("path", json!(at.to_string())), ("text", json!(text))]));
         self.touch(peer, at);
     }
 

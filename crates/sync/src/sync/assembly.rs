@@ -12,29 +12,29 @@ pub(super) struct Assembly<F: FileSystem> {
     pub(super) temp: RelPath,
     pub(super) file: F::File,
     /// Length of the prefix of the temporary file that may hold data from an earlier attempt.
-    pub(super) had: u64,
+    pub(super) dirty_len: u64,
     /// A local file that probably has most of the chunks, usually the previous version.
-    pub(super) old: Option<(RelPath, ContentId)>,
+    pub(super) basis: Option<(RelPath, ContentId)>,
     pub(super) manifest_from: Option<DeviceId>,
     /// Chunks that have not been searched for locally yet, in reverse order.
-    pub(super) unseen: Vec<(ChunkId, Range<u64>)>,
+    pub(super) unchecked: Vec<(ChunkId, Range<u64>)>,
     /// Byte range of each chunk in the basis file.
-    pub(super) places: BTreeMap<ChunkId, Range<u64>>,
+    pub(super) basis_ranges: BTreeMap<ChunkId, Range<u64>>,
     /// Chunks that are not available locally and have not been requested yet.
-    pub(super) missing: VecDeque<ChunkId>,
-    pub(super) asked: BTreeMap<ChunkId, DeviceId>,
+    pub(super) unrequested: VecDeque<ChunkId>,
+    pub(super) in_flight: BTreeMap<ChunkId, DeviceId>,
     /// Byte ranges in the temporary file that each missing chunk must fill.
     pub(super) wanted: BTreeMap<ChunkId, Vec<Range<u64>>>,
     pub(super) manifest: Option<Manifest>,
     pub(super) unsynced: u64,
     /// Value of `unsynced` when the last background flush started.
-    pub(super) begun: u64,
+    pub(super) flush_started_at: u64,
 }
 
 impl<F: FileSystem> Assembly<F> {
-    pub(super) fn know(&mut self, manifest: Manifest) {
-        self.unseen = manifest.ranges().collect();
-        self.unseen.reverse();
+    pub(super) fn set_manifest(&mut self, manifest: Manifest) {
+        self.unchecked = manifest.ranges().collect();
+        self.unchecked.reverse();
         self.manifest = Some(manifest);
     }
 
@@ -46,7 +46,7 @@ impl<F: FileSystem> Assembly<F> {
     pub(super) fn want(&mut self, chunk: ChunkId, range: Range<u64>) {
         let ranges = self.wanted.entry(chunk).or_default();
         if ranges.is_empty() {
-            self.missing.push_back(chunk);
+            self.unrequested.push_back(chunk);
         }
         ranges.push(range);
     }

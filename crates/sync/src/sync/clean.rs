@@ -11,60 +11,61 @@ use crate::folder::{FileSystem, Inventory, Item};
 use crate::merge::{Entry, WallTime};
 
 /// Maximum number of old versions that are removed before other work can run.
-const PIECE: usize = 100;
+const REMOVALS_PER_STEP: usize = 100;
 
 /// Minimum interval between two attempts to free space on a full disk. In between, the engine retries the failed operations.
-const ROOM: Duration = Duration::from_secs(5);
+const FREE_SPACE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Cleaning {
     keep: Keep,
     is_dry: bool,
     /// True if the disk is full. The clean-up then removes the older half of the old versions, by size.
-    is_for_room: bool,
-    stage: Stage,
+    is_disk_full: bool,
+    phase: Phase,
     removed: usize,
     bytes: u64,
-    left: u64,
+    total_bytes: u64,
 }
 
-enum Stage {
-    Counts(Inventory),
-    Removes(Vec<Item>),
+enum Phase {
+    Counting(Inventory),
+    Removing(Vec<Item>),
 }
 
 impl<F: FileSystem> Engine<F> {
     /// Starts removing the old versions that exceed the limits in `keep`. If `is_dry` is true, only counts them. The result is reported as
     /// [`Notice::Cleaned`].
     pub fn clean(&mut self, keep: Keep, is_dry: bool) {
-        let stage = Stage::Counts(Inventory::default());
-        self.shared.copies.retired = 0;
-        self.cleaning = Some(Cleaning { keep, is_dry, is_for_room: false, stage, removed: 0, bytes: 0, left: 0 });
+        let phase = Phase::Counting(Inventory::default());
+        self.shared.copies.retired_bytes = 0;
+        self.cleaning =
+            Some(Cleaning { keep, is_dry, is_disk_full: false, phase, removed: 0, bytes: 0, total_bytes: 0 });
     }
 
     /// Performs one step of the clean-up. Returns false if no clean-up is in progress.
     pub(super) fn clean_some(&mut self) -> io::Result<bool> {
         let now = self.shared.clock.now;
-        if std::mem::take(&mut self.shared.needs_room) && self.cleaning.is_none() && now >= self.shared.room_at {
-            self.shared.room_at = now + ROOM;
-            if !keep_copies::make_room(&mut self.shared) {
+        if std::mem::take(&mut self.shared.needs_space) && self.cleaning.is_none() && now >= self.shared.free_space_at {
+            self.shared.free_space_at = now + FREE_SPACE_INTERVAL;
+            if !keep_copies::free_space(&mut self.shared) {
                 self.clean(Keep { age: Duration::MAX, bytes: u64::MAX }, false);
-                self.cleaning.iter_mut().for_each(|cleaning| cleaning.is_for_room = true);
+                self.cleaning.iter_mut().for_each(|cleaning| cleaning.is_disk_full = true);
             }
         }
         let Some(mut cleaning) = self.cleaning.take() else { return Ok(false) };
-        match &mut cleaning.stage {
-            Stage::Counts(inventory) => {
+        match &mut cleaning.phase {
+            Phase::Counting(inventory) => {
                 if !inventory.work(&self.shared.disk)? {
-                    cleaning.left = inventory.bytes();
-                    if cleaning.is_for_room {
-                        cleaning.keep.bytes = cleaning.left / 2;
+                    cleaning.total_bytes = inventory.bytes();
+                    if cleaning.is_disk_full {
+                        cleaning.keep.bytes = cleaning.total_bytes / 2;
                     }
                     let garbage = self.garbage(std::mem::take(inventory), cleaning.keep)?;
-                    cleaning.stage = Stage::Removes(garbage);
+                    cleaning.phase = Phase::Removing(garbage);
                 }
             }
-            Stage::Removes(garbage) => {
-                let items = garbage.split_off(garbage.len().saturating_sub(PIECE));
+            Phase::Removing(garbage) => {
+                let items = garbage.split_off(garbage.len().saturating_sub(REMOVALS_PER_STEP));
                 let are_open = self.shared.store.are_open(&self.shared.disk, &items)?;
                 for (item, is_open) in items.into_iter().zip(are_open) {
                     if is_open {
@@ -77,12 +78,12 @@ impl<F: FileSystem> Engine<F> {
                     cleaning.bytes += item.bytes;
                 }
                 if garbage.is_empty() {
-                    let Cleaning { removed: contents, bytes, left, .. } = cleaning;
-                    self.shared.removed = 0;
+                    let Cleaning { removed: contents, bytes, total_bytes, .. } = cleaning;
+                    self.shared.deleted_bytes = 0;
                     self.shared.notices.push_back(Notice::Cleaned {
                         contents,
                         bytes,
-                        left: left - bytes,
+                        left: total_bytes - bytes,
                         is_dry: cleaning.is_dry,
                     });
                     return Ok(true);
@@ -98,7 +99,7 @@ impl<F: FileSystem> Engine<F> {
         let since = WallTime(self.shared.clock.wall.0.saturating_sub(age));
         let content = |entry: &Entry| if let Entry::File { content, .. } = entry { Some(*content) } else { None };
         // Keep the contents that are in the tree but not installed yet.
-        let lacks = |path| self.shared.index.get(path).map(|known| &known.is.entry);
+        let lacks = |path| self.shared.index.get(path).map(|known| &known.on_disk.entry);
         let tree = self
             .shared
             .history
@@ -106,11 +107,11 @@ impl<F: FileSystem> Engine<F> {
             .iter()
             .filter(|(path, node)| lacks(path).is_none_or(|is| !is.is_alike(&node.entry)));
         let restores = self.restorer.restores.values().filter_map(|restore| match restore {
-            Restore::Sought(entry) | Restore::Wanted(entry) => content(entry),
-            Restore::Told => None,
+            Restore::Fetching(entry) | Restore::StoreOnly(entry) => content(entry),
+            Restore::Installing => None,
         });
         let late = self.shared.late.changes.iter().filter_map(|change| content(change.entry.as_ref()?));
-        let written = self.shared.late.written.iter().copied().chain(late);
+        let written = self.shared.late.suspects.iter().copied().chain(late);
         let tree = tree.filter_map(|(_, node)| content(&node.entry));
         let needed: BTreeSet<_> = tree.chain(restores).chain(written).collect();
         let is_in_tree =

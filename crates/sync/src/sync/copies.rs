@@ -28,18 +28,18 @@ pub enum Copies {
 /// Tracks the copies of the current files.
 #[derive(Default)]
 pub(super) struct OwnCopies {
-    pub(super) wanted: Copies,
+    pub(super) policy: Copies,
     pub(super) contents: BTreeSet<ContentId>,
     /// Contents that could not be copied.
     pub(super) skipped: BTreeSet<ContentId>,
     /// Index version at which no file was left to copy.
-    pub(super) done: Option<u64>,
+    pub(super) complete_at_version: Option<u64>,
     /// True if this run has made at least one copy.
-    pub(super) has_made: bool,
+    pub(super) has_copied: bool,
     /// Number of bytes that copying must leave free on the disk.
     pub(super) reserve: Option<u64>,
     /// Total size of the copies that have moved to the store since the last clean-up.
-    pub(super) retired: u64,
+    pub(super) retired_bytes: u64,
 }
 
 impl OwnCopies {
@@ -50,7 +50,7 @@ impl OwnCopies {
     }
 
     /// Returns true if copies exist that use extra disk space, because they are not reflinks.
-    pub(super) fn take_space(&self) -> bool {
-        self.wanted != Copies::Shared && !self.contents.is_empty()
+    pub(super) fn uses_space(&self) -> bool {
+        self.policy != Copies::Shared && !self.contents.is_empty()
     }
 }

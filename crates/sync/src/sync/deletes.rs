@@ -11,7 +11,7 @@ use netbelt_machines::mutant;
 use netbelt_machines::protocol::Time;
 
 /// Minimum number of files in a mass deletion.
-const FEW: usize = 10;
+const MIN_MASS_DELETION: usize = 10;
 /// Deletions within this time are added up.
 const WINDOW: Duration = Duration::from_secs(60);
 
@@ -25,7 +25,7 @@ pub(super) enum Verdict {
 #[derive(Debug, Default)]
 pub(super) struct Deletes {
     /// Time of each deletion within `WINDOW`, and the total number of files before that deletion.
-    before: Vec<(Time, usize)>,
+    file_counts: Vec<(Time, usize)>,
     /// Paths whose deletion waits for the user's confirmation, including directories.
     pub(super) held: BTreeSet<RelPath>,
     /// Files whose deletion the user has confirmed.
@@ -51,10 +51,10 @@ impl Deletes {
     ///
     /// Files that were created and deleted within the window do not count, because editors do that all the time.
     pub(super) fn judge(&mut self, now: Time, gone: &BTreeSet<RelPath>, files: usize, was_held: bool) -> Verdict {
-        self.before.retain(|(at, _)| now < *at + WINDOW);
-        let most = self.before.iter().map(|(_, files)| *files).fold(files, usize::max);
+        self.file_counts.retain(|(at, _)| now < *at + WINDOW);
+        let most = self.file_counts.iter().map(|(_, files)| *files).fold(files, usize::max);
         let fewer = most + gone.len() - files;
-        let is_mass = !gone.is_empty() && fewer >= FEW && 2 * fewer > most || was_held;
+        let is_mass = !gone.is_empty() && fewer >= MIN_MASS_DELETION && 2 * fewer > most || was_held;
         let unconfirmed = gone.difference(&self.confirmed).count();
         if !is_mass || unconfirmed == 0 || mutant!("sync_deletes_everything_unasked") {
             return Verdict::Delete;
@@ -70,9 +70,9 @@ impl Deletes {
 
     /// Records the total number of files just before a deletion.
     pub(super) fn record(&mut self, now: Time, files: usize) {
-        match self.before.last_mut() {
+        match self.file_counts.last_mut() {
             Some((at, before)) if *at == now => *before = files.max(*before),
-            _ => self.before.push((now, files)),
+            _ => self.file_counts.push((now, files)),
         }
     }
 }

@@ -10,7 +10,7 @@ use std::ops::{Bound, Range};
 use bytes::Bytes;
 
 use super::assembly::Assembly;
-use super::index::{Known, Stamp};
+use super::index::{IndexEntry, Stamp};
 use super::peer::Peer;
 use super::shared::Shared;
 use super::{Message, Notice};
@@ -18,17 +18,17 @@ use crate::folder::{Difference, FileSystem, Manifest, WHOLE};
 use crate::merge::{ChunkId, ContentId, DeviceId, Entry, History, RelPath};
 
 /// Local files up to this size are copied in one step. Larger files are copied incrementally, between other work.
-const SMALL: u64 = 8 << 20;
+const MAX_ONE_STEP_SIZE: u64 = 8 << 20;
 /// Number of bytes of a large content that are searched for locally before other work can run.
-const PIECE: u64 = 16 << 20;
+const BYTES_PER_STEP: u64 = 16 << 20;
 /// Maximum number of requested bytes in flight per peer. The window must keep the peer busy while the next request travels.
 const WINDOW: u64 = 8 << 20;
 /// Maximum number of unrequested small contents that are buffered until their events are processed.
-const MOST_ARRIVED: usize = 4096;
+const MAX_BUFFERED: usize = 4096;
 /// A download is flushed after this many bytes, so that the final flush does not block other work for long.
-const UNSYNCED: u64 = 64 << 20;
+const FLUSH_BYTES: u64 = 64 << 20;
 /// A background flush starts after this many bytes, while the download continues.
-const EARLY: u64 = 8 << 20;
+const BACKGROUND_FLUSH_BYTES: u64 = 8 << 20;
 
 /// Error message for a path whose content cannot be fetched.
 pub(super) const UNAVAILABLE: &str = "no connected peer has its content";
@@ -36,13 +36,13 @@ pub(super) const UNAVAILABLE: &str = "no connected peer has its content";
 /// State of all downloads in progress.
 pub(super) struct Fetches<F: FileSystem> {
     /// Small contents that were received and are not installed yet.
-    arrived: BTreeMap<ContentId, Bytes>,
+    buffered: BTreeMap<ContentId, Bytes>,
     /// Small contents that were requested, each with the peer that received the request.
-    asked: BTreeMap<ContentId, DeviceId>,
+    in_flight: BTreeMap<ContentId, DeviceId>,
     /// The paths that wait for each content.
     waiting: BTreeMap<ContentId, BTreeSet<RelPath>>,
     /// Contents that every connected peer lacked at the last retry.
-    lacked: BTreeSet<ContentId>,
+    lacked_by_all: BTreeSet<ContentId>,
     /// Paths whose content every connected peer lacked at two retries in a row.
     pub(super) unavailable: BTreeSet<RelPath>,
     large: BTreeMap<ContentId, Assembly<F>>,
@@ -62,31 +62,31 @@ impl<F: FileSystem> Fetches<F> {
     }
 
     /// Drops a failed request for a content that no path needs any more.
-    pub(super) fn no_longer_asked(&mut self, content: ContentId) {
-        self.asked.remove(&content);
+    pub(super) fn drop_request(&mut self, content: ContentId) {
+        self.in_flight.remove(&content);
     }
 
     /// Returns true if the content was fetched but is not installed yet.
     pub(super) fn has(&self, content: ContentId) -> bool {
-        self.arrived.contains_key(&content) || self.complete.contains_key(&content)
+        self.buffered.contains_key(&content) || self.complete.contains_key(&content)
     }
 
     /// Returns the number of bytes of a large content that are still missing, or `None` if its download has not started.
-    pub(super) fn left(&self, content: ContentId) -> Option<u64> {
+    pub(super) fn remaining_bytes(&self, content: ContentId) -> Option<u64> {
         let assembly = self.large.get(&content)?;
         assembly.manifest.as_ref()?;
-        let ranges = assembly.wanted.values().flatten().chain(assembly.unseen.iter().map(|(_, range)| range));
+        let ranges = assembly.wanted.values().flatten().chain(assembly.unchecked.iter().map(|(_, range)| range));
         Some(ranges.map(|range| range.end - range.start).sum())
     }
 
     /// Releases the buffer of a content that was written to the disk.
-    pub(super) fn forget_content(&mut self, content: ContentId) {
-        self.arrived.remove(&content);
+    pub(super) fn release_buffer(&mut self, content: ContentId) {
+        self.buffered.remove(&content);
     }
 
     /// Returns true if the buffer is half full, so contents should be installed before more are received.
-    pub(super) fn has_enough(&self) -> bool {
-        self.arrived.len() >= MOST_ARRIVED / 2
+    pub(super) fn needs_drain(&self) -> bool {
+        self.buffered.len() >= MAX_BUFFERED / 2
     }
 
     /// Registers a path to be woken when the content becomes available.
@@ -94,19 +94,19 @@ impl<F: FileSystem> Fetches<F> {
         self.waiting.entry(content).or_default().insert(path.clone());
     }
 
-    pub(super) fn look_for(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: &Entry) -> io::Result<()> {
+    pub(super) fn start_fetch(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: &Entry) -> io::Result<()> {
         let Entry::File { content, size, .. } = entry else { return Ok(()) };
         self.wait_for(path, *content);
         if *size <= WHOLE {
-            self.ask_for_small(shared, *content);
+            self.request_small(shared, *content);
         } else if !self.large.contains_key(content) {
             let twin = shared.index.with_content(*content).next().map(|path| (path.clone(), *content));
-            let before = || match shared.index.get(path)?.is.entry {
+            let before = || match shared.index.get(path)?.on_disk.entry {
                 Entry::File { content, size, .. } if size > WHOLE => Some((path.clone(), content)),
                 Entry::File { .. } | Entry::Directory { .. } | Entry::Symlink { .. } => None,
             };
             let old = twin.or_else(before);
-            let assembly = self.begin(shared, *content, *size, old)?;
+            let assembly = self.open_assembly(shared, *content, *size, old)?;
             self.large.insert(*content, assembly);
         }
         Ok(())
@@ -114,7 +114,7 @@ impl<F: FileSystem> Fetches<F> {
 
     /// Abandons the download of an outdated version, but reuses its data for the newer version of the same path. Otherwise, a large file
     /// that changes faster than it downloads would never complete.
-    fn give_up_outdated(&mut self, shared: &Shared<F>, content: ContentId, temp: &RelPath) -> io::Result<()> {
+    fn abandon_outdated(&mut self, shared: &Shared<F>, content: ContentId, temp: &RelPath) -> io::Result<()> {
         let newer = self.waiting.get(&content).into_iter().flatten().find_map(|path| {
             let node = shared.history.tree().at(path)?;
             let Entry::File { content, size, .. } = node.entry else { return None };
@@ -122,39 +122,39 @@ impl<F: FileSystem> Fetches<F> {
         });
         let is_new = |newer: &ContentId| !self.large.contains_key(newer) && !self.complete.contains_key(newer);
         match newer.filter(is_new) {
-            Some(newer) => shared.disk.rename_over(temp, &partial(newer)),
+            Some(newer) => shared.disk.rename_over(temp, &partial_path(newer)),
             None => shared.disk.remove_file(temp),
         }
     }
 
     /// Requests a small content from one peer, unless it is already requested or a peer is pushing contents.
-    fn ask_for_small(&mut self, shared: &mut Shared<F>, content: ContentId) {
-        if self.asked.contains_key(&content) || shared.peers.values().any(|peer| peer.contents_follow) {
+    fn request_small(&mut self, shared: &mut Shared<F>, content: ContentId) {
+        if self.in_flight.contains_key(&content) || shared.peers.values().any(|peer| peer.contents_follow) {
             return;
         }
         if let Some((id, peer)) = shared.peers.iter_mut().find(|(_, peer)| peer.may_send(&content)) {
-            peer.ask(shared.clock.now, content, Message::GetContent(content));
-            self.asked.insert(content, *id);
+            peer.request(shared.clock.now, content, Message::GetContent(content));
+            self.in_flight.insert(content, *id);
         }
     }
 
     /// Requests all small contents that paths are still waiting for.
-    pub(super) fn ask_for_what_did_not_follow(&mut self, shared: &mut Shared<F>) {
+    pub(super) fn request_missing_small(&mut self, shared: &mut Shared<F>) {
         let small: Vec<_> = self.waiting.keys().filter(|content| !self.large.contains_key(content)).copied().collect();
-        small.into_iter().for_each(|content| self.ask_for_small(shared, content));
+        small.into_iter().for_each(|content| self.request_small(shared, content));
     }
 
     /// Handles a small content received from a peer.
-    pub(super) fn have_content(&mut self, shared: &mut Shared<F>, from: DeviceId, bytes: Bytes) {
-        let content = if bytes.is_empty() { Manifest::default() } else { whole(&bytes) }.content();
+    pub(super) fn on_content(&mut self, shared: &mut Shared<F>, from: DeviceId, bytes: Bytes) {
+        let content = if bytes.is_empty() { Manifest::default() } else { single_chunk_manifest(&bytes) }.content();
         if let Some(peer) = shared.peers.get_mut(&from) {
-            peer.has_sent(content);
+            peer.on_response(content);
         }
-        self.asked.remove(&content);
+        self.in_flight.remove(&content);
         // If the buffer is full, drop an unrequested content. It will be requested when a path needs it.
-        if self.waiting.contains_key(&content) || self.arrived.len() < MOST_ARRIVED {
-            self.arrived.insert(content, bytes);
-            self.have(shared, content);
+        if self.waiting.contains_key(&content) || self.buffered.len() < MAX_BUFFERED {
+            self.buffered.insert(content, bytes);
+            self.wake_waiting(shared, content);
         }
     }
 
@@ -164,12 +164,12 @@ impl<F: FileSystem> Fetches<F> {
             return false;
         }
         self.complete.insert(content, temp.clone());
-        self.have(shared, content);
+        self.wake_waiting(shared, content);
         true
     }
 
     /// Wakes the paths that wait for this content.
-    pub(super) fn have(&mut self, shared: &mut Shared<F>, content: ContentId) {
+    pub(super) fn wake_waiting(&mut self, shared: &mut Shared<F>, content: ContentId) {
         for path in self.waiting.remove(&content).into_iter().flatten() {
             shared.todo.wanted.wake(&path);
             self.unavailable.remove(&path);
@@ -178,9 +178,9 @@ impl<F: FileSystem> Fetches<F> {
 
     /// Removes the fetched data of a content, unless its download is still in progress.
     pub(super) fn drop_fetched(&mut self, shared: &mut Shared<F>, content: ContentId) -> io::Result<()> {
-        self.arrived.remove(&content);
+        self.buffered.remove(&content);
         let whole = self.complete.remove(&content);
-        let part = partial(content);
+        let part = partial_path(content);
         if self.large.contains_key(&content) {
             return Ok(()); // `fetch_some` removes the file once no path needs it
         }
@@ -193,20 +193,20 @@ impl<F: FileSystem> Fetches<F> {
     }
 
     /// Drops the buffered contents that were not needed, unless a peer is still pushing contents.
-    pub(super) fn forget_arrived(&mut self, shared: &mut Shared<F>) {
+    pub(super) fn clear_buffer(&mut self, shared: &mut Shared<F>) {
         if shared.peers.values().all(|peer| !peer.contents_follow) {
-            self.arrived.clear();
+            self.buffered.clear();
         }
     }
 
     /// Reports a failed download to the waiting paths. The next attempt reuses the chunks that are already on the disk.
-    fn give_up(&mut self, shared: &mut Shared<F>, content: ContentId, why: &io::Error) {
+    fn fail_download(&mut self, shared: &mut Shared<F>, content: ContentId, why: &io::Error) {
         let waiting = self.waiting.remove(&content).unwrap_or_default();
         waiting.into_iter().for_each(|path| shared.trouble(path, why));
     }
 
     /// Handles a manifest received from a peer. The inner error is a protocol violation by that peer.
-    pub(super) fn have_manifest(
+    pub(super) fn on_manifest(
         &mut self,
         shared: &mut Shared<F>,
         content: ContentId,
@@ -220,7 +220,7 @@ impl<F: FileSystem> Fetches<F> {
         let Some(manifest) = like.and_then(|like| like.patched(difference)) else {
             // The base of the difference was removed in the meantime, so request the full manifest.
             if let Some(assembly) = self.large.get_mut(&content) {
-                (assembly.old, assembly.manifest_from) = (None, None);
+                (assembly.basis, assembly.manifest_from) = (None, None);
             }
             return Ok(Ok(()));
         };
@@ -237,29 +237,29 @@ impl<F: FileSystem> Fetches<F> {
             && let Err(error) = shared.disk.set_len(&assembly.file, size)
         {
             self.large.remove(&content);
-            self.give_up(shared, content, &error);
+            self.fail_download(shared, content, &error);
             return Ok(Ok(()));
         }
-        (assembly.size, assembly.had) = (size, assembly.had.min(size));
-        assembly.know(manifest);
+        (assembly.size, assembly.dirty_len) = (size, assembly.dirty_len.min(size));
+        assembly.set_manifest(manifest);
         Ok(Ok(()))
     }
 
     /// Writes a received chunk to every download that needs it.
-    pub(super) fn have_chunk(&mut self, shared: &mut Shared<F>, from: DeviceId, bytes: &[u8]) -> io::Result<()> {
+    pub(super) fn on_chunk(&mut self, shared: &mut Shared<F>, from: DeviceId, bytes: &[u8]) -> io::Result<()> {
         let chunk = id_of(bytes);
         if let Some(peer) = shared.peers.get_mut(&from)
-            && let Some(damaged) = peer.has_sent_chunk(chunk)
+            && let Some(damaged) = peer.on_chunk(chunk)
         {
-            peer.cannot_send(damaged);
-            self.ask_others(shared, from, Some(damaged));
+            peer.mark_lacking(damaged);
+            self.reassign_requests(shared, from, Some(damaged));
         }
         let lacking = self.large.iter().filter(|(_, assembly)| assembly.wanted.contains_key(&chunk));
         let lacking: Vec<_> = lacking.map(|(content, _)| *content).collect();
-        lacking.into_iter().try_for_each(|content| self.put_chunk(shared, content, chunk, bytes))
+        lacking.into_iter().try_for_each(|content| self.write_chunk(shared, content, chunk, bytes))
     }
 
-    fn put_chunk(
+    fn write_chunk(
         &mut self,
         shared: &mut Shared<F>,
         content: ContentId,
@@ -269,47 +269,47 @@ impl<F: FileSystem> Fetches<F> {
         let len = bytes.len() as u64;
         let is_zero = bytes.iter().all(|byte| *byte == 0);
         let mut assembly = self.large.remove(&content).expect("it is there");
-        assembly.asked.remove(&chunk);
-        assembly.missing.retain(|missing| *missing != chunk);
+        assembly.in_flight.remove(&chunk);
+        assembly.unrequested.retain(|missing| *missing != chunk);
         let ranges = assembly.wanted.remove(&chunk).expect("it is wanted");
         if ranges.iter().any(|range| range.end - range.start != len) {
             // The manifest has wrong lengths, so chunks may have been written at wrong offsets.
             shared.disk.remove_file(&assembly.temp)?;
             if let Some(peer) = assembly.manifest_from.and_then(|from| shared.peers.get_mut(&from)) {
-                peer.cannot_send(content); // retry with another peer
+                peer.mark_lacking(content); // retry with another peer
             }
-            self.give_up(shared, content, &io::Error::other("a peer sent a wrong list of its chunks"));
+            self.fail_download(shared, content, &io::Error::other("a peer sent a wrong list of its chunks"));
             return Ok(());
         }
         let mut write = || {
-            for range in ranges.iter().filter(|range| !is_zero || range.start < assembly.had) {
+            for range in ranges.iter().filter(|range| !is_zero || range.start < assembly.dirty_len) {
                 shared.disk.write_at(&assembly.file, bytes, range.start)?;
                 assembly.unsynced += len;
             }
-            self.sync_some(shared, &mut assembly)
+            self.flush_if_due(shared, &mut assembly)
         };
         match write() {
             Ok(()) => drop(self.large.insert(content, assembly)),
-            Err(error) => self.give_up(shared, content, &error),
+            Err(error) => self.fail_download(shared, content, &error),
         }
         Ok(())
     }
 
     /// Moves the open requests for `content` from `peer` to other peers. `None` moves all requests, for example after a disconnect.
-    pub(super) fn ask_others(&mut self, shared: &mut Shared<F>, peer: DeviceId, content: Option<ContentId>) {
+    pub(super) fn reassign_requests(&mut self, shared: &mut Shared<F>, peer: DeviceId, content: Option<ContentId>) {
         let is_meant = |other: &ContentId| content.is_none_or(|content| content == *other);
         let all =
             content.map_or((Bound::Unbounded, Bound::Unbounded), |one| (Bound::Included(one), Bound::Included(one)));
-        let small: Vec<_> = self.asked.extract_if(all, |_, of| *of == peer).map(|(content, _)| content).collect();
+        let small: Vec<_> = self.in_flight.extract_if(all, |_, of| *of == peer).map(|(content, _)| content).collect();
         for (_, assembly) in self.large.iter_mut().filter(|(content, _)| is_meant(content)) {
             assembly.manifest_from = assembly.manifest_from.filter(|of| *of != peer);
-            assembly.missing.extend(assembly.asked.extract_if(.., |_, of| *of == peer).map(|(chunk, _)| chunk));
+            assembly.unrequested.extend(assembly.in_flight.extract_if(.., |_, of| *of == peer).map(|(chunk, _)| chunk));
         }
-        small.into_iter().for_each(|content| self.ask_for_small(shared, content));
+        small.into_iter().for_each(|content| self.request_small(shared, content));
     }
 
     /// Copies the content from a local file. Returns false if no readable file still has the content.
-    fn copy_twin(
+    fn copy_from_local_file(
         &mut self,
         shared: &mut Shared<F>,
         content: ContentId,
@@ -317,7 +317,9 @@ impl<F: FileSystem> Fetches<F> {
         to: &F::File,
     ) -> io::Result<bool> {
         for twin in shared.index.with_content(content).cloned().collect::<Vec<_>>() {
-            let Some(Known { stamp: Some(stamp), is_fresh, .. }) = shared.index.get(&twin).cloned() else { continue };
+            let Some(IndexEntry { stamp: Some(stamp), is_racy, .. }) = shared.index.get(&twin).cloned() else {
+                continue;
+            };
             let Ok(file) = shared.disk.open(&twin) else { continue };
             let is_same = |file| shared.disk.stat_file(file).is_ok_and(|stat| Stamp::of(&stat) == stamp);
             if is_same(&file) {
@@ -325,7 +327,7 @@ impl<F: FileSystem> Fetches<F> {
                 shared.disk.set_len(to, stamp.size)?;
                 shared.copy_data(&file, 0..stamp.size, to, 0)?;
                 // A second write in the same clock tick leaves the timestamp unchanged, so verify a recently written file by its hash.
-                if is_same(&file) && (!is_fresh || shared.has_content(temp, stamp.size, content)?) {
+                if is_same(&file) && (!is_racy || shared.has_content(temp, stamp.size, content)?) {
                     return Ok(true);
                 }
             }
@@ -334,15 +336,15 @@ impl<F: FileSystem> Fetches<F> {
         Ok(false)
     }
 
-    fn begin(
+    fn open_assembly(
         &mut self,
         shared: &mut Shared<F>,
         content: ContentId,
         size: u64,
-        old: Option<(RelPath, ContentId)>,
+        basis: Option<(RelPath, ContentId)>,
     ) -> io::Result<Assembly<F>> {
-        let temp = partial(content);
-        let (file, had) = match shared.disk.find(&temp)? {
+        let temp = partial_path(content);
+        let (file, dirty_len) = match shared.disk.find(&temp)? {
             Some(stat) => (shared.disk.open_to_write(&temp)?, stat.size.min(size)),
             None => (shared.disk.create(&temp)?, 0),
         };
@@ -351,43 +353,48 @@ impl<F: FileSystem> Fetches<F> {
             size,
             temp,
             file,
-            had,
-            old,
+            dirty_len,
+            basis,
             manifest_from: None,
-            unseen: Vec::new(),
-            places: BTreeMap::new(),
-            missing: VecDeque::new(),
-            asked: BTreeMap::new(),
+            unchecked: Vec::new(),
+            basis_ranges: BTreeMap::new(),
+            unrequested: VecDeque::new(),
+            in_flight: BTreeMap::new(),
             wanted: BTreeMap::new(),
             manifest: None,
             unsynced: 0,
-            begun: 0,
+            flush_started_at: 0,
         };
         if let Some(manifest) = shared.store.manifest(&shared.disk, content)? {
-            assembly.know(manifest);
+            assembly.set_manifest(manifest);
         }
         Ok(assembly)
     }
 
-    fn go_on(&mut self, shared: &mut Shared<F>, content: ContentId, assembly: &mut Assembly<F>) -> io::Result<bool> {
+    fn advance_assembly(
+        &mut self,
+        shared: &mut Shared<F>,
+        content: ContentId,
+        assembly: &mut Assembly<F>,
+    ) -> io::Result<bool> {
         if assembly.manifest.is_none() {
             if assembly.manifest_from.is_none()
                 && let Some((id, peer)) = shared.peers.iter_mut().find(|(_, peer)| peer.may_send(&content))
             {
-                let like = assembly.old.as_ref().map(|(_, content)| *content);
-                peer.ask(shared.clock.now, content, Message::GetManifest { content, like });
+                let like = assembly.basis.as_ref().map(|(_, content)| *content);
+                peer.request(shared.clock.now, content, Message::GetManifest { content, like });
                 assembly.manifest_from = Some(*id);
                 return Ok(true);
             }
             return Ok(false);
         }
-        if !assembly.unseen.is_empty() {
-            self.look_here(shared, assembly)?;
+        if !assembly.unchecked.is_empty() {
+            self.copy_local_chunks(shared, assembly)?;
             return Ok(true);
         }
         // Fail early if the file cannot fit, because a partial download would fill the disk and the user could not save files.
-        let needed: u64 = if assembly.asked.is_empty() {
-            assembly.missing.iter().map(|chunk| assembly.len_of(*chunk)).sum()
+        let needed: u64 = if assembly.in_flight.is_empty() {
+            assembly.unrequested.iter().map(|chunk| assembly.len_of(*chunk)).sum()
         } else {
             0
         };
@@ -395,60 +402,62 @@ impl<F: FileSystem> Fetches<F> {
             return Err(io::ErrorKind::StorageFull.into());
         }
         let mut has_asked = false;
-        while let Some(chunk) = assembly.missing.front().copied() {
+        while let Some(chunk) = assembly.unrequested.front().copied() {
             let range = assembly.wanted[&chunk][0].clone();
             let len = range.end - range.start;
-            let is_free = |peer: &Peer| peer.may_send(&content) && (peer.asked() == 0 || peer.asked() + len <= WINDOW);
+            let is_free = |peer: &Peer| {
+                peer.may_send(&content) && (peer.bytes_in_flight() == 0 || peer.bytes_in_flight() + len <= WINDOW)
+            };
             // Choose the peer with the fewest bytes in flight, so that the fastest peer sends the most chunks.
             let free = shared.peers.iter_mut().filter(|(_, peer)| is_free(peer));
-            let Some((id, peer)) = free.min_by_key(|(_, peer)| peer.asked()) else { break };
-            peer.ask_chunk(shared.clock.now, content, &range, chunk);
-            assembly.asked.insert(chunk, *id);
-            assembly.missing.pop_front();
+            let Some((id, peer)) = free.min_by_key(|(_, peer)| peer.bytes_in_flight()) else { break };
+            peer.request_chunk(shared.clock.now, content, &range, chunk);
+            assembly.in_flight.insert(chunk, *id);
+            assembly.unrequested.pop_front();
             has_asked = true;
         }
         Ok(has_asked)
     }
 
     /// Copies the next chunks from local data where possible, and queues the other chunks for download.
-    fn look_here(&mut self, shared: &mut Shared<F>, assembly: &mut Assembly<F>) -> io::Result<()> {
+    fn copy_local_chunks(&mut self, shared: &mut Shared<F>, assembly: &mut Assembly<F>) -> io::Result<()> {
         let has_it = |(path, old): &(RelPath, ContentId)| {
             let known = shared.index.get(path);
-            known.is_some_and(|known| matches!(known.is.entry, Entry::File { content, .. } if content == *old))
+            known.is_some_and(|known| matches!(known.on_disk.entry, Entry::File { content, .. } if content == *old))
         };
-        if !assembly.old.as_ref().is_some_and(has_it) {
-            assembly.old = None; // the basis file changed since the last step
-            assembly.places.clear();
+        if !assembly.basis.as_ref().is_some_and(has_it) {
+            assembly.basis = None; // the basis file changed since the last step
+            assembly.basis_ranges.clear();
         }
-        let old = assembly.old.as_ref().and_then(|(path, _)| Some((path.clone(), shared.index.get(path)?)));
-        let old = old.and_then(|(path, known)| Some((path, known.stamp?, known.is_fresh)));
-        if assembly.places.is_empty()
-            && let Some((_, old)) = &assembly.old
+        let old = assembly.basis.as_ref().and_then(|(path, _)| Some((path.clone(), shared.index.get(path)?)));
+        let old = old.and_then(|(path, known)| Some((path, known.stamp?, known.is_racy)));
+        if assembly.basis_ranges.is_empty()
+            && let Some((_, old)) = &assembly.basis
             && let Some(manifest) = shared.store.manifest(&shared.disk, *old)?
         {
-            assembly.places = manifest.ranges().collect();
+            assembly.basis_ranges = manifest.ranges().collect();
         }
         let old_file = old.as_ref().map(|(path, ..)| shared.disk.open(path)).transpose().unwrap_or_default();
         let (mut done, mut copied) = (0, Vec::new());
-        while done < PIECE {
-            let Some((chunk, range)) = assembly.unseen.pop() else { break };
+        while done < BYTES_PER_STEP {
+            let Some((chunk, range)) = assembly.unchecked.pop() else { break };
             let len = range.end - range.start;
             done += len;
-            if range.start < assembly.had && self.has_chunk(shared, &assembly.file, chunk, &range)? {
+            if range.start < assembly.dirty_len && self.has_chunk(shared, &assembly.file, chunk, &range)? {
                 continue;
             }
-            let place = assembly.places.get(&chunk).filter(|place| place.end - place.start == len);
+            let place = assembly.basis_ranges.get(&chunk).filter(|place| place.end - place.start == len);
             if let (Some(file), Some(place)) = (&old_file, place) {
-                if range.start < assembly.had {
+                if range.start < assembly.dirty_len {
                     shared.disk.copy(file, place.clone(), &assembly.file, range.start)?;
                 } else {
                     shared.copy_data(file, place.clone(), &assembly.file, range.start)?;
                 }
                 // Verify the chunk if the basis file was indexed right after a write, because a second write may have the same timestamp.
                 if matches!(old, Some((_, _, true))) && !self.has_chunk(shared, &assembly.file, chunk, &range)? {
-                    assembly.places.clear();
-                    assembly.unseen.push((chunk, range)); // the store may have the chunk
-                    assembly.had = assembly.size; // zero chunks must also overwrite the bad data
+                    assembly.basis_ranges.clear();
+                    assembly.unchecked.push((chunk, range)); // the store may have the chunk
+                    assembly.dirty_len = assembly.size; // zero chunks must also overwrite the bad data
                     continue;
                 }
                 copied.push((chunk, range));
@@ -468,12 +477,12 @@ impl<F: FileSystem> Fetches<F> {
             && Stamp::of(&shared.disk.stat_file(file)?) != stamp
         {
             copied.into_iter().for_each(|(chunk, range)| assembly.want(chunk, range));
-            assembly.places.clear();
-            assembly.old = None;
-            assembly.had = assembly.size; // zero chunks must also overwrite the bad data
+            assembly.basis_ranges.clear();
+            assembly.basis = None;
+            assembly.dirty_len = assembly.size; // zero chunks must also overwrite the bad data
             shared.touch(path);
         }
-        self.sync_some(shared, assembly)
+        self.flush_if_due(shared, assembly)
     }
 
     fn has_chunk(&self, shared: &Shared<F>, file: &F::File, chunk: ChunkId, range: &Range<u64>) -> io::Result<bool> {
@@ -482,20 +491,20 @@ impl<F: FileSystem> Fetches<F> {
         Ok(read == bytes.len() && id_of(&bytes) == chunk)
     }
 
-    fn sync_some(&self, shared: &Shared<F>, assembly: &mut Assembly<F>) -> io::Result<()> {
-        if assembly.unsynced > UNSYNCED {
+    fn flush_if_due(&self, shared: &Shared<F>, assembly: &mut Assembly<F>) -> io::Result<()> {
+        if assembly.unsynced > FLUSH_BYTES {
             shared.disk.sync(&assembly.file)?;
-            (assembly.unsynced, assembly.begun) = (0, 0);
-        } else if assembly.unsynced >= assembly.begun + EARLY {
+            (assembly.unsynced, assembly.flush_started_at) = (0, 0);
+        } else if assembly.unsynced >= assembly.flush_started_at + BACKGROUND_FLUSH_BYTES {
             shared.disk.begin_sync(&assembly.file);
-            assembly.begun = assembly.unsynced;
+            assembly.flush_started_at = assembly.unsynced;
         }
         Ok(())
     }
 
     /// Requests missing contents again, because a peer may have obtained them in the meantime. Reports the paths whose content no peer has.
     /// `sought` lists the contents that the user is restoring.
-    pub(super) fn ask_again(&mut self, shared: &mut Shared<F>, sought: &BTreeSet<ContentId>) {
+    pub(super) fn retry_requests(&mut self, shared: &mut Shared<F>, sought: &BTreeSet<ContentId>) {
         let mut waiting = std::mem::take(&mut self.waiting);
         // Stop waiting if the tree has a newer version, or if the user saved the same content.
         waiting.retain(|content, paths| {
@@ -505,9 +514,9 @@ impl<F: FileSystem> Fetches<F> {
         let is_lacked =
             |content: &ContentId| !shared.peers.is_empty() && shared.peers.values().all(|peer| peer.lacks(content));
         let lacked: BTreeSet<_> = waiting.keys().filter(|content| is_lacked(content)).copied().collect();
-        let before = std::mem::replace(&mut self.lacked, lacked);
+        let before = std::mem::replace(&mut self.lacked_by_all, lacked);
         // Report a content only if it was also unavailable at the previous retry, because the peers may still have been downloading it.
-        let still = self.lacked.intersection(&before).filter_map(|content| waiting.get(content));
+        let still = self.lacked_by_all.intersection(&before).filter_map(|content| waiting.get(content));
         let unavailable: BTreeSet<_> = still.flatten().filter(|path| !path.is_private()).cloned().collect();
         for path in unavailable.difference(&self.unavailable) {
             shared.notices.push_back(Notice::Skipped { path: path.clone(), why: UNAVAILABLE.to_owned() });
@@ -515,10 +524,10 @@ impl<F: FileSystem> Fetches<F> {
         self.unavailable = unavailable;
         self.waiting = waiting;
         let now = shared.clock.now;
-        shared.peers.values_mut().for_each(Peer::may_have_more);
-        let late = shared.peers.iter_mut().filter_map(|(id, peer)| peer.gives_up_waiting(now).then_some(*id));
-        late.collect::<Vec<_>>().into_iter().for_each(|peer| self.ask_others(shared, peer, None));
-        self.ask_for_what_did_not_follow(shared);
+        shared.peers.values_mut().for_each(Peer::clear_failures);
+        let late = shared.peers.iter_mut().filter_map(|(id, peer)| peer.check_timeout(now).then_some(*id));
+        late.collect::<Vec<_>>().into_iter().for_each(|peer| self.reassign_requests(shared, peer, None));
+        self.request_missing_small(shared);
     }
 
     /// Returns true if a path other than `path` is waiting for this content.
@@ -538,12 +547,12 @@ impl<F: FileSystem> Fetches<F> {
         for content in contents {
             let mut assembly = self.large.remove(&content).expect("it is there");
             if !self.is_needed_elsewhere(&shared.history, &RelPath::root(), content) && !sought.contains(&content) {
-                self.give_up_outdated(shared, content, &assembly.temp)?;
+                self.abandon_outdated(shared, content, &assembly.temp)?;
                 continue;
             }
-            let done = self.go_on(shared, content, &mut assembly).and_then(|did_something| {
+            let done = self.advance_assembly(shared, content, &mut assembly).and_then(|did_something| {
                 let complete =
-                    assembly.manifest.as_ref().filter(|_| assembly.unseen.is_empty() && assembly.wanted.is_empty());
+                    assembly.manifest.as_ref().filter(|_| assembly.unchecked.is_empty() && assembly.wanted.is_empty());
                 if let Some(manifest) = complete {
                     shared.disk.sync(&assembly.file)?;
                     shared.store.put_manifest(&shared.disk, manifest)?; // the manifest is only verified once all chunks are present
@@ -553,13 +562,13 @@ impl<F: FileSystem> Fetches<F> {
             let (did_something, is_complete) = match done {
                 Ok(done) => done,
                 Err(error) => {
-                    self.give_up(shared, content, &error);
+                    self.fail_download(shared, content, &error);
                     continue;
                 }
             };
             if is_complete {
                 self.complete.insert(content, assembly.temp);
-                self.have(shared, content);
+                self.wake_waiting(shared, content);
             } else {
                 self.large.insert(content, assembly);
             }
@@ -590,21 +599,21 @@ impl<F: FileSystem> Fetches<F> {
             self.wait_for(path, *content); // copy from the other path after its install
             return Ok(None);
         }
-        let bytes = match self.arrived.get(content) {
+        let bytes = match self.buffered.get(content) {
             Some(bytes) => Some(bytes.clone()),
             None if *size == 0 => Some(Bytes::new()),
             None if *size <= WHOLE => shared.store.read_content(&shared.disk, *content)?.map(Bytes::from),
             None => None,
         };
-        if bytes.is_none() && (*size > SMALL || shared.index.with_content(*content).next().is_none()) {
-            self.look_for(shared, path, entry)?;
+        if bytes.is_none() && (*size > MAX_ONE_STEP_SIZE || shared.index.with_content(*content).next().is_none()) {
+            self.start_fetch(shared, path, entry)?;
             return Ok(None);
         }
         let temp = shared.new_temp();
         let file = shared.disk.create(&temp)?;
         let written = match &bytes {
             Some(bytes) => shared.disk.write_at(&file, bytes, 0).map(|()| true),
-            None => self.copy_twin(shared, *content, &temp, &file),
+            None => self.copy_from_local_file(shared, *content, &temp, &file),
         };
         // The owner needs access to reopen and flush the file. The mode exposes nothing, because other users cannot enter the directory.
         let ready = if mode & 0o600 == 0o600 { *mode } else { 0o600 };
@@ -615,7 +624,7 @@ impl<F: FileSystem> Fetches<F> {
         }
         shared.disk.remove_file(&temp)?;
         if !written? {
-            self.look_for(shared, path, entry)?;
+            self.start_fetch(shared, path, entry)?;
         }
         Ok(None)
     }
@@ -623,23 +632,39 @@ impl<F: FileSystem> Fetches<F> {
 
 impl<F: FileSystem> Default for Fetches<F> {
     fn default() -> Self {
-        let (arrived, asked, waiting) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        let (lacked, unavailable) = (BTreeSet::new(), BTreeSet::new());
-        Self { arrived, asked, waiting, lacked, unavailable, large: BTreeMap::new(), complete: BTreeMap::new() }
+        let (buffered, in_flight, waiting) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let (lacked_by_all, unavailable) = (BTreeSet::new(), BTreeSet::new());
+        Self {
+            buffered,
+            in_flight,
+            waiting,
+            lacked_by_all,
+            unavailable,
+            large: BTreeMap::new(),
+            complete: BTreeMap::new(),
+        }
     }
 }
 
 impl<F: FileSystem> Fetches<F> {
     /// Describes the downloads in progress, for debugging.
     pub(super) fn state(&self) -> String {
-        let Self { arrived, asked, waiting, large, complete, .. } = self;
+        let Self { buffered, in_flight, waiting, large, complete, .. } = self;
         let large: Vec<_> = large
             .values()
-            .map(|one| (one.manifest.is_some(), one.unseen.len(), one.missing.len(), one.asked.len(), one.wanted.len()))
+            .map(|one| {
+                (
+                    one.manifest.is_some(),
+                    one.unchecked.len(),
+                    one.unrequested.len(),
+                    one.in_flight.len(),
+                    one.wanted.len(),
+                )
+            })
             .collect();
         format!(
-            "arrived {}, asked {asked:?}, waiting {waiting:?}, large {large:?}, complete {complete:?}",
-            arrived.len()
+            "arrived {}, asked {in_flight:?}, waiting {waiting:?}, large {large:?}, complete {complete:?}",
+            buffered.len()
         )
     }
 }
@@ -649,11 +674,11 @@ fn id_of(bytes: &[u8]) -> ChunkId {
 }
 
 /// Returns the manifest of a content that consists of one chunk.
-fn whole(bytes: &[u8]) -> Manifest {
+fn single_chunk_manifest(bytes: &[u8]) -> Manifest {
     Manifest { chunks: vec![(id_of(bytes), bytes.len() as u32)] }
 }
 
 /// Returns the path of the temporary file in which a large content is assembled.
-fn partial(content: ContentId) -> RelPath {
+fn partial_path(content: ContentId) -> RelPath {
     RelPath::private(&format!("tmp/{content}"))
 }

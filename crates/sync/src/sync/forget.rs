@@ -27,11 +27,11 @@ impl<F: FileSystem> Engine<F> {
             return Ok(Ok(Vec::new()));
         }
         // First add a tombstone for each current version. Then list every past version, so that peers erase those contents too.
-        let mut changes: Vec<_> = paths.iter().map(|path| forgets(path, tree.heads(path))).collect();
+        let mut changes: Vec<_> = paths.iter().map(|path| forget_tombstone(path, tree.heads(path))).collect();
         for (path, past) in self.shared.history.past_of(&paths) {
-            changes.extend(past.chunks(MAX_REPLACES).map(|some| forgets(path, some.to_vec())));
+            changes.extend(past.chunks(MAX_REPLACES).map(|some| forget_tombstone(path, some.to_vec())));
         }
-        if let Err(error) = self.shared.tell(changes)? {
+        if let Err(error) = self.shared.publish_before_install(changes)? {
             return Ok(Err(error));
         }
         self.shared.deletes.confirmed.extend(paths.iter().cloned()); // needs no further confirmation
@@ -42,13 +42,13 @@ impl<F: FileSystem> Engine<F> {
     /// Returns true if the files and old versions of these forgotten paths have been erased locally.
     pub fn has_forgotten(&self, paths: &[RelPath]) -> bool {
         let is_file =
-            |path| self.shared.index.get(path).is_some_and(|known| matches!(known.is.entry, Entry::File { .. }));
+            |path| self.shared.index.get(path).is_some_and(|known| matches!(known.on_disk.entry, Entry::File { .. }));
         !self.shared.has_to_forget && !paths.iter().any(is_file)
     }
 
     /// Removes forgotten contents from the store and from the downloads. Contents that a file still has are removed after that file is
     /// deleted.
-    pub(super) fn forget_for_good(&mut self) -> io::Result<()> {
+    pub(super) fn erase_forgotten(&mut self) -> io::Result<()> {
         let mut contents = self.shared.history.forgotten();
         contents.retain(|content| self.shared.index.with_content(*content).next().is_none());
         let mut there = BTreeSet::new();
@@ -68,6 +68,6 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
-fn forgets(path: &RelPath, replaces: Vec<EventId>) -> Change {
+fn forget_tombstone(path: &RelPath, replaces: Vec<EventId>) -> Change {
     Change { path: path.clone(), entry: None, replaces, moved_from: None, forgets: true }
 }

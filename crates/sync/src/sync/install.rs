@@ -9,7 +9,7 @@ use std::io;
 use std::time::Duration;
 
 use super::Notice;
-use super::index::{Known, Placement, Stamp};
+use super::index::{IndexEntry, Placement, Stamp};
 use super::shared::Shared;
 use crate::folder::{FileSystem, IgnoreRules, Stat};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, Step};
@@ -26,29 +26,29 @@ pub(super) struct Staged {
 #[derive(Default)]
 pub(super) struct Installer {
     /// Arrival time of each remote change that is not installed yet.
-    pub(super) heard: BTreeMap<RelPath, Time>,
+    pub(super) received_at: BTreeMap<RelPath, Time>,
     pub(super) staged: BTreeMap<RelPath, Staged>,
     /// Contents that have become available locally. The engine passes them to the fetcher, which wakes the waiting paths.
     pub(super) available: Vec<Available>,
     /// Replaced or deleted files whose move to the store failed, as (temporary path, original path, index entry, successor content).
-    asides: Vec<(RelPath, RelPath, Known, Option<ContentId>)>,
+    unstored: Vec<(RelPath, RelPath, IndexEntry, Option<ContentId>)>,
     /// Directories whose names this file system would alter. They are not retried, because each attempt would wake the watcher and so
     /// trigger another attempt.
     unstorable: BTreeSet<RelPath>,
     /// Time at which the engine renamed each file into place. The watcher reports these renames like local changes.
-    pub(super) put: BTreeMap<RelPath, Time>,
+    pub(super) installed_at: BTreeMap<RelPath, Time>,
     /// Time of the last change that is not flushed yet.
-    pub(super) unsettled: Option<Time>,
+    pub(super) last_unflushed_change: Option<Time>,
 }
 
-pub(super) enum Done {
-    Yes,
+pub(super) enum StepOutcome {
+    Applied,
     /// The path differs from the index and must be scanned again.
-    Surprise(RelPath),
+    NeedsScan(RelPath),
     /// The content is not available locally yet.
-    Waits,
+    NeedsContent,
     /// Other work must finish first, such as publishing a local change.
-    Later,
+    Deferred,
 }
 
 /// Content that has become available locally for other paths.
@@ -70,39 +70,41 @@ impl Installer {
         self.staged.iter().find(|(_, staged)| staged.content == content).map(|(path, _)| path)
     }
 
-    pub(super) fn do_step<F: FileSystem>(&mut self, shared: &mut Shared<F>, step: &Step) -> io::Result<Done> {
+    pub(super) fn do_step<F: FileSystem>(&mut self, shared: &mut Shared<F>, step: &Step) -> io::Result<StepOutcome> {
         match step {
             Step::Know { path, heads } => {
                 if let Some(known) = shared.index.get(path).cloned() {
-                    let is = OnDisk { base: heads.clone(), ..known.is };
-                    shared.index.put(path.clone(), Known { is, ..known });
+                    let on_disk = OnDisk { base: heads.clone(), ..known.on_disk };
+                    shared.index.put(path.clone(), IndexEntry { on_disk, ..known });
                 }
-                Ok(Done::Yes)
+                Ok(StepOutcome::Applied)
             }
             Step::Touch { path, entry, heads } => {
-                if shared.as_known(path)?.is_none() {
-                    return Ok(Done::Surprise(path.clone()));
+                if shared.entry_if_unchanged(path)?.is_none() {
+                    return Ok(StepOutcome::NeedsScan(path.clone()));
                 }
                 self.set_attributes(shared, path, entry)?;
-                self.have_installed(shared, path, entry, heads, None)?;
+                self.record_installed(shared, path, entry, heads, None)?;
                 if entry.is_directory() {
                     shared.todo.listings.insert(path.clone()); // the directory may have been unreadable before
                 }
                 // A program may have written the file while its attributes were being set, so force a rehash.
                 if let Some(known) = shared.index.get(path).cloned() {
-                    shared.index.put(path.clone(), Known { is_fresh: true, ..known });
+                    shared.index.put(path.clone(), IndexEntry { is_racy: true, ..known });
                 }
-                Ok(Done::Yes)
+                Ok(StepOutcome::Applied)
             }
             Step::Move { from, to, entry, instead_of, heads } => {
-                let Some(moved) = shared.as_known(from)? else { return Ok(Done::Surprise(from.clone())) };
+                let Some(moved) = shared.entry_if_unchanged(from)? else {
+                    return Ok(StepOutcome::NeedsScan(from.clone()));
+                };
                 let temp = shared.new_aside();
                 self.rename(shared, from, &temp)?;
-                if !self.is_what_was_known(shared, &temp, &moved)? {
+                if !self.matches_index(shared, &temp, &moved)? {
                     self.rename(shared, &temp, from)?;
-                    return Ok(Done::Surprise(from.clone()));
+                    return Ok(StepOutcome::NeedsScan(from.clone()));
                 }
-                if moved.is.entry != *entry
+                if moved.on_disk.entry != *entry
                     && let Err(error) = self.set_attributes(shared, &temp, entry)
                 {
                     self.rename(shared, &temp, from)?; // e.g. another user owns the file
@@ -110,7 +112,7 @@ impl Installer {
                 }
                 shared.index.remove(from);
                 let done = self.put_in_place(shared, &temp, to, entry, instead_of.as_ref(), heads);
-                if !matches!(done, Ok(Done::Yes)) {
+                if !matches!(done, Ok(StepOutcome::Applied)) {
                     self.rename(shared, &temp, from)?;
                     shared.index.put(from.clone(), moved);
                 }
@@ -128,9 +130,9 @@ impl Installer {
                     Entry::Directory { mode } if instead_of.is_none() => {
                         let is_created = self.create_directory(shared, path, *mode)?;
                         return if is_created {
-                            self.have_installed(shared, path, entry, heads, None)
+                            self.record_installed(shared, path, entry, heads, None)
                         } else {
-                            self.taken(shared, path)
+                            self.on_path_exists(shared, path)
                         };
                     }
                     Entry::Directory { mode } => {
@@ -145,7 +147,7 @@ impl Installer {
                     }
                 };
                 let done = self.put_in_place(shared, &temp, path, entry, instead_of.as_ref(), heads)?;
-                if let Done::Yes = done {
+                if let StepOutcome::Applied = done {
                     self.staged.remove(path);
                 } else if !matches!(entry, Entry::File { .. }) {
                     self.remove_unneeded(shared, &temp, entry)?;
@@ -159,7 +161,7 @@ impl Installer {
     /// Creates a directory. Returns false if the path already exists.
     fn create_directory<F: FileSystem>(&mut self, shared: &Shared<F>, path: &RelPath, mode: u32) -> io::Result<bool> {
         if !self.unstorable.contains(path) {
-            match self.within(shared, path, |disk| disk.make_directory(path, mode)) {
+            match self.with_writable_parent(shared, path, |disk| disk.make_directory(path, mode)) {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(false),
                 result => result?,
             }
@@ -167,7 +169,7 @@ impl Installer {
                 return Ok(true);
             }
             // The file system altered the name. Remove the directory, or a scan would publish it as a new, empty directory.
-            self.within(shared, path, |disk| disk.remove_directory(path))?;
+            self.with_writable_parent(shared, path, |disk| disk.remove_directory(path))?;
             self.unstorable.insert(path.clone());
         }
         Err(io::Error::other("this disk cannot store the name of this directory: rename the directory on another peer"))
@@ -182,7 +184,7 @@ impl Installer {
         entry: &Entry,
         instead_of: Option<&Entry>,
         heads: &[EventId],
-    ) -> io::Result<Done> {
+    ) -> io::Result<StepOutcome> {
         let mut ready = Stamp::of(&shared.disk.stat(temp)?);
         if let Entry::File { mode, .. } = entry
             && *mode != ready.mode
@@ -190,38 +192,38 @@ impl Installer {
             shared.disk.set_mode(temp, *mode)?;
             ready = Stamp::of(&shared.disk.stat(temp)?);
         }
-        let is = OnDisk { entry: entry.clone(), base: heads.to_vec() };
-        let known = Known { is, stamp: Some(ready), is_fresh: true, is_unsure: true, is_held: false };
+        let on_disk = OnDisk { entry: entry.clone(), base: heads.to_vec() };
+        let known = IndexEntry { on_disk, stamp: Some(ready), is_racy: true, is_unflushed: true, is_held: false };
         let ready = Some(ready);
         if instead_of.is_none() {
             return match self.place(shared, temp, path, &known, |it, shared| it.rename(shared, temp, path)) {
-                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => self.taken(shared, path),
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => self.on_path_exists(shared, path),
                 Err(error) => Err(error),
-                Ok(()) => self.have_installed(shared, path, entry, heads, ready),
+                Ok(()) => self.record_installed(shared, path, entry, heads, ready),
             };
         }
-        let Some(before) = shared.as_known(path)? else { return Ok(Done::Surprise(path.clone())) };
+        let Some(before) = shared.entry_if_unchanged(path)? else { return Ok(StepOutcome::NeedsScan(path.clone())) };
         let aside = shared.new_aside();
         shared.disk.rename_new(temp, &aside)?;
         if let Err(error) = self.place(shared, &aside, path, &known, |it, shared| it.exchange(shared, &aside, path)) {
             shared.disk.rename_new(&aside, temp)?;
             return Err(error);
         }
-        if !self.is_what_was_known(shared, &aside, &before)? && !mutant!("sync_no_look_after_exchange") {
+        if !self.matches_index(shared, &aside, &before)? && !mutant!("sync_no_look_after_exchange") {
             self.exchange(shared, &aside, path)?;
             shared.index.cancel_placement(&shared.disk)?;
-            self.take_back(shared, temp, path, aside, known.is, ready)?;
-            return Ok(Done::Surprise(path.clone()));
+            self.restage(shared, temp, path, aside, known.on_disk, ready)?;
+            return Ok(StepOutcome::NeedsScan(path.clone()));
         }
-        self.have_installed(shared, path, entry, heads, ready)?;
+        self.record_installed(shared, path, entry, heads, ready)?;
         self.staged.remove(path);
         let successor = if let Entry::File { content, .. } = entry { Some(*content) } else { None };
         self.keep_old(shared, path, aside, before, successor);
-        Ok(Done::Yes)
+        Ok(StepOutcome::Applied)
     }
 
     /// Handles a path that unexpectedly exists. It is either a new local file, or a name collision on a case-insensitive file system.
-    fn taken<F: FileSystem>(&self, shared: &Shared<F>, path: &RelPath) -> io::Result<Done> {
+    fn on_path_exists<F: FileSystem>(&self, shared: &Shared<F>, path: &RelPath) -> io::Result<StepOutcome> {
         if shared.disk.find(path)?.is_none() && shared.disk.stat(path).is_ok() {
             let fold = |name: &[u8]| String::from_utf8_lossy(name).to_lowercase();
             let parent = path.parent().unwrap_or_default();
@@ -231,7 +233,7 @@ impl Installer {
             let other = other.and_then(Result::ok).map_or_else(|| "another file".to_owned(), |other| other.to_string());
             return Err(io::Error::other(format!("this disk cannot distinguish its name from {other}")));
         }
-        Ok(Done::Surprise(path.clone()))
+        Ok(StepOutcome::NeedsScan(path.clone()))
     }
 
     /// Records the placement in the index file, and then runs the rename in `act`. The record is needed because the user may replace the
@@ -243,10 +245,10 @@ impl Installer {
         shared: &mut Shared<F>,
         temp: &RelPath,
         path: &RelPath,
-        known: &Known,
+        known: &IndexEntry,
         act: impl FnOnce(&mut Self, &mut Shared<F>) -> io::Result<()>,
     ) -> io::Result<()> {
-        let placement = Placement { temp: temp.clone(), known: known.clone() };
+        let placement = Placement { temp: temp.clone(), entry: known.clone() };
         shared.index.begin_placement(&shared.disk, path, &placement)?;
         let done = act(self, shared);
         if done.is_err() {
@@ -257,17 +259,17 @@ impl Installer {
 
     /// Moves a file back to staging after its install was undone. If a program opened the file for writing in the meantime, the file moves
     /// to the store instead, so that the write is not lost.
-    fn take_back<F: FileSystem>(
+    fn restage<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
         temp: &RelPath,
         path: &RelPath,
         aside: RelPath,
-        is: OnDisk,
+        on_disk: OnDisk,
         ready: Option<Stamp>,
     ) -> io::Result<()> {
         let now = Stamp::of(&shared.disk.stat(&aside)?);
-        let is_written = ready.is_some_and(|ready| !ready.is_moved(&now))
+        let is_written = ready.is_some_and(|ready| !ready.equals_except_ctime(&now))
             || shared.disk.open(&aside).is_ok_and(|file| shared.disk.has_writer(&file));
         if !is_written || now.is_directory {
             return shared.disk.rename_new(&aside, temp);
@@ -277,7 +279,7 @@ impl Installer {
             shared,
             path,
             aside,
-            Known { is, stamp: ready, is_fresh: false, is_unsure: false, is_held: false },
+            IndexEntry { on_disk, stamp: ready, is_racy: false, is_unflushed: false, is_held: false },
             None,
         );
         Ok(())
@@ -285,13 +287,13 @@ impl Installer {
 
     /// Swaps the entries at `aside` and `path`, atomically if the file system supports it.
     fn exchange<F: FileSystem>(&mut self, shared: &mut Shared<F>, aside: &RelPath, path: &RelPath) -> io::Result<()> {
-        self.put.insert(path.clone(), shared.clock.now);
-        match self.within(shared, path, |disk| disk.exchange(aside, path)) {
+        self.installed_at.insert(path.clone(), shared.clock.now);
+        match self.with_writable_parent(shared, path, |disk| disk.exchange(aside, path)) {
             Err(error) if error.kind() == io::ErrorKind::Unsupported => {
                 let out = shared.new_aside();
-                self.within(shared, path, |disk| disk.rename_new(path, &out))?;
-                if let Err(error) = self.within(shared, path, |disk| disk.rename_new(aside, path)) {
-                    self.within(shared, path, |disk| disk.rename_new(&out, path))?;
+                self.with_writable_parent(shared, path, |disk| disk.rename_new(path, &out))?;
+                if let Err(error) = self.with_writable_parent(shared, path, |disk| disk.rename_new(aside, path)) {
+                    self.with_writable_parent(shared, path, |disk| disk.rename_new(&out, path))?;
                     return Err(error);
                 }
                 shared.disk.rename_new(&out, aside)
@@ -300,11 +302,16 @@ impl Installer {
         }
     }
 
-    fn remove<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath, was: &Entry) -> io::Result<Done> {
-        let Some(before) = shared.as_known(path)? else { return Ok(Done::Surprise(path.clone())) };
+    fn remove<F: FileSystem>(
+        &mut self,
+        shared: &mut Shared<F>,
+        path: &RelPath,
+        was: &Entry,
+    ) -> io::Result<StepOutcome> {
+        let Some(before) = shared.entry_if_unchanged(path)? else { return Ok(StepOutcome::NeedsScan(path.clone())) };
         if was.is_directory() {
-            return match self.within(shared, path, |disk| disk.remove_directory(path)) {
-                Ok(()) => self.have_removed(shared, path),
+            return match self.with_writable_parent(shared, path, |disk| disk.remove_directory(path)) {
+                Ok(()) => self.record_removed(shared, path),
                 Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {
                     self.keep_directory(shared, path, before)
                 }
@@ -313,13 +320,13 @@ impl Installer {
         }
         let temp = shared.new_aside();
         self.rename(shared, path, &temp)?;
-        if !self.is_what_was_known(shared, &temp, &before)? {
+        if !self.matches_index(shared, &temp, &before)? {
             self.rename(shared, &temp, path)?;
-            return Ok(Done::Surprise(path.clone()));
+            return Ok(StepOutcome::NeedsScan(path.clone()));
         }
-        self.have_removed(shared, path)?;
+        self.record_removed(shared, path)?;
         self.keep_old(shared, path, temp, before, None);
-        Ok(Done::Yes)
+        Ok(StepOutcome::Applied)
     }
 
     /// Handles a directory that a peer deleted but that is not empty. If it contains new files, they are published, and the directory stays
@@ -328,8 +335,8 @@ impl Installer {
         &mut self,
         shared: &mut Shared<F>,
         path: &RelPath,
-        before: Known,
-    ) -> io::Result<Done> {
+        before: IndexEntry,
+    ) -> io::Result<StepOutcome> {
         let names = shared.disk.list(path)?;
         let is_news = |(name, stat): &(Box<[u8]>, Stat)| {
             let is_directory = stat.kind == crate::folder::Kind::Directory;
@@ -337,44 +344,44 @@ impl Installer {
         };
         if names.iter().any(is_news) {
             shared.todo.listings.insert(path.clone()); // the directory itself is checked shortly afterwards
-            return Ok(Done::Later);
+            return Ok(StepOutcome::Deferred);
         }
         if shared.history.tree().at(path).is_some() {
             return Err(io::Error::other("a peer replaced this directory by a file, but it contains ignored files"));
         }
         let base = shared.history.tree().heads(path);
-        shared.index.put(path.clone(), Known { is: OnDisk { base, ..before.is }, ..before });
+        shared.index.put(path.clone(), IndexEntry { on_disk: OnDisk { base, ..before.on_disk }, ..before });
         let why = "a peer deleted this directory, but it stays here because it contains ignored files";
         shared.notices.push_back(Notice::Skipped { path: path.clone(), why: why.to_owned() });
-        Ok(Done::Yes)
+        Ok(StepOutcome::Applied)
     }
 
     /// Returns true if the file that was moved to `aside` still matches its index entry. A file that was indexed right after a write is
     /// hashed again, because a second write may have the same timestamp.
-    fn is_what_was_known<F: FileSystem>(
+    fn matches_index<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
         aside: &RelPath,
-        known: &Known,
+        known: &IndexEntry,
     ) -> io::Result<bool> {
         let now = Stamp::of(&shared.disk.stat(aside)?);
-        let is_moved = known.stamp.is_some_and(|stamp| now.is_moved(&stamp));
-        match known.is.entry {
-            Entry::File { content, size, .. } if is_moved && known.is_fresh => shared.has_content(aside, size, content),
+        let is_moved = known.stamp.is_some_and(|stamp| now.equals_except_ctime(&stamp));
+        match known.on_disk.entry {
+            Entry::File { content, size, .. } if is_moved && known.is_racy => shared.has_content(aside, size, content),
             Entry::File { .. } | Entry::Directory { .. } | Entry::Symlink { .. } => Ok(is_moved),
         }
     }
 
     /// Indexes an installed entry and notifies the user. `ready` is the stamp from before the rename, which reveals a write just after the
     /// install.
-    fn have_installed<F: FileSystem>(
+    fn record_installed<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
         path: &RelPath,
         entry: &Entry,
         heads: &[EventId],
         ready: Option<Stamp>,
-    ) -> io::Result<Done> {
+    ) -> io::Result<StepOutcome> {
         let stat = match shared.disk.find(path)? {
             Some(stat) => stat,
             None => {
@@ -384,41 +391,43 @@ impl Installer {
             }
         };
         let stamp = Stamp::of(&stat);
-        let is_fresh = ready.is_some_and(|ready| !ready.is_moved(&stamp)) && !entry.is_directory();
-        let is = OnDisk { entry: entry.clone(), base: heads.to_vec() };
+        let is_racy = ready.is_some_and(|ready| !ready.equals_except_ctime(&stamp)) && !entry.is_directory();
+        let on_disk = OnDisk { entry: entry.clone(), base: heads.to_vec() };
         shared.deletes.confirmed.remove(path);
-        shared.index.put(path.clone(), Known { is, stamp: Some(stamp), is_fresh, is_unsure: true, is_held: false });
-        if is_fresh {
-            shared.look_again(path.clone());
+        shared
+            .index
+            .put(path.clone(), IndexEntry { on_disk, stamp: Some(stamp), is_racy, is_unflushed: true, is_held: false });
+        if is_racy {
+            shared.recheck(path.clone());
         }
         if let Entry::File { content, .. } = entry {
             self.available.push(Available::Installed(*content));
         }
         shared.has_new_rules |= IgnoreRules::are_at(path);
-        self.unsettled = Some(shared.clock.now);
+        self.last_unflushed_change = Some(shared.clock.now);
         let bytes = if let Entry::File { size, .. } = entry { *size } else { 0 };
-        let after = self.heard_ago(shared, path);
+        let after = self.take_latency(shared, path);
         shared.notices.push_back(Notice::Received { path: path.clone(), bytes: Some(bytes), after });
         if let Some(of) = shared.history.tree().at(path).and_then(|node| node.copy_of.clone()) {
             shared.notices.push_back(Notice::Conflict { path: of, copy: path.clone() });
         }
-        Ok(Done::Yes)
+        Ok(StepOutcome::Applied)
     }
 
-    fn have_removed<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> io::Result<Done> {
-        shared.deletes.record(shared.clock.now, shared.index.files_that_count());
+    fn record_removed<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> io::Result<StepOutcome> {
+        shared.deletes.record(shared.clock.now, shared.index.user_files());
         shared.index.remove(path);
         shared.has_new_rules |= IgnoreRules::are_at(path);
-        let after = self.heard_ago(shared, path);
-        self.unsettled = Some(shared.clock.now);
+        let after = self.take_latency(shared, path);
+        self.last_unflushed_change = Some(shared.clock.now);
         shared.notices.push_back(Notice::Received { path: path.clone(), bytes: None, after });
-        Ok(Done::Yes)
+        Ok(StepOutcome::Applied)
     }
 
     /// Returns the time since the change of this path was received, and drops its entry from `received_at`.
-    fn heard_ago<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> Duration {
+    fn take_latency<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> Duration {
         let now = shared.clock.now;
-        self.heard.remove(path).map_or(Duration::ZERO, |heard| now.since(heard))
+        self.received_at.remove(path).map_or(Duration::ZERO, |heard| now.since(heard))
     }
 
     /// Moves a replaced or deleted file to the store, where it stays available as an old version. A failed move is retried later.
@@ -427,7 +436,7 @@ impl Installer {
         shared: &mut Shared<F>,
         path: &RelPath,
         aside: RelPath,
-        was: Known,
+        was: IndexEntry,
         successor: Option<ContentId>,
     ) {
         shared.index.record_origin(&shared.history, path, &was);
@@ -439,11 +448,11 @@ impl Installer {
         shared: &mut Shared<F>,
         path: &RelPath,
         aside: RelPath,
-        was: Known,
+        was: IndexEntry,
         successor: Option<ContentId>,
     ) {
-        let Entry::File { content, .. } = was.is.entry else {
-            if let Err(error) = self.remove_unneeded(shared, &aside, &was.is.entry) {
+        let Entry::File { content, .. } = was.on_disk.entry else {
+            if let Err(error) = self.remove_unneeded(shared, &aside, &was.on_disk.entry) {
                 shared.trouble(RelPath::private("tmp"), &error); // the next run removes the leftover
             }
             return;
@@ -452,21 +461,21 @@ impl Installer {
         match shared.store.keep(&shared.disk, &aside, content, successor, (stamp.size, stamp.mtime)) {
             Ok(is_written) => {
                 if is_written && !mutant!("sync_no_look_after_exchange") {
-                    shared.late.written.insert(content);
+                    shared.late.suspects.insert(content);
                 }
                 shared.has_to_forget = true;
                 self.available.push(Available::Stored(content));
             }
             Err(error) => {
                 shared.trouble(RelPath::private("tmp"), &error);
-                self.asides.push((aside, path.clone(), was, successor));
+                self.unstored.push((aside, path.clone(), was, successor));
             }
         }
     }
 
     /// Retries the failed moves to the store.
-    pub(super) fn keep_asides<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
-        for (aside, path, was, successor) in std::mem::take(&mut self.asides) {
+    pub(super) fn retry_unstored<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
+        for (aside, path, was, successor) in std::mem::take(&mut self.unstored) {
             self.move_to_store(shared, &path, aside, was, successor);
         }
     }
@@ -488,13 +497,15 @@ impl Installer {
 
     fn rename<F: FileSystem>(&mut self, shared: &mut Shared<F>, from: &RelPath, to: &RelPath) -> io::Result<()> {
         if !to.is_private() {
-            self.put.insert(to.clone(), shared.clock.now);
+            self.installed_at.insert(to.clone(), shared.clock.now);
         }
-        self.within(shared, from, |disk| self.within(shared, to, |_| disk.rename_new(from, to)))
+        self.with_writable_parent(shared, from, |disk| {
+            self.with_writable_parent(shared, to, |_| disk.rename_new(from, to))
+        })
     }
 
     /// Runs `act` with write access to the parent directory of `path`, even if that directory is read-only.
-    fn within<F: FileSystem, T>(
+    fn with_writable_parent<F: FileSystem, T>(
         &self,
         shared: &Shared<F>,
         path: &RelPath,

@@ -6,18 +6,18 @@ use std::io;
 use super::Notice;
 use super::copies::Copies;
 use super::index::Stamp;
-use super::shared::{ONE_BY_ONE, Shared};
+use super::shared::{MAX_SINGLE_FLUSHES, Shared};
 use crate::folder::{COPIES, FileSystem, copy_of, is_absent};
 use crate::merge::{ContentId, Entry, RelPath};
 
 /// Maximum number of files that are copied before other work can run.
-const SOME: usize = 2000;
+const FILES_PER_STEP: usize = 2000;
 /// Number of bytes that are copied before other work can run. Does not apply to reflinks.
-const BYTES: u64 = 64 << 20;
+const BYTES_PER_STEP: u64 = 64 << 20;
 /// Larger files are only copied as reflinks, because a full copy would block other work for too long.
-const LARGEST: u64 = 1 << 30;
+const MAX_FULL_COPY_SIZE: u64 = 1 << 30;
 /// After this many failed copies without any success, the file system is assumed not to support reflinks.
-const FAILURES: usize = 10;
+const MAX_FAILURES: usize = 10;
 
 /// Moves the copies of changed and deleted files to the store. Returns their content ids.
 pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
@@ -29,7 +29,7 @@ pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
         match retire_one(shared, content) {
             Ok(bytes) => {
                 shared.copies.contents.remove(&content);
-                shared.copies.retired += bytes;
+                shared.copies.retired_bytes += bytes;
                 shared.has_to_forget = true; // a `forget` event may cover this content
                 stored.push(content);
             }
@@ -56,18 +56,18 @@ fn retire_one<F: FileSystem>(shared: &mut Shared<F>, content: ContentId) -> io::
 
 /// Copies some files. Returns false if there is nothing left to copy.
 pub(super) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool> {
-    let (wanted, version) = (shared.copies.wanted, shared.index.version());
+    let (wanted, version) = (shared.copies.policy, shared.index.version());
     if wanted == Copies::Never {
-        shared.copies.wanted = Copies::Existing;
+        shared.copies.policy = Copies::Existing;
         remove_unneeded(shared);
     }
-    if !matches!(wanted, Copies::Shared | Copies::Always) || shared.copies.done == Some(version) {
+    if !matches!(wanted, Copies::Shared | Copies::Always) || shared.copies.complete_at_version == Some(version) {
         return Ok(false);
     }
     let (files, is_all) = files_without_copy(shared);
     let (mut made, mut failures) = (Vec::new(), 0);
     for (path, content, size) in files {
-        if wanted == Copies::Always && !has_room(shared, size)? {
+        if wanted == Copies::Always && !has_space(shared, size)? {
             stop(shared, "the disk has too little space for more copies of the current files");
             break;
         }
@@ -78,8 +78,8 @@ pub(super) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<boo
                 let _ = shared.disk.remove_file(&temp); // on failure, the next run removes the file
                 shared.copies.skipped.insert(content);
                 failures += usize::from(copied.is_err());
-                if made.is_empty() && !shared.copies.has_made && failures == FAILURES {
-                    shared.copies.wanted = Copies::Existing;
+                if made.is_empty() && !shared.copies.has_copied && failures == MAX_FAILURES {
+                    shared.copies.policy = Copies::Existing;
                     if wanted == Copies::Always {
                         stop(shared, "the current files cannot be copied");
                     }
@@ -89,10 +89,10 @@ pub(super) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<boo
         }
     }
     if is_all {
-        shared.copies.done = Some(version);
+        shared.copies.complete_at_version = Some(version);
     }
     if !made.is_empty()
-        && let Err(error) = keep(shared, &made)
+        && let Err(error) = commit_copies(shared, &made)
     {
         for (temp, _) in made {
             let _ = shared.disk.remove_file(&temp);
@@ -105,14 +105,14 @@ pub(super) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<boo
 /// Returns the next files that need a copy, and true if no more files remain.
 fn files_without_copy<F: FileSystem>(shared: &Shared<F>) -> (Vec<(RelPath, ContentId, u64)>, bool) {
     let (mut files, mut new, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
-    let takes_space = shared.copies.wanted == Copies::Always;
+    let takes_space = shared.copies.policy == Copies::Always;
     for (path, known) in shared.index.range(&RelPath::root()) {
-        let Entry::File { content, size, .. } = known.is.entry else { continue };
+        let Entry::File { content, size, .. } = known.on_disk.entry else { continue };
         let has_copy = shared.copies.contents.contains(&content) || shared.copies.skipped.contains(&content);
-        if size == 0 || has_copy || takes_space && size > LARGEST || !new.insert(content) {
+        if size == 0 || has_copy || takes_space && size > MAX_FULL_COPY_SIZE || !new.insert(content) {
             continue;
         }
-        if files.len() == SOME || takes_space && bytes >= BYTES {
+        if files.len() == FILES_PER_STEP || takes_space && bytes >= BYTES_PER_STEP {
             return (files, false);
         }
         bytes += size;
@@ -122,7 +122,7 @@ fn files_without_copy<F: FileSystem>(shared: &Shared<F>) -> (Vec<(RelPath, Conte
 }
 
 /// Returns true if a copy of this size fits. Copies may use at most half of the space that was free before the first copy.
-fn has_room<F: FileSystem>(shared: &mut Shared<F>, size: u64) -> io::Result<bool> {
+fn has_space<F: FileSystem>(shared: &mut Shared<F>, size: u64) -> io::Result<bool> {
     let space = shared.disk.space()?;
     let reserve = *shared.copies.reserve.get_or_insert(space / 2);
     Ok(space.saturating_sub(size) >= reserve)
@@ -131,14 +131,14 @@ fn has_room<F: FileSystem>(shared: &mut Shared<F>, size: u64) -> io::Result<bool
 /// Copies a file to `temp`. Returns false if the file has changed since it was indexed.
 fn copy<F: FileSystem>(shared: &Shared<F>, path: &RelPath, temp: &RelPath) -> io::Result<bool> {
     let Some(known) = shared.index.get(path) else { return Ok(false) };
-    let Entry::File { mtime, size, .. } = known.is.entry else { return Ok(false) };
+    let Entry::File { mtime, size, .. } = known.on_disk.entry else { return Ok(false) };
     let file = shared.disk.open(path)?;
     let is_same = || Ok::<_, io::Error>(known.stamp == Some(Stamp::of(&shared.disk.stat_file(&file)?)));
     if !is_same()? {
         return Ok(false);
     }
     let copy = shared.disk.create(temp)?;
-    if shared.copies.wanted == Copies::Shared {
+    if shared.copies.policy == Copies::Shared {
         shared.disk.share(&file, &copy)?;
     } else {
         shared.disk.set_len(&copy, size)?;
@@ -149,12 +149,12 @@ fn copy<F: FileSystem>(shared: &Shared<F>, path: &RelPath, temp: &RelPath) -> io
 }
 
 /// Flushes new copies, and renames them to their final paths.
-fn keep<F: FileSystem>(shared: &mut Shared<F>, made: &[(RelPath, ContentId)]) -> io::Result<()> {
+fn commit_copies<F: FileSystem>(shared: &mut Shared<F>, made: &[(RelPath, ContentId)]) -> io::Result<()> {
     match shared.disk.make_directory(&RelPath::private(COPIES), 0o700) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         Ok(()) | Err(_) => {}
     }
-    if made.len() <= ONE_BY_ONE {
+    if made.len() <= MAX_SINGLE_FLUSHES {
         made.iter().try_for_each(|(temp, _)| shared.disk.sync(&shared.disk.open(temp)?))?;
     } else {
         shared.disk.sync_all()?;
@@ -163,18 +163,18 @@ fn keep<F: FileSystem>(shared: &mut Shared<F>, made: &[(RelPath, ContentId)]) ->
         shared.disk.rename_over(temp, &copy_of(*content))?;
         shared.copies.contents.insert(*content);
     }
-    shared.copies.has_made = true;
+    shared.copies.has_copied = true;
     Ok(())
 }
 
 fn stop<F: FileSystem>(shared: &mut Shared<F>, why: &str) {
-    shared.copies.wanted = Copies::Existing;
+    shared.copies.policy = Copies::Existing;
     shared.notices.push_back(Notice::Skipped { path: RelPath::private(COPIES), why: why.to_owned() });
 }
 
 /// Frees space on a full disk by removing the full copies of unchanged files. Returns false if nothing was removed.
-pub(super) fn make_room<F: FileSystem>(shared: &mut Shared<F>) -> bool {
-    let has_removed = shared.copies.take_space() && remove_unneeded(shared);
+pub(super) fn free_space<F: FileSystem>(shared: &mut Shared<F>) -> bool {
+    let has_removed = shared.copies.uses_space() && remove_unneeded(shared);
     if has_removed {
         stop(shared, "the disk was full, so the copies of the current files were removed");
     }
@@ -183,7 +183,7 @@ pub(super) fn make_room<F: FileSystem>(shared: &mut Shared<F>) -> bool {
 
 /// Removes the copies of unchanged files. Other copies are kept, because they may be the only source of an old version.
 fn remove_unneeded<F: FileSystem>(shared: &mut Shared<F>) -> bool {
-    let is_there = |path| matches!(shared.as_known(path), Ok(Some(_)));
+    let is_there = |path| matches!(shared.entry_if_unchanged(path), Ok(Some(_)));
     let is_unneeded = |content: &&ContentId| shared.index.with_content(**content).any(is_there);
     let unneeded: Vec<_> = shared.copies.contents.iter().filter(is_unneeded).copied().collect();
     let mut has_removed = false;

@@ -8,7 +8,7 @@ use crate::merge::{Change, ContentId};
 #[derive(Default)]
 pub(super) struct LateWrites {
     /// Ids of old contents whose file may have been modified after the engine replaced it.
-    pub(super) written: BTreeSet<ContentId>,
+    pub(super) suspects: BTreeSet<ContentId>,
     /// Confirmed late writes, as changes that are ready to publish.
     pub(super) changes: Vec<Change>,
 }

@@ -19,9 +19,9 @@ use crate::folder::{FileSystem, is_absent};
 use crate::merge::{BadLog, History, MAX_BATCH, RelPath, batches};
 
 /// Default size at which the active log file is compressed: about 10,000 events.
-const LONG: u64 = 4 << 20;
+const PACK_THRESHOLD: u64 = 4 << 20;
 /// A frame ends after the batch that brings its uncompressed size to this number of bytes.
-const FRAME: usize = 1 << 20;
+const FRAME_BYTES: usize = 1 << 20;
 
 /// The log files and the location of each batch. Batches have the same numbers as in the [`History`].
 pub(super) struct Log<F: FileSystem> {
@@ -36,9 +36,9 @@ pub(super) struct Log<F: FileSystem> {
     /// Number of bytes of the active file that are flushed to disk.
     durable: u64,
     /// Cache of the last decompressed frame, because batches are usually read in sequence.
-    unpacked: Option<(usize, Bytes)>,
+    cached_frame: Option<(usize, Bytes)>,
     /// Size at which the active file is compressed.
-    pub(super) long: u64,
+    pub(super) pack_threshold: u64,
 }
 
 /// Location of a group of batches that are compressed together.
@@ -48,7 +48,7 @@ struct Frame {
     first: usize,
     /// Number of the compressed file, starting at 1.
     file: u32,
-    at: u64,
+    offset: u64,
     len: u32,
 }
 
@@ -72,14 +72,14 @@ impl<F: FileSystem> Log<F> {
         let (mut frames, mut batches) = (Vec::new(), Vec::new());
         each_frame(disk, |frame, text| {
             frames.push(Frame { first: batches.len(), ..frame });
-            add_whole(&packed(frame.file), text, history, &mut batches, false)
+            add_whole(&packed_path(frame.file), text, history, &mut batches, false)
         })?;
-        let path = live();
+        let path = active_path();
         let file = match disk.find(&path)? {
             Some(_) => disk.open_to_write(&path)?,
             None => {
                 let file = disk.create(&path)?;
-                disk.sync_directory(&home())?;
+                disk.sync_directory(&log_directory())?;
                 file
             }
         };
@@ -92,7 +92,19 @@ impl<F: FileSystem> Log<F> {
         }
         disk.sync(&file)?; // the previous run may have been killed before flushing
         let len = len as u64;
-        Ok((Self { file, frames, batches, packed, len, durable: len, unpacked: None, long: LONG }, cut as u64))
+        Ok((
+            Self {
+                file,
+                frames,
+                batches,
+                packed,
+                len,
+                durable: len,
+                cached_frame: None,
+                pack_threshold: PACK_THRESHOLD,
+            },
+            cut as u64,
+        ))
     }
 
     /// Appends a batch without flushing it.
@@ -107,7 +119,7 @@ impl<F: FileSystem> Log<F> {
     }
 
     /// Removes `batch` and all later batches, which must not have been flushed.
-    pub(super) fn take_back(&mut self, disk: &F, batch: usize) -> io::Result<()> {
+    pub(super) fn truncate(&mut self, disk: &F, batch: usize) -> io::Result<()> {
         let Some((start, _)) = self.batches.get(batch) else { return Ok(()) };
         assert!(self.durable <= *start, "what is durable is not taken back");
         self.len = *start;
@@ -138,14 +150,14 @@ impl<F: FileSystem> Log<F> {
             return Ok(text.into());
         }
         let number = self.frames.partition_point(|frame| frame.first <= batch) - 1;
-        let text = match &self.unpacked {
+        let text = match &self.cached_frame {
             Some((last, text)) if *last == number => text.clone(),
             _ => {
                 let frame = self.frames[number];
                 let mut bytes = vec![0; frame.len as usize];
-                let read = disk.read_at(&disk.open(&packed(frame.file))?, &mut bytes, frame.at)?;
+                let read = disk.read_at(&disk.open(&packed_path(frame.file))?, &mut bytes, frame.offset)?;
                 let text = Bytes::from(unpack(&bytes[..read])?);
-                self.unpacked = Some((number, text.clone()));
+                self.cached_frame = Some((number, text.clone()));
                 text
             }
         };
@@ -158,24 +170,24 @@ impl<F: FileSystem> Log<F> {
 
     /// Moves the batches of the active file into a new compressed file, if the active file has reached `pack_threshold`.
     pub(super) fn pack(&mut self, disk: &F) -> io::Result<()> {
-        if self.len < self.long {
+        if self.len < self.pack_threshold {
             return Ok(());
         }
         self.sync(disk)?;
         let number = self.frames.last().map_or(1, |last| last.file + 1);
         let (mut frames, mut places) = (Vec::new(), Vec::new());
         if self.packed < self.batches.len() {
-            write_at_once(disk, &packed(number), |file| {
-                let (mut at, mut first, mut text) = (0, self.packed, Vec::new());
+            write_atomically(disk, &packed_path(number), |file| {
+                let (mut offset, mut first, mut text) = (0, self.packed, Vec::new());
                 for batch in self.packed..self.batches.len() {
                     let one = self.read(disk, batch)?;
                     places.push((text.len() as u64, one.len() as u32));
                     text.extend_from_slice(&one);
-                    if text.len() >= FRAME || batch + 1 == self.batches.len() {
+                    if text.len() >= FRAME_BYTES || batch + 1 == self.batches.len() {
                         let bytes = zstd::bulk::compress(&text, zstd::DEFAULT_COMPRESSION_LEVEL)?;
-                        disk.write_at(file, &bytes, at)?;
-                        frames.push(Frame { first, file: number, at, len: bytes.len() as u32 });
-                        at += bytes.len() as u64;
+                        disk.write_at(file, &bytes, offset)?;
+                        frames.push(Frame { first, file: number, offset, len: bytes.len() as u32 });
+                        offset += bytes.len() as u64;
                         first = batch + 1;
                         text.clear();
                     }
@@ -197,13 +209,13 @@ impl<F: FileSystem> Log<F> {
 /// # Errors
 /// Fails if the log is damaged or cannot be read.
 pub fn read_log<F: FileSystem>(disk: &F, is_strict: bool) -> Result<History, LogError> {
-    let (mut history, mut places, path) = (History::new(), Vec::new(), live());
+    let (mut history, mut places, path) = (History::new(), Vec::new(), active_path());
     // Read the active file first. If it is compressed concurrently, its batches are then read twice instead of being missed.
     let text = match disk.open(&path) {
         Err(error) if is_absent(&error) => Vec::new(),
         file => read_all(disk, &file?)?,
     };
-    each_frame(disk, |frame, text| add_whole(&packed(frame.file), text, &mut history, &mut places, is_strict))?;
+    each_frame(disk, |frame, text| add_whole(&packed_path(frame.file), text, &mut history, &mut places, is_strict))?;
     add(&path, &text, &mut history, &mut places, is_strict)?;
     history.settle();
     Ok(history)
@@ -214,8 +226,8 @@ pub fn read_log<F: FileSystem>(disk: &F, is_strict: bool) -> Result<History, Log
 /// # Errors
 /// Returns disk errors.
 pub fn log_bytes<F: FileSystem>(disk: &F) -> io::Result<u64> {
-    let packed = (1..).map_while(|number| disk.find(&packed(number)).transpose());
-    let live = disk.find(&live()).transpose();
+    let packed = (1..).map_while(|number| disk.find(&packed_path(number)).transpose());
+    let live = disk.find(&active_path()).transpose();
     packed.chain(live).map(|stat| Ok(stat?.size)).sum()
 }
 
@@ -225,7 +237,7 @@ fn each_frame<F: FileSystem>(
     mut each: impl FnMut(Frame, &[u8]) -> Result<(), LogError>,
 ) -> Result<(), LogError> {
     for number in 1.. {
-        let path = packed(number);
+        let path = packed_path(number);
         let Some(_) = disk.find(&path)? else { break };
         let (bytes, mut at) = (read_all(disk, &disk.open(&path)?)?, 0);
         while at < bytes.len() {
@@ -234,7 +246,7 @@ fn each_frame<F: FileSystem>(
             let len =
                 find_frame_compressed_size(&bytes[at..]).map_err(|code| damaged(get_error_name(code).to_owned()))?;
             let text = unpack(&bytes[at..at + len]).map_err(|error| damaged(error.to_string()))?;
-            each(Frame { first: 0, file: number, at: at as u64, len: len as u32 }, &text)?;
+            each(Frame { first: 0, file: number, offset: at as u64, len: len as u32 }, &text)?;
             at += len;
         }
     }
@@ -242,7 +254,7 @@ fn each_frame<F: FileSystem>(
 }
 
 fn unpack(frame: &[u8]) -> io::Result<Vec<u8>> {
-    zstd::bulk::decompress(frame, FRAME + MAX_BATCH)
+    zstd::bulk::decompress(frame, FRAME_BYTES + MAX_BATCH)
 }
 
 /// Adds the batches in `text` to `history`, and their positions to `places`. Returns the end offset of the last complete batch.
@@ -288,7 +300,7 @@ fn add_whole(
 }
 
 /// Creates the file at `path` atomically, with the data that `write` produces.
-fn write_at_once<F: FileSystem>(
+fn write_atomically<F: FileSystem>(
     disk: &F,
     path: &RelPath,
     write: impl FnOnce(&F::File) -> io::Result<()>,
@@ -303,7 +315,7 @@ fn write_at_once<F: FileSystem>(
     if written.is_err() {
         let _ = disk.remove_file(&next); // on failure, the next attempt removes the file
     }
-    written.and_then(|()| disk.sync_directory(&home()))
+    written.and_then(|()| disk.sync_directory(&log_directory()))
 }
 
 fn read_all<F: FileSystem>(disk: &F, file: &F::File) -> io::Result<Vec<u8>> {
@@ -313,14 +325,14 @@ fn read_all<F: FileSystem>(disk: &F, file: &F::File) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn home() -> RelPath {
-    live().parent().expect("it is in .sync")
+fn log_directory() -> RelPath {
+    active_path().parent().expect("it is in .sync")
 }
 
-fn live() -> RelPath {
+fn active_path() -> RelPath {
     RelPath::private("events.jsonl")
 }
 
-fn packed(number: u32) -> RelPath {
+fn packed_path(number: u32) -> RelPath {
     RelPath::private(&format!("events-{number:06}.jsonl.zst"))
 }

@@ -10,7 +10,7 @@ use netbelt_machines::wire::{Wire, WireError, take_sized};
 pub const MAX_MESSAGE: usize = MAX_BATCH + 64;
 
 /// Minimum size in bytes at which a batch is worth compressing. Events are text and shrink to about a third.
-const WORTH_IT: usize = 2048;
+const MIN_COMPRESSED_BATCH: usize = 2048;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
@@ -85,7 +85,7 @@ impl Wire for Message {
                 known.encode(out);
             }
             Self::Batch { text, contents_follow } => {
-                let packed = (text.len() >= WORTH_IT).then(|| zstd::bulk::compress(text, 1).ok()).flatten();
+                let packed = (text.len() >= MIN_COMPRESSED_BATCH).then(|| zstd::bulk::compress(text, 1).ok()).flatten();
                 match packed.filter(|packed| packed.len() < text.len()) {
                     Some(packed) => {
                         out.put_u8(if *contents_follow { 13 } else { 12 });

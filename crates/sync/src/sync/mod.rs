@@ -68,13 +68,13 @@ pub use message::{MAX_MESSAGE, Message};
 use netbelt_machines::protocol::Time;
 pub use notice::{Notice, Trouble};
 pub use peer::Access;
-use reconcile::Planned;
+use reconcile::Plan;
 use restore::Restorer;
 use scan::Scanner;
 use serve::Rights;
 pub use shared::{Clock, Keep};
-use shared::{Recovery, SAVE, Shared};
-use todo::{Todo, Wanted};
+use shared::{Recovery, SAVE_INTERVAL, Shared};
+use todo::{InstallQueue, Todo};
 
 /// Start-up parameters for one run of the engine.
 #[derive(Clone, Copy, Debug)]
@@ -100,31 +100,31 @@ pub enum Work {
 pub struct Engine<F: FileSystem> {
     shared: Shared<F>,
     scanner: Scanner<F>,
-    planned: Planned,
+    plan: Plan,
     installer: Installer,
     fetches: Fetches<F>,
     restorer: Restorer,
     rights: Rights,
     cleaning: Option<Cleaning>,
     /// When to request missing content from the peers again.
-    ask_at: Time,
+    refetch_at: Time,
     /// When to check again whether a program still has replaced files open.
-    twins_at: Time,
+    replaced_check_at: Time,
     /// When to remove expired entries from the maps of recently changed files.
-    tidy_at: Time,
+    prune_at: Time,
     /// True if the user's confirmation of deletions expires when the current scan ends.
-    permits_until_scanned: bool,
+    allowance_ends_with_scan: bool,
     is_idle: bool,
     /// The versions of the index and of the log at the last [`Notice::Idle`].
-    told_idle: Option<(u64, usize)>,
+    last_idle_versions: Option<(u64, usize)>,
 }
 
 /// Interval between requests for content that has not arrived.
-const ASK: Duration = Duration::from_secs(5);
+const REFETCH_INTERVAL: Duration = Duration::from_secs(5);
 /// Installed files are flushed to disk once nothing has changed for this time.
-const SETTLE: Duration = Duration::from_secs(3);
+const FLUSH_DELAY: Duration = Duration::from_secs(3);
 /// Interval between checks of replaced files that a program may still have open.
-const TWINS: Duration = Duration::from_secs(60);
+const REPLACED_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 impl<F: FileSystem> Engine<F> {
     /// Opens the directory and schedules a full scan.
@@ -146,9 +146,9 @@ impl<F: FileSystem> Engine<F> {
         // Programs may have written to replaced files while sync-peer was not running.
         let entries = history.events().filter_map(|event| event.change.entry);
         let time = |entry| if let Entry::File { content, mtime, .. } = entry { Some((content, mtime)) } else { None };
-        late.written = store.perhaps_written(&disk, &entries.filter_map(time).collect())?;
+        late.suspects = store.perhaps_written(&disk, &entries.filter_map(time).collect())?;
         let (rules, bad_rules) = IgnoreRules::read(&disk)?;
-        let mut wanted = Wanted::default();
+        let mut wanted = InstallQueue::default();
         wanted.extend(history.take_changed());
         // Also queue indexed paths that are not in the tree, because an obsolete conflict copy has no event that would queue it. The index
         // and the tree are both sorted by path.
@@ -156,17 +156,17 @@ impl<F: FileSystem> Engine<F> {
         wanted.extend(index.range(&RelPath::root()).filter_map(|(path, known)| {
             while tree.next_if(|at| *at < path).is_some() {}
             // An index from a backup may refer to events that the log lacks. Such a file must not be removed.
-            let is_known = || known.is.base.iter().all(|id| history.get(id).is_some());
+            let is_known = || known.on_disk.base.iter().all(|id| history.get(id).is_some());
             (tree.peek() != Some(&path) && is_known()).then(|| path.clone())
         }));
         drop(tree);
         // A lost index is treated like a power failure, because the state of the disk is unknown in both cases.
-        let has_lost_index = !index.was_closed && index.noted.is_none() && history.count() > 0;
+        let has_lost_index = !index.was_closed && index.indexed_events.is_none() && history.count() > 0;
         let lost_power = life.lost_power || has_lost_index;
-        if has_lost_index || index.has_no_home() {
-            index.doubt_all();
+        if has_lost_index || index.lacks_log_inode() {
+            index.mark_all_unflushed();
         }
-        let is_copy = index.was_copied() || index.has_no_home() && continues_elsewhere(&history, author);
+        let is_copy = index.was_copied() || index.lacks_log_inode() && has_only_other_incarnations(&history, author);
         let shared = Shared {
             disk,
             clock,
@@ -174,7 +174,7 @@ impl<F: FileSystem> Engine<F> {
             author,
             history,
             log,
-            recovers: !index.was_closed || lost_power || is_copy,
+            is_recovering: !index.was_closed || lost_power || is_copy,
             lost_power,
             is_copy,
             index,
@@ -186,42 +186,42 @@ impl<F: FileSystem> Engine<F> {
             todo: Todo { wanted, listings: BTreeSet::from([RelPath::root()]), ..Todo::default() },
             deletes: Deletes::default(),
             keep: Keep { age: Duration::MAX, bytes: u64::MAX },
-            removed: 0,
+            deleted_bytes: 0,
             recovery: Recovery::default(),
-            needs_room: false,
-            room_at: Time::ZERO,
+            needs_space: false,
+            free_space_at: Time::ZERO,
             late,
             copies,
             has_new_rules: true,
             has_to_forget: true,
-            save_at: clock.now + SAVE,
-            next_life: life.next,
+            save_at: clock.now + SAVE_INTERVAL,
+            next_incarnation: life.next,
             peers: BTreeMap::new(),
             next_temp: 0,
         };
         let mut engine = Self {
             shared,
             scanner: Scanner::default(),
-            planned: Planned::default(),
+            plan: Plan::default(),
             installer: Installer::default(),
             fetches: Fetches::default(),
             restorer: Restorer::default(),
             rights: Rights::default(),
             cleaning: None,
-            ask_at: Time::ZERO,
-            twins_at: Time::ZERO,
-            tidy_at: Time::ZERO,
-            permits_until_scanned: false,
+            refetch_at: Time::ZERO,
+            replaced_check_at: Time::ZERO,
+            prune_at: Time::ZERO,
+            allowance_ends_with_scan: false,
             is_idle: false,
-            told_idle: None,
+            last_idle_versions: None,
         };
         if cut > 0 {
             engine.shared.notices.push_back(Notice::Cut { bytes: cut });
         }
         engine.shared.notices.extend(bad_rules.into_iter().map(|why| Notice::BadRule { why }));
         recovery::sweep_temps(&mut engine.shared)?;
-        if engine.shared.recovers {
-            recovery::remember(&mut engine.shared);
+        if engine.shared.is_recovering {
+            recovery::repair_index(&mut engine.shared);
         }
         engine.shared.save_index();
         Ok(engine)
@@ -231,7 +231,7 @@ impl<F: FileSystem> Engine<F> {
     pub fn allow(&mut self, devices: BTreeMap<DeviceId, Access>) {
         self.rights.change(&mut self.shared, devices);
         if self.is_idle {
-            serve::tell_settled(&mut self.shared);
+            serve::send_settled(&mut self.shared);
         }
     }
 
@@ -242,7 +242,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Selects the files of which the engine keeps a copy. The copy becomes the old version when the user changes or deletes the file.
     pub const fn keep_copies(&mut self, wanted: Copies) {
-        self.shared.copies.wanted = wanted;
+        self.shared.copies.policy = wanted;
     }
 
     /// Confirms the deletion of up to `files` files that were deleted before this start. Later mass deletions need a new confirmation.
@@ -253,7 +253,7 @@ impl<F: FileSystem> Engine<F> {
     /// Starts a full scan, and confirms the deletion of up to `files` files that the scan finds missing.
     pub fn allow_missing(&mut self, files: usize) {
         self.shared.deletes.allow(files);
-        self.permits_until_scanned = true;
+        self.allowance_ends_with_scan = true;
         self.scan_all();
     }
 
@@ -276,14 +276,14 @@ impl<F: FileSystem> Engine<F> {
         if std::mem::take(&mut self.shared.has_new_rules) {
             self.read_rules()?;
         }
-        let is_much = self.shared.todo.found.len() >= publish::MANY;
-        if !is_much && self.look_at_some()?
+        let is_much = self.shared.todo.unpublished.len() >= publish::PUBLISH_THRESHOLD;
+        if !is_much && self.scan_some()?
             || self.publish_found()?
-            || self.tell_late_changes()?
-            || self.fetches.fetch_some(&mut self.shared, &self.restorer.sought())?
+            || self.publish_late_writes()?
+            || self.fetches.fetch_some(&mut self.shared, &self.restorer.needed_contents())?
             || self.restore_some()?
             || self.install_some()?
-            || self.scanner.read_on(&mut self.shared)?
+            || self.scanner.hash_some(&mut self.shared)?
         {
             self.is_idle = false;
             return Ok(Work::More);
@@ -291,16 +291,16 @@ impl<F: FileSystem> Engine<F> {
         if self.clean_some()? {
             return Ok(Work::More);
         }
-        if self.rest()? {
+        if self.do_idle_work()? {
             return Ok(Work::More);
         }
-        Ok(Work::Until(self.next_at()))
+        Ok(Work::Until(self.next_deadline()))
     }
 
     fn publish_found(&mut self) -> io::Result<bool> {
         let has_published = publish::publish(&mut self.shared)?;
         if has_published {
-            self.installer.unsettled = Some(self.shared.clock.now);
+            self.installer.last_unflushed_change = Some(self.shared.clock.now);
             self.retire_copies();
         }
         Ok(has_published)
@@ -334,7 +334,7 @@ impl<F: FileSystem> Engine<F> {
             .shared
             .index
             .range(&root)
-            .filter(|(path, known)| self.shared.rules.is_ignored(path, known.is.entry.is_directory()));
+            .filter(|(path, known)| self.shared.rules.is_ignored(path, known.on_disk.entry.is_directory()));
         for path in ignored.map(|(path, _)| path.clone()).collect::<Vec<_>>() {
             self.shared.index.remove(&path);
         }
@@ -351,71 +351,73 @@ impl<F: FileSystem> Engine<F> {
     }
 
     /// Performs housekeeping while no other work is ready. Returns true if the housekeeping created more work.
-    fn rest(&mut self) -> io::Result<bool> {
+    fn do_idle_work(&mut self) -> io::Result<bool> {
         let now = self.shared.clock.now;
-        if self.shared.todo.looks.values().all(|look| look.tries > 0) {
-            if std::mem::take(&mut self.shared.recovers) {
+        if self.shared.todo.checks.values().all(|look| look.tries > 0) {
+            if std::mem::take(&mut self.shared.is_recovering) {
                 if self.shared.lost_power {
-                    self.forget_what_is_unread();
+                    self.unindex_unreadable_paths();
                 }
                 self.shared.index.end_recovery();
                 self.shared.is_copy = false;
-                self.installer.unsettled = Some(now);
+                self.installer.last_unflushed_change = Some(now);
             }
             self.shared.recovery.old_paths.clear();
-            self.shared.recovery.are_apart.clear();
+            self.shared.recovery.unknown_base.clear();
         }
-        if self.permits_until_scanned && self.has_looked() && self.scanner.gone.is_empty() {
-            self.permits_until_scanned = false;
+        if self.allowance_ends_with_scan && self.has_looked() && self.scanner.missing.is_empty() {
+            self.allowance_ends_with_scan = false;
             self.shared.deletes.allow(0);
         }
-        self.installer.heard.clear();
-        if now >= self.tidy_at {
-            self.tidy_at = now + scan::TOLD;
-            self.shared.todo.paces.retain(|_, pace| !pace.is_over(now));
-            self.installer.put.retain(|_, at| now < *at + scan::TOLD);
+        self.installer.received_at.clear();
+        if now >= self.prune_at {
+            self.prune_at = now + scan::WATCHER_LATENCY;
+            self.shared.todo.throttles.retain(|_, pace| !pace.has_expired(now));
+            self.installer.installed_at.retain(|_, at| now < *at + scan::WATCHER_LATENCY);
         }
-        if !self.shared.recovers && self.installer.unsettled.is_some_and(|since| now >= since + SETTLE) {
-            self.shared.settle()?;
-            self.installer.unsettled = None;
+        if !self.shared.is_recovering
+            && self.installer.last_unflushed_change.is_some_and(|since| now >= since + FLUSH_DELAY)
+        {
+            self.shared.flush_all()?;
+            self.installer.last_unflushed_change = None;
         }
         self.shared.save_index_if_due();
-        if self.shared.lost_power && !self.shared.recovers && !self.shared.index.has_news() {
+        if self.shared.lost_power && !self.shared.is_recovering && !self.shared.index.is_dirty() {
             self.shared.lost_power = false;
             self.shared.notices.push_back(Notice::Recovered);
         }
-        if self.fetches.is_waiting() && now >= self.ask_at {
-            self.ask_at = now + ASK;
-            self.fetches.ask_again(&mut self.shared, &self.restorer.sought());
-            self.fetches.fetch_some(&mut self.shared, &self.restorer.sought())?; // also retries large files
+        if self.fetches.is_waiting() && now >= self.refetch_at {
+            self.refetch_at = now + REFETCH_INTERVAL;
+            self.fetches.retry_requests(&mut self.shared, &self.restorer.needed_contents());
+            self.fetches.fetch_some(&mut self.shared, &self.restorer.needed_contents())?; // also retries large files
         }
-        if self.shared.store.has_twins() && now >= self.twins_at {
-            self.twins_at = now + TWINS;
+        if self.shared.store.has_twins() && now >= self.replaced_check_at {
+            self.replaced_check_at = now + REPLACED_CHECK_INTERVAL;
             match self.shared.store.remove_twins(&self.shared.disk) {
                 Ok((written, has_more)) => {
-                    self.shared.late.written.extend(written);
-                    self.twins_at = if has_more { now } else { self.twins_at };
+                    self.shared.late.suspects.extend(written);
+                    self.replaced_check_at = if has_more { now } else { self.replaced_check_at };
                 }
                 Err(error) => self.shared.trouble(RelPath::private("chunks"), &error),
             }
         }
         self.retire_copies();
         let keep = self.shared.keep;
-        if self.shared.copies.retired > keep.bytes / 2 && self.cleaning.is_none() {
+        if self.shared.copies.retired_bytes > keep.bytes / 2 && self.cleaning.is_none() {
             self.clean(keep, false);
         }
         if std::mem::take(&mut self.shared.has_to_forget) {
-            self.forget_for_good()?;
+            self.erase_forgotten()?;
         }
         if !self.is_idle && self.is_settled() {
             self.is_idle = true;
             self.shared.deletes.allow(0);
-            serve::tell_settled(&mut self.shared);
+            serve::send_settled(&mut self.shared);
             if let Err(error) = self.shared.log.pack(&self.shared.disk) {
                 self.shared.trouble(RelPath::private("events.next"), &error);
             }
             let state = (self.shared.index.version(), self.shared.log.batches());
-            if self.told_idle.replace(state) != Some(state) {
+            if self.last_idle_versions.replace(state) != Some(state) {
                 self.shared
                     .notices
                     .push_back(Notice::Idle { files: self.shared.index.files(), paths: self.shared.index.len() });
@@ -427,14 +429,14 @@ impl<F: FileSystem> Engine<F> {
         // Combine permissions only while a peer is in sync, because that peer cannot have a later change of these files.
         if self.shared.peers.keys().any(|peer| self.is_in_step(*peer)) {
             let combined = permissions::combine(&self.shared);
-            return Ok(!combined.is_empty() && self.shared.tell(combined)?.is_ok());
+            return Ok(!combined.is_empty() && self.shared.publish_before_install(combined)?.is_ok());
         }
         Ok(false)
     }
 
     /// Removes paths from the index that have been unreadable since a power failure, because they may have lost data. When such a path
     /// becomes readable, a missing file does not count as deleted, and a local file does not overwrite the version of the peers.
-    fn forget_what_is_unread(&mut self) {
+    fn unindex_unreadable_paths(&mut self) {
         let unread: Vec<_> = self
             .shared
             .troubles
@@ -447,23 +449,23 @@ impl<F: FileSystem> Engine<F> {
         for path in unread {
             self.shared.index.remove(&path);
             self.shared.todo.wanted.insert(path.clone());
-            self.shared.recovery.unread.insert(path);
+            self.shared.recovery.unreadable.insert(path);
         }
     }
 
     /// Sets the size in bytes at which the active log file is compressed. Compression runs only while the engine is idle.
     pub fn pack_log_from(&mut self, bytes: u64) {
-        self.shared.log.long = bytes;
+        self.shared.log.pack_threshold = bytes;
     }
 
     /// Returns true if all local changes have been scanned and published, except in files that change constantly.
     pub fn has_looked(&self) -> bool {
-        self.scanner.has_looked(&self.shared)
+        self.scanner.is_complete(&self.shared)
     }
 
     /// Returns true if the receive buffer is filling up. The caller should then let the engine work before passing in more messages.
     pub fn has_enough(&self) -> bool {
-        self.fetches.has_enough()
+        self.fetches.needs_drain()
     }
 
     /// Returns true if the disk matches the tree, except at paths that cannot be synchronised at present.
@@ -474,24 +476,28 @@ impl<F: FileSystem> Engine<F> {
             self.shared.troubles.contains_key(path)
                 || path.ancestors().any(lacks)
                 || self.shared.deletes.held.contains(path)
-                || self.scanner.is_hidden(path)
-                || self.scanner.hides(path)
+                || self.scanner.is_below_unlisted(path)
+                || self.scanner.contains_unlisted(path)
                 || self.fetches.unavailable.contains(path)
         };
         self.shared.todo.wanted.iter().all(cannot)
-            && self.shared.todo.looks.is_empty()
+            && self.shared.todo.checks.is_empty()
             && self.shared.todo.listings.is_empty()
-            && self.shared.todo.found.is_empty()
+            && self.shared.todo.unpublished.is_empty()
     }
 
-    fn next_at(&self) -> Option<Time> {
-        let looks = self.shared.todo.looks.values().map(|look| look.due);
-        let troubles = self.shared.troubles.values().map(|trouble| trouble.again_at);
-        let settles = self.installer.unsettled.filter(|_| !self.shared.recovers).map(|since| since + SETTLE);
-        let twins = self.shared.store.has_twins().then_some(self.twins_at);
-        let saves = self.shared.index.has_news().then_some(self.shared.save_at);
+    fn next_deadline(&self) -> Option<Time> {
+        let looks = self.shared.todo.checks.values().map(|look| look.due);
+        let troubles = self.shared.troubles.values().map(|trouble| trouble.retry_at);
+        let settles = self
+            .installer
+            .last_unflushed_change
+            .filter(|_| !self.shared.is_recovering)
+            .map(|since| since + FLUSH_DELAY);
+        let twins = self.shared.store.has_twins().then_some(self.replaced_check_at);
+        let saves = self.shared.index.is_dirty().then_some(self.shared.save_at);
         let installs = (self.shared.todo.install_at > self.shared.clock.now).then_some(self.shared.todo.install_at);
-        let asks = self.fetches.is_waiting().then_some(self.ask_at);
+        let asks = self.fetches.is_waiting().then_some(self.refetch_at);
         looks.chain(asks).chain(installs).chain(troubles).chain(settles).chain(saves).chain(twins).min()
     }
 
@@ -500,10 +506,10 @@ impl<F: FileSystem> Engine<F> {
     /// # Errors
     /// Returns disk errors. The next run then performs crash recovery.
     pub fn close(mut self) -> io::Result<()> {
-        if self.installer.unsettled.is_some() && !self.shared.recovers {
-            self.shared.settle()?;
+        if self.installer.last_unflushed_change.is_some() && !self.shared.is_recovering {
+            self.shared.flush_all()?;
         }
-        self.shared.index.save(&self.shared.disk, self.shared.noted(), !self.shared.recovers) // the next run redoes an unfinished recovery
+        self.shared.index.save(&self.shared.disk, self.shared.indexed_events(), !self.shared.is_recovering) // the next run redoes an unfinished recovery
     }
 
     /// Returns the next notice for the user.
@@ -514,12 +520,12 @@ impl<F: FileSystem> Engine<F> {
     /// Describes the pending work, for debugging.
     pub fn state(&self) -> String {
         let Shared { todo, troubles, .. } = &self.shared;
-        let Todo { looks, listings, found, wanted, .. } = todo;
-        let found: Vec<_> = found.keys().collect();
+        let Todo { checks, listings, unpublished, wanted, .. } = todo;
+        let unpublished: Vec<_> = unpublished.keys().collect();
         format!(
-            "looks {looks:?}, listings {listings:?}, found {found:?}, {wanted:?}, gone {:?}, {:?}, \
+            "looks {checks:?}, listings {listings:?}, found {unpublished:?}, {wanted:?}, gone {:?}, {:?}, \
              troubles {troubles:?}, fetches {}",
-            self.scanner.gone,
+            self.scanner.missing,
             self.shared.deletes,
             self.fetches.state()
         )
@@ -556,7 +562,9 @@ impl<F: FileSystem> Engine<F> {
     /// Returns the path, the remaining bytes and the total size of each file that is not installed yet.
     pub fn coming(&self) -> impl Iterator<Item = (&RelPath, u64, u64)> {
         self.shared.todo.wanted.iter().filter_map(|path| match self.shared.history.tree().at(path)?.entry {
-            Entry::File { content, size, .. } => Some((path, self.fetches.left(content).unwrap_or(size), size)),
+            Entry::File { content, size, .. } => {
+                Some((path, self.fetches.remaining_bytes(content).unwrap_or(size), size))
+            }
             Entry::Directory { .. } | Entry::Symlink { .. } => None,
         })
     }
@@ -570,6 +578,6 @@ impl<F: FileSystem> Engine<F> {
 
 /// Returns true if this device has written events, but only under other incarnations. This happens if the directory was copied or restored,
 /// or if another copy had a longer log.
-fn continues_elsewhere(history: &History, author: Author) -> bool {
+fn has_only_other_incarnations(history: &History, author: Author) -> bool {
     history.tip(author).is_none() && history.events().any(|event| event.author.device == author.device)
 }

@@ -113,8 +113,8 @@ pub enum Notice {
 pub struct Trouble {
     pub why: String,
     /// Current delay between retries.
-    pub(super) pause: Duration,
-    pub(super) again_at: Time,
+    pub(super) backoff: Duration,
+    pub(super) retry_at: Time,
     /// True if the backoff has expired and the retry has started.
-    pub(super) is_tried: bool,
+    pub(super) is_retrying: bool,
 }

@@ -18,46 +18,46 @@ pub enum Access {
 }
 
 /// Maximum number of rejected event chains per peer. An honest device has one chain, plus one for each restart from a copy or backup.
-const MOST_CHAINS: usize = 1000;
+const MAX_REJECTED_CHAINS: usize = 1000;
 
 /// If a peer with open requests sends nothing for this time, it may be suspended, so the requests go to other peers.
-const PATIENCE: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
 pub(super) struct Peer {
     /// Short outgoing messages, which are sent before all others.
-    pub(super) short: VecDeque<Message>,
+    pub(super) priority_queue: VecDeque<Message>,
     /// The peer's unanswered requests for small contents and manifests.
-    pub(super) questions: VecDeque<Question>,
-    pub(super) parts: VecDeque<Part>,
+    pub(super) requests: VecDeque<Request>,
+    pub(super) push_queue: VecDeque<Push>,
     /// The peer's unanswered requests for chunks, which have the lowest priority.
-    pub(super) chunks: VecDeque<(ContentId, u64, ChunkId, u32)>,
+    pub(super) chunk_requests: VecDeque<(ContentId, u64, ChunkId, u32)>,
     /// True once the peer has sent `Message::Known`. From then on, new batches are forwarded to the peer.
-    pub(super) has_told: bool,
+    pub(super) has_sent_known: bool,
     /// True while the peer is pushing small contents, so they need not be requested.
     pub(super) contents_follow: bool,
     /// Contents that the peer cannot provide.
     lacks: BTreeSet<ContentId>,
     /// Contents whose request to this peer timed out.
-    late: BTreeSet<ContentId>,
+    timed_out: BTreeSet<ContentId>,
     /// Chains of events from this peer that were rejected, each as (event before the chain, last event of the chain).
-    pub(super) refused: Vec<(Option<EventId>, EventId)>,
+    pub(super) rejected_chains: Vec<(Option<EventId>, EventId)>,
     /// Contents and manifests that were requested from the peer and have not arrived.
-    owes: BTreeSet<ContentId>,
+    in_flight: BTreeSet<ContentId>,
     /// Chunks that were requested from the peer and have not arrived, with their lengths. The responses arrive in this order.
-    owes_chunks: VecDeque<(ContentId, ChunkId, u64)>,
+    chunks_in_flight: VecDeque<(ContentId, ChunkId, u64)>,
     /// Start of the response timeout: the time of the peer's last message, or of the first open request if that is later.
-    heard: Time,
+    last_activity: Time,
     /// Digest from the peer's last `Message::Settled`.
     pub(super) settled: Option<EventId>,
     /// True if the peer treats this directory as read-only.
     pub(super) ignores_changes: bool,
     /// Digest in the last `Message::Settled` sent to the peer, and the index version at that time.
-    pub(super) told: Option<(EventId, u64)>,
+    pub(super) last_sent_digest: Option<(EventId, u64)>,
 }
 
 /// An item in the ordered queue of data that is pushed to a peer.
-pub(super) enum Part {
+pub(super) enum Push {
     Batch {
         number: usize,
         contents: Vec<ContentId>,
@@ -69,77 +69,77 @@ pub(super) enum Part {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Question {
+pub(super) enum Request {
     Content(ContentId),
     Manifest { content: ContentId, like: Option<ContentId> },
 }
 
 impl Peer {
-    pub(super) fn say(&mut self, message: Message) {
+    pub(super) fn send(&mut self, message: Message) {
         // Only the newest `Known` message stays in the queue.
         if matches!(message, Message::Known(_)) {
-            self.short.retain(|before| !matches!(before, Message::Known(_)));
-            self.refused.clear(); // the peer will resend these chains
+            self.priority_queue.retain(|before| !matches!(before, Message::Known(_)));
+            self.rejected_chains.clear(); // the peer will resend these chains
         }
-        self.short.push_back(message);
+        self.priority_queue.push_back(message);
     }
 
     /// Requests a content or its manifest, unless the same request is already in flight.
-    pub(super) fn ask(&mut self, now: Time, content: ContentId, question: Message) {
-        self.begin_to_wait(now);
-        if self.owes.insert(content) {
-            self.say(question);
+    pub(super) fn request(&mut self, now: Time, content: ContentId, message: Message) {
+        self.start_timeout(now);
+        if self.in_flight.insert(content) {
+            self.send(message);
         }
     }
 
     /// Requests a chunk, unless the same request is already in flight.
-    pub(super) fn ask_chunk(&mut self, now: Time, content: ContentId, range: &Range<u64>, chunk: ChunkId) {
-        self.begin_to_wait(now);
+    pub(super) fn request_chunk(&mut self, now: Time, content: ContentId, range: &Range<u64>, chunk: ChunkId) {
+        self.start_timeout(now);
         let len = range.end - range.start;
-        if !self.owes_chunks.contains(&(content, chunk, len)) {
-            self.owes_chunks.push_back((content, chunk, len));
-            self.say(Message::GetChunk { content, offset: range.start, chunk, len: len as u32 });
+        if !self.chunks_in_flight.contains(&(content, chunk, len)) {
+            self.chunks_in_flight.push_back((content, chunk, len));
+            self.send(Message::GetChunk { content, offset: range.start, chunk, len: len as u32 });
         }
     }
 
     /// Returns the total size of the chunks that were requested and have not arrived.
-    pub(super) fn asked(&self) -> u64 {
-        self.owes_chunks.iter().map(|(.., len)| len).sum()
+    pub(super) fn bytes_in_flight(&self) -> u64 {
+        self.chunks_in_flight.iter().map(|(.., len)| len).sum()
     }
 
-    fn begin_to_wait(&mut self, now: Time) {
-        if self.owes.is_empty() && self.owes_chunks.is_empty() {
-            self.heard = now;
+    fn start_timeout(&mut self, now: Time) {
+        if self.in_flight.is_empty() && self.chunks_in_flight.is_empty() {
+            self.last_activity = now;
         }
     }
 
     /// Restarts the response timeout, because a message has arrived.
-    pub(super) const fn hear(&mut self, now: Time) {
-        self.heard = now;
+    pub(super) const fn on_message(&mut self, now: Time) {
+        self.last_activity = now;
     }
 
     /// Records that a requested content or manifest has arrived.
-    pub(super) fn has_sent(&mut self, content: ContentId) {
-        self.owes.remove(&content);
+    pub(super) fn on_response(&mut self, content: ContentId) {
+        self.in_flight.remove(&content);
     }
 
     /// Records that a chunk has arrived. If its hash differs from the request, the peer's file is damaged, and the id of that content is
     /// returned.
-    pub(super) fn has_sent_chunk(&mut self, chunk: ChunkId) -> Option<ContentId> {
-        self.owes_chunks.pop_front().filter(|(_, asked, _)| *asked != chunk).map(|(content, ..)| content)
+    pub(super) fn on_chunk(&mut self, chunk: ChunkId) -> Option<ContentId> {
+        self.chunks_in_flight.pop_front().filter(|(_, asked, _)| *asked != chunk).map(|(content, ..)| content)
     }
 
     /// Closes the request that the peer answered with `Message::Lacking`.
-    pub(super) fn has_not(&mut self, content: ContentId) {
-        if self.owes_chunks.front().is_some_and(|(of, ..)| *of == content) {
-            self.owes_chunks.pop_front();
+    pub(super) fn on_lacking(&mut self, content: ContentId) {
+        if self.chunks_in_flight.front().is_some_and(|(of, ..)| *of == content) {
+            self.chunks_in_flight.pop_front();
         } else {
-            self.owes.remove(&content);
+            self.in_flight.remove(&content);
         }
     }
 
     /// Records that the peer lacks this content or has a damaged copy.
-    pub(super) fn cannot_send(&mut self, content: ContentId) {
+    pub(super) fn mark_lacking(&mut self, content: ContentId) {
         self.lacks.insert(content);
     }
 
@@ -149,33 +149,34 @@ impl Peer {
 
     /// Returns true unless an earlier request to this peer for the content failed or timed out.
     pub(super) fn may_send(&self, content: &ContentId) -> bool {
-        !self.lacks.contains(content) && !self.late.contains(content)
+        !self.lacks.contains(content) && !self.timed_out.contains(content)
     }
 
     /// Clears the failed requests, because the peer may have obtained those contents in the meantime.
-    pub(super) fn may_have_more(&mut self) {
+    pub(super) fn clear_failures(&mut self) {
         self.lacks.clear();
-        self.late.clear();
+        self.timed_out.clear();
     }
 
     /// Marks the open requests as timed out if the peer has sent nothing for `RESPONSE_TIMEOUT`. Returns true in that case.
-    pub(super) fn gives_up_waiting(&mut self, now: Time) -> bool {
-        let has_nothing_open = self.owes.is_empty() && self.owes_chunks.is_empty() && !self.contents_follow;
-        let is_late = now >= self.heard + PATIENCE && !has_nothing_open;
+    pub(super) fn check_timeout(&mut self, now: Time) -> bool {
+        let has_nothing_open = self.in_flight.is_empty() && self.chunks_in_flight.is_empty() && !self.contents_follow;
+        let is_late = now >= self.last_activity + RESPONSE_TIMEOUT && !has_nothing_open;
         if is_late {
             self.contents_follow = false;
-            self.late.extend(self.owes.iter().chain(self.owes_chunks.iter().map(|(content, ..)| content)));
+            self.timed_out
+                .extend(self.in_flight.iter().chain(self.chunks_in_flight.iter().map(|(content, ..)| content)));
         }
         is_late
     }
 
     /// Records a rejected batch of this peer. Returns false if the peer has exceeded `MAX_REJECTED_CHAINS`.
-    pub(super) fn refuse(&mut self, before: Option<EventId>, end: EventId) -> bool {
-        if let Some((_, last)) = self.refused.iter_mut().find(|(_, last)| before == Some(*last)) {
+    pub(super) fn record_rejected(&mut self, before: Option<EventId>, end: EventId) -> bool {
+        if let Some((_, last)) = self.rejected_chains.iter_mut().find(|(_, last)| before == Some(*last)) {
             *last = end;
-        } else if !self.refused.iter().any(|(_, last)| *last == end) {
-            self.refused.push((before, end));
+        } else if !self.rejected_chains.iter().any(|(_, last)| *last == end) {
+            self.rejected_chains.push((before, end));
         }
-        self.refused.len() <= MOST_CHAINS
+        self.rejected_chains.len() <= MAX_REJECTED_CHAINS
     }
 }

@@ -5,23 +5,23 @@ use std::io;
 use std::time::Duration;
 
 use super::Notice;
-use super::index::Known;
-use super::shared::{ONE_BY_ONE, Shared};
-use super::todo::{Found, PAUSE, Pace};
+use super::index::IndexEntry;
+use super::shared::{MAX_SINGLE_FLUSHES, Shared};
+use super::todo::{INSTALL_RETRY_DELAY, LocalChange, Throttle};
 use crate::folder::{FileSystem, IgnoreRules, is_absent};
 use crate::merge::{Batch, Change, Entry, Node, OnDisk, RelPath};
 use netbelt_machines::mutant;
 
 /// Once this many local changes are queued, they are published without waiting for the scan to finish.
-pub(super) const MANY: usize = 1000;
+pub(super) const PUBLISH_THRESHOLD: usize = 1000;
 /// Minimum interval between two published changes of one file. While the file keeps changing, the interval doubles up to `MAX_INTERVAL`.
-const PACE: Duration = Duration::from_secs(1);
-const SLOWEST: Duration = Duration::from_secs(10);
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Orders the changes so that the new path of a rename and the tombstone of its old path are adjacent and end up in the same batch.
-fn in_pairs(found: &BTreeMap<RelPath, Found>) -> Vec<(&RelPath, &Found)> {
+fn pair_renames(found: &BTreeMap<RelPath, LocalChange>) -> Vec<(&RelPath, &LocalChange)> {
     let is_gone = |path: &RelPath| found.get_key_value(path).filter(|(_, found)| found.entry.is_none());
-    let source = |found: &Found| found.from.as_ref().and_then(is_gone);
+    let source = |found: &LocalChange| found.from.as_ref().and_then(is_gone);
     let sources: BTreeSet<_> = found.values().filter_map(source).map(|(path, _)| path).collect();
     let rest = found.iter().filter(|(path, _)| !sources.contains(path));
     // Several hard links can have the same old path, so emit each tombstone only once.
@@ -33,12 +33,12 @@ fn in_pairs(found: &BTreeMap<RelPath, Found>) -> Vec<(&RelPath, &Found)> {
 /// Flushes the changed files and directories before their events are published. Otherwise, a new file that is lost in a power failure would
 /// appear deleted. A reverted rename would also lose the file, because the new name would appear deleted and the peers have already deleted
 /// the old name.
-fn sync_found<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, Found>) -> io::Result<()> {
-    let is_new = |found: &Found| matches!(found.entry, Some(Entry::File { .. })) && found.from.is_none();
+fn flush_changes<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, LocalChange>) -> io::Result<()> {
+    let is_new = |found: &LocalChange| matches!(found.entry, Some(Entry::File { .. })) && found.from.is_none();
     let files: Vec<_> = found.iter().filter(|(_, found)| is_new(found)).map(|(path, _)| path).collect();
     let gone = found.iter().filter(|(_, found)| found.entry.is_none());
     let directories: BTreeSet<_> = gone.filter_map(|(path, _)| path.parent()).collect();
-    if files.len() + directories.len() > ONE_BY_ONE {
+    if files.len() + directories.len() > MAX_SINGLE_FLUSHES {
         return shared.disk.sync_all();
     }
     // A file that cannot be opened has changed again, and the next scan will detect that change.
@@ -56,21 +56,21 @@ fn sync_found<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, Found
     Ok(())
 }
 
-fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &Found) -> Change {
+fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange) -> Change {
     assert!(!path.is_private(), "{path} is not the user's");
     let tree = shared.history.tree();
     let replaces = match shared.index.get(path) {
         // An index from a backup may refer to events that the log lacks.
         Some(known) => {
-            let base = known.is.base.iter().copied().filter(|id| shared.history.get(id).is_some());
+            let base = known.on_disk.base.iter().copied().filter(|id| shared.history.get(id).is_some());
             // Peers may have saved the same content or changed its permissions, in events that the index lacks. An edit replaces these
             // events too.
-            let is_alike = |node: &Node| found.entry.is_some() && node.entry.is_alike(&known.is.entry);
+            let is_alike = |node: &Node| found.entry.is_some() && node.entry.is_alike(&known.on_disk.entry);
             let alike = tree.at(path).filter(|node| is_alike(node)).map(|_| tree.heads(path));
             let replaces: BTreeSet<_> = base.chain(alike.into_iter().flatten()).collect();
             replaces.into_iter().collect()
         }
-        None if tree.at(path).is_none() && !shared.recovery.are_apart.contains(path) => tree.heads(path), // replaces tombstones
+        None if tree.at(path).is_none() && !shared.recovery.unknown_base.contains(path) => tree.heads(path), // replaces tombstones
         None => Vec::new(),
     };
     let entry = with_new_permissions(shared, path, found);
@@ -78,9 +78,9 @@ fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &Found) -> C
 }
 
 /// Returns the entry to publish. If only a peer changed the permissions of the edited version, the entry takes the peer's permissions.
-fn with_new_permissions<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &Found) -> Option<Entry> {
+fn with_new_permissions<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange) -> Option<Entry> {
     let mut entry = found.entry.clone();
-    let known = shared.index.get(path).map(|known| &known.is.entry);
+    let known = shared.index.get(path).map(|known| &known.on_disk.entry);
     let node = shared.history.tree().at(path).filter(|node| known.is_some_and(|known| known.is_alike(&node.entry)));
     if let Some(Entry::File { mode, .. }) = &mut entry
         && let (Some(Entry::File { mode: old, .. }), Some(Entry::File { mode: new, .. })) =
@@ -94,21 +94,21 @@ fn with_new_permissions<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found
 
 /// Publishes the queued local changes. Returns false if there are none.
 pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool> {
-    if shared.todo.found.is_empty() {
+    if shared.todo.unpublished.is_empty() {
         return Ok(false);
     }
-    let found = std::mem::take(&mut shared.todo.found);
+    let found = std::mem::take(&mut shared.todo.unpublished);
     // Flush the files first. If a power failure destroyed published content, the peers would wait for it forever.
     if !mutant!("sync_told_before_durable") {
-        sync_found(shared, &found)?;
+        flush_changes(shared, &found)?;
     }
     let before = shared.log.batches();
-    let changes = in_pairs(&found).into_iter().map(|(path, found)| change(shared, path, found)).collect();
+    let changes = pair_renames(&found).into_iter().map(|(path, found)| change(shared, path, found)).collect();
     let batches = match shared.write_events(changes)? {
         Ok(batches) => batches,
         Err(error) => {
             found.into_keys().for_each(|path| shared.trouble(path, &error));
-            shared.todo.install_at = shared.clock.now + PAUSE; // an install would rescan the paths at once
+            shared.todo.install_at = shared.clock.now + INSTALL_RETRY_DELAY; // an install would rescan the paths at once
             return Ok(true);
         }
     };
@@ -117,7 +117,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
     }
     let mut found = found;
     for (number, batch) in (before..).zip(batches) {
-        let contents = note(shared, &batch, &mut found);
+        let contents = index_batch(shared, &batch, &mut found);
         shared.history.add(batch).expect("it comes after all that is known");
         shared.announce(number, None, &contents);
     }
@@ -125,10 +125,10 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
 }
 
 /// Updates the index with a published batch. Returns the new small contents, which are pushed to the peers.
-fn note<F: FileSystem>(
+fn index_batch<F: FileSystem>(
     shared: &mut Shared<F>,
     batch: &Batch,
-    found: &mut BTreeMap<RelPath, Found>,
+    found: &mut BTreeMap<RelPath, LocalChange>,
 ) -> Vec<crate::merge::ContentId> {
     let (now, mut contents) = (shared.clock.now, Vec::new());
     for event in &batch.events {
@@ -146,9 +146,9 @@ fn note<F: FileSystem>(
             continue;
         };
         if let Entry::File { content, size, .. } = entry {
-            let pace = shared.todo.paces.get(path).filter(|pace| !pace.is_over(now));
-            let pause = pace.map_or(PACE, |pace| (2 * pace.pause).min(SLOWEST));
-            shared.todo.paces.insert(path.clone(), Pace { next: now + pause, pause });
+            let pace = shared.todo.throttles.get(path).filter(|pace| !pace.has_expired(now));
+            let interval = pace.map_or(MIN_INTERVAL, |pace| (2 * pace.interval).min(MAX_INTERVAL));
+            shared.todo.throttles.insert(path.clone(), Throttle { next: now + interval, interval });
             let is_new = moved_from.is_none() && shared.index.with_content(*content).next().is_none();
             contents.extend((is_new && *size > 0 && *size <= crate::folder::WHOLE).then_some(*content));
         }
@@ -163,10 +163,10 @@ fn note<F: FileSystem>(
         let names = found.stamp.into_iter().flat_map(|stamp| shared.index.with_inode(stamp.inode));
         let others: Vec<_> =
             names.filter(|other| *other != path && !moved_from.iter().any(|from| from == *other)).cloned().collect();
-        others.into_iter().for_each(|other| shared.look_again(other));
+        others.into_iter().for_each(|other| shared.recheck(other));
         shared.index.put(
             path.clone(),
-            Known { is, stamp: found.stamp, is_fresh: found.is_fresh, is_unsure: true, is_held: false },
+            IndexEntry { on_disk: is, stamp: found.stamp, is_racy: found.is_racy, is_unflushed: true, is_held: false },
         );
     }
     contents

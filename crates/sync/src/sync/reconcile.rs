@@ -6,34 +6,34 @@ use std::time::Duration;
 
 use super::Engine;
 use super::deletes::Verdict;
-use super::index::git_of;
-use super::install::{Available, Done, Staged, path_of};
+use super::index::git_dir_of_object;
+use super::install::{Available, Staged, StepOutcome, path_of};
 use super::shared::Shared;
-use super::todo::PAUSE;
+use super::todo::INSTALL_RETRY_DELAY;
 use crate::folder::{FileSystem, WHOLE, is_absent};
 use crate::merge::{Entry, RelPath, Step, plan};
 use netbelt_machines::mutant;
 
 /// Maximum number of install steps before other work can run. Tests use a small number to interleave the steps with other work.
-const STEPS: usize = if cfg!(test) { 3 } else { 1000 };
+const MAX_STEPS: usize = if cfg!(test) { 3 } else { 1000 };
 /// Time within which a user is expected to notice a mistake. If old versions are kept at least this long, deletions by peers need no
 /// confirmation.
 const SAFE_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Maximum number of staged files that are flushed individually. For more files, flushing the whole file system is faster.
-const ONE_BY_ONE: usize = 16;
+const MAX_SINGLE_FLUSHES: usize = 16;
 
 /// The steps that make the disk match the tree as it was at planning time. Later changes of the tree go into the next plan.
 #[derive(Default)]
-pub(super) struct Planned {
+pub(super) struct Plan {
     steps: VecDeque<Step>,
     /// All paths that the plan covers. After the last step, they match the tree, except for the paths in `incomplete` and `changed`.
     paths: BTreeSet<RelPath>,
     /// Paths whose step could not be executed.
-    left: BTreeSet<RelPath>,
+    incomplete: BTreeSet<RelPath>,
     /// Paths that changed in the tree after planning.
     changed: BTreeSet<RelPath>,
     /// Index version on which the steps are based. The plan is stale if another part of the engine has changed the index.
-    index: u64,
+    index_version: u64,
 }
 
 impl<F: FileSystem> Engine<F> {
@@ -42,117 +42,120 @@ impl<F: FileSystem> Engine<F> {
         // Finish scanning before replacing any file.
         if self.shared.clock.now < self.shared.todo.install_at
             || !self.shared.todo.listings.is_empty()
-            || self.shared.recovers && !self.scanner.hashing.is_empty()
+            || self.shared.is_recovering && !self.scanner.hashing.is_empty()
         {
             return Ok(false);
         }
-        self.want_changes();
-        if (self.planned.steps.is_empty() || self.planned.index != self.shared.index.version()) && !self.plan()? {
-            self.fetches.forget_arrived(&mut self.shared);
+        self.queue_tree_changes();
+        if (self.plan.steps.is_empty() || self.plan.index_version != self.shared.index.version())
+            && !self.make_plan()?
+        {
+            self.fetches.clear_buffer(&mut self.shared);
             return Ok(false);
         }
-        let steps: Vec<_> = self.planned.steps.drain(..STEPS.min(self.planned.steps.len())).collect();
-        if !self.begin(&steps) {
+        let steps: Vec<_> = self.plan.steps.drain(..MAX_STEPS.min(self.plan.steps.len())).collect();
+        if !self.begin_steps(&steps) {
             return Ok(true);
         }
         self.stage(&steps)?;
         for step in &steps {
             let path = path_of(step);
-            let is_left = self.planned.left.contains(path);
-            let done = if is_left { Ok(Done::Waits) } else { self.carry_out(step) };
+            let is_left = self.plan.incomplete.contains(path);
+            let done = if is_left { Ok(StepOutcome::NeedsContent) } else { self.execute(step) };
             if let Step::Move { from, .. } = step
-                && !matches!(done, Ok(Done::Yes))
+                && !matches!(done, Ok(StepOutcome::Applied))
             {
-                self.planned.left.insert(from.clone()); // the next plan handles the source path
+                self.plan.incomplete.insert(from.clone()); // the next plan handles the source path
             }
-            if !is_left && !self.has_ended(path, done) {
+            if !is_left && !self.record_outcome(path, done) {
                 return Ok(true);
             }
         }
-        self.planned.index = self.shared.index.version();
-        if self.planned.steps.is_empty() {
-            let Planned { paths, left, changed, .. } = std::mem::take(&mut self.planned);
+        self.plan.index_version = self.shared.index.version();
+        if self.plan.steps.is_empty() {
+            let Plan { paths, incomplete, changed, .. } = std::mem::take(&mut self.plan);
             let wanted = &mut self.shared.todo.wanted;
-            let done = paths.iter().filter(|path| !left.contains(path) && !changed.contains(path));
+            let done = paths.iter().filter(|path| !incomplete.contains(path) && !changed.contains(path));
             done.for_each(|path| wanted.remove(path));
-            wanted.extend(left);
+            wanted.extend(incomplete);
         }
         Ok(true)
     }
 
     /// Queues the paths that have changed in the tree for install.
-    fn want_changes(&mut self) {
+    fn queue_tree_changes(&mut self) {
         for path in self.shared.history.take_changed() {
-            self.installer.heard.entry(path.clone()).or_insert(self.shared.clock.now);
+            self.installer.received_at.entry(path.clone()).or_insert(self.shared.clock.now);
             self.shared.todo.wanted.wake(&path);
             self.fetches.unavailable.remove(&path);
             if self.shared.deletes.held.contains(&path) {
                 self.shared.judge_held_again();
             }
-            self.planned.changed.insert(path.clone());
+            self.plan.changed.insert(path.clone());
             self.shared.todo.wanted.insert(path);
         }
     }
 
     /// Records in the index which paths the steps are about to change. Returns false if the index cannot be written.
-    fn begin(&mut self, steps: &[Step]) -> bool {
+    fn begin_steps(&mut self, steps: &[Step]) -> bool {
         // `Know` and `Touch` steps change only the index or the attributes of a file.
         let is_change = |step: &&Step| !matches!(step, Step::Know { .. } | Step::Touch { .. });
         let changing: BTreeSet<_> = steps.iter().filter(is_change).flat_map(paths_of).cloned().collect();
         if changing.is_empty() {
             return true;
         }
-        let Err(error) = self.shared.index.begin(&self.shared.disk, self.shared.noted(), &changing) else {
+        let Err(error) = self.shared.index.begin_install(&self.shared.disk, self.shared.indexed_events(), &changing)
+        else {
             return true;
         };
         for path in changing {
             self.shared.trouble(path.clone(), &error);
             self.shared.todo.wanted.wait(&path);
         }
-        self.planned = Planned::default();
-        self.shared.todo.install_at = self.shared.clock.now + PAUSE; // avoid replanning the same paths at once
+        self.plan = Plan::default();
+        self.shared.todo.install_at = self.shared.clock.now + INSTALL_RETRY_DELAY; // avoid replanning the same paths at once
         false
     }
 
     /// Records the result of a step. Returns false if the rest of the plan has become invalid.
-    fn has_ended(&mut self, path: &RelPath, done: io::Result<Done>) -> bool {
+    fn record_outcome(&mut self, path: &RelPath, done: io::Result<StepOutcome>) -> bool {
         match done {
-            Ok(Done::Yes) => {
+            Ok(StepOutcome::Applied) => {
                 self.shared.troubles.remove(path);
                 self.shared.todo.wanted.wake(path); // another path may have needed the content earlier
             }
-            Ok(Done::Waits) => {
-                if !self.planned.changed.contains(path) {
+            Ok(StepOutcome::NeedsContent) => {
+                if !self.plan.changed.contains(path) {
                     self.shared.todo.wanted.wait(path); // another step may provide the content
                 }
-                self.planned.left.insert(path.clone());
+                self.plan.incomplete.insert(path.clone());
             }
-            Ok(Done::Later) => {
-                self.shared.look_soon(path.clone());
-                self.planned.left.insert(path.clone());
+            Ok(StepOutcome::Deferred) => {
+                self.shared.check_soon(path.clone());
+                self.plan.incomplete.insert(path.clone());
             }
-            Ok(Done::Surprise(path)) => {
+            Ok(StepOutcome::NeedsScan(path)) => {
                 let is_hopeless = self.shared.deletes.held.contains(&path)
-                    || self.shared.troubles.get(&path).is_some_and(|trouble| !trouble.is_tried);
-                if self.shared.todo.looks.contains_key(&path) || is_hopeless {
-                    self.shared.todo.install_at = self.shared.clock.now + PAUSE; // wait for the scheduled check
+                    || self.shared.troubles.get(&path).is_some_and(|trouble| !trouble.is_retrying);
+                if self.shared.todo.checks.contains_key(&path) || is_hopeless {
+                    self.shared.todo.install_at = self.shared.clock.now + INSTALL_RETRY_DELAY; // wait for the scheduled check
                 } else {
-                    self.shared.look_again(path);
+                    self.shared.recheck(path);
                 }
-                self.planned = Planned::default();
+                self.plan = Plan::default();
                 return false;
             }
             Err(error) => {
                 if is_absent(&error) {
                     // A parent directory is missing, so check the ancestors. Keep checks that are already scheduled, or each attempt would
                     // postpone them.
-                    let gone = path.ancestors().filter(|at| !at.is_root() && !self.shared.todo.looks.contains_key(at));
-                    gone.collect::<Vec<_>>().into_iter().for_each(|at| self.shared.look_again(at));
+                    let gone = path.ancestors().filter(|at| !at.is_root() && !self.shared.todo.checks.contains_key(at));
+                    gone.collect::<Vec<_>>().into_iter().for_each(|at| self.shared.recheck(at));
                     self.shared.troubles.remove(path); // reset the backoff, because the error is temporary
                 }
                 self.shared.trouble(path.clone(), &error);
                 self.shared.todo.wanted.wait(path);
-                self.planned.left.insert(path.clone());
+                self.plan.incomplete.insert(path.clone());
                 let content = self.installer.staged.get(path).map(|staged| staged.content);
                 if content.is_some_and(|content| self.fetches.waits_for(content)) {
                     self.unstage(path); // another path waits for this content
@@ -163,29 +166,30 @@ impl<F: FileSystem> Engine<F> {
     }
 
     /// Plans the next steps. Returns false if no path is ready.
-    fn plan(&mut self) -> io::Result<bool> {
+    fn make_plan(&mut self) -> io::Result<bool> {
         if self.doubtful_deletes().is_none() {
             self.shared.judge_held_again(); // no held file is left, so no confirmation is needed
         }
-        self.bring_directories_back();
+        self.recreate_held_directories();
         // Allow permission changes on a directory that cannot be listed, because they may make it readable.
         let gets_permissions = |path: &RelPath| {
             let node = self.shared.history.tree().at(path);
             node.zip(self.shared.index.get(path)).is_some_and(|(node, known)| {
-                node.entry.is_directory() && known.is.entry.is_directory() && node.entry != known.is.entry
-            }) && !self.shared.lacks_disk(path)
+                node.entry.is_directory() && known.on_disk.entry.is_directory() && node.entry != known.on_disk.entry
+            }) && !self.shared.is_unmounted(path)
         };
         let is_free = |path: &RelPath| {
-            !self.shared.todo.looks.contains_key(path)
+            !self.shared.todo.checks.contains_key(path)
                 && self.scanner.hashing.iter().all(|hashing| hashing.path() != path)
                 && !self.shared.deletes.held.contains(path)
-                && (!self.scanner.hides(path) || gets_permissions(path))
-                && !self.scanner.is_hidden(path)
-                && (self.shared.troubles.get(path).is_none_or(|trouble| trouble.is_tried) || gets_permissions(path))
+                && (!self.scanner.contains_unlisted(path) || gets_permissions(path))
+                && !self.scanner.is_below_unlisted(path)
+                && (self.shared.troubles.get(path).is_none_or(|trouble| trouble.is_retrying) || gets_permissions(path))
         };
         // A missing parent directory can only be created after its path has been scanned.
         let has_directory = |path: &RelPath| {
-            let is_there = |at: &RelPath| self.shared.index.get(at).is_some_and(|known| known.is.entry.is_directory());
+            let is_there =
+                |at: &RelPath| self.shared.index.get(at).is_some_and(|known| known.on_disk.entry.is_directory());
             path.ancestors().take_while(|at| !at.is_root() && !is_there(at)).all(|at| is_free(&at))
         };
         let can_change = |path: &&RelPath| is_free(path) && has_directory(path);
@@ -195,20 +199,25 @@ impl<F: FileSystem> Engine<F> {
         }
         self.shared.log.sync(&self.shared.disk)?;
         let mut steps = plan(self.shared.history.tree(), &self.shared.index, &paths);
-        let mut left: Vec<_> = steps.extract_if(.., |step| is_left_alone(&self.shared, step)).collect();
+        let mut incomplete: Vec<_> = steps.extract_if(.., |step| must_skip(&self.shared, step)).collect();
         if judge_removals(&mut self.shared, &steps) == Verdict::Hold {
-            left.extend(steps.extract_if(.., |step| self.shared.deletes.held.contains(path_of(step))));
+            incomplete.extend(steps.extract_if(.., |step| self.shared.deletes.held.contains(path_of(step))));
         }
         // If a rename was dropped from the plan, its source path needs a new step.
         let moved = |step| if let Step::Move { from, .. } = step { Some(from) } else { None };
-        let left = left.into_iter().filter_map(moved).collect();
-        self.planned =
-            Planned { steps: steps.into(), paths, left, index: self.shared.index.version(), ..Planned::default() };
+        let incomplete = incomplete.into_iter().filter_map(moved).collect();
+        self.plan = Plan {
+            steps: steps.into(),
+            paths,
+            incomplete,
+            index_version: self.shared.index.version(),
+            ..Plan::default()
+        };
         Ok(true)
     }
 
     /// Recreates a directory whose deletion is held if a peer has added a file below it.
-    fn bring_directories_back(&mut self) {
+    fn recreate_held_directories(&mut self) {
         let shared = &mut self.shared;
         if shared.deletes.held.is_empty() {
             return;
@@ -227,9 +236,9 @@ impl<F: FileSystem> Engine<F> {
     }
 
     /// Executes a step, unless its content is not ready.
-    fn carry_out(&mut self, step: &Step) -> io::Result<Done> {
+    fn execute(&mut self, step: &Step) -> io::Result<StepOutcome> {
         if let Step::Install { path, entry, instead_of, .. } = step
-            && let Some(missing) = self.is_missing(path, entry, instead_of.as_ref())
+            && let Some(missing) = self.install_blocker(path, entry, instead_of.as_ref())
         {
             return Ok(missing);
         }
@@ -239,11 +248,11 @@ impl<F: FileSystem> Engine<F> {
     }
 
     /// Returns the reason why the entry cannot be installed yet, or `None` if it is ready.
-    fn is_missing(&self, path: &RelPath, entry: &Entry, instead_of: Option<&Entry>) -> Option<Done> {
+    fn install_blocker(&self, path: &RelPath, entry: &Entry, instead_of: Option<&Entry>) -> Option<StepOutcome> {
         if let Some(Entry::File { content, .. }) = instead_of
-            && (self.fetches.is_needed_elsewhere(&self.shared.history, path, *content) || self.restorer.seeks(*content))
+            && (self.fetches.is_needed_elsewhere(&self.shared.history, path, *content) || self.restorer.needs(*content))
         {
-            return Some(Done::Later); // another path must copy the old content first
+            return Some(StepOutcome::Deferred); // another path must copy the old content first
         }
         let Entry::File { content, .. } = entry else { return None };
         if self.installer.staged.contains_key(path) {
@@ -252,7 +261,7 @@ impl<F: FileSystem> Engine<F> {
         // The content may have become available during this pass, in another installed file or in the store.
         let is_here = self.shared.index.with_content(*content).next().is_some()
             || !self.fetches.waits_for(*content) && !self.shared.troubles.contains_key(path);
-        Some(if is_here { Done::Later } else { Done::Waits })
+        Some(if is_here { StepOutcome::Deferred } else { StepOutcome::NeedsContent })
     }
 
     /// Wakes the paths that wait for content that has become available locally.
@@ -260,10 +269,10 @@ impl<F: FileSystem> Engine<F> {
         for available in std::mem::take(&mut self.installer.available) {
             match available {
                 Available::Installed(content) => {
-                    self.fetches.have(&mut self.shared, content);
-                    self.fetches.forget_content(content);
+                    self.fetches.wake_waiting(&mut self.shared, content);
+                    self.fetches.release_buffer(content);
                 }
-                Available::Stored(content) => self.fetches.have(&mut self.shared, content),
+                Available::Stored(content) => self.fetches.wake_waiting(&mut self.shared, content),
             }
         }
     }
@@ -299,7 +308,7 @@ impl<F: FileSystem> Engine<F> {
         if mutant!("sync_installed_before_durable") {
             return Ok(());
         }
-        if fresh.len() > ONE_BY_ONE {
+        if fresh.len() > MAX_SINGLE_FLUSHES {
             self.shared.disk.sync_all()?;
         } else {
             for staged in &fresh {
@@ -325,20 +334,20 @@ fn judge_removals<F: FileSystem>(shared: &mut Shared<F>, steps: &[Step]) -> Verd
     let removes =
         steps.iter().filter_map(|step| if let Step::Remove { path, was } = step { Some((path, was)) } else { None });
     let size = |was: &Entry| if let Entry::File { size, .. } = was { *size } else { 0 };
-    let bytes = removes.clone().fold(shared.removed, |sum: u64, (_, was)| sum.saturating_add(size(was)));
+    let bytes = removes.clone().fold(shared.deleted_bytes, |sum: u64, (_, was)| sum.saturating_add(size(was)));
     let is_held = |(path, _): (&RelPath, &Entry)| shared.index.get(path).is_some_and(|known| known.is_held);
     if shared.keep.age >= SAFE_AGE && bytes <= shared.keep.bytes && !removes.clone().any(is_held) {
-        shared.removed = bytes;
+        shared.deleted_bytes = bytes;
         return Verdict::Delete;
     }
     let tree = shared.history.tree();
     let is_packed = |path: &RelPath| {
-        let head = git_of(path).and_then(|git| git.join(b"HEAD").ok());
+        let head = git_dir_of_object(path).and_then(|git| git.join(b"HEAD").ok());
         head.is_some_and(|head| tree.at(&head).is_some())
     };
     let counts = |(path, was): &(&RelPath, &Entry)| matches!(was, Entry::File { .. }) && !is_packed(path);
     let files = removes.clone().filter(counts).map(|(path, _)| path.clone());
-    let (files, all) = (files.collect(), shared.index.files_that_count());
+    let (files, all) = (files.collect(), shared.index.user_files());
     let verdict = shared.judge_deletion(&files, all);
     if verdict == Verdict::Hold {
         shared.deletes.held.extend(removes.map(|(path, _)| path.clone()));
@@ -347,7 +356,7 @@ fn judge_removals<F: FileSystem>(shared: &mut Shared<F>, steps: &[Step]) -> Verd
 }
 
 /// Returns true if the step must be skipped, because the path is ignored locally or its deletion is held.
-fn is_left_alone<F: FileSystem>(shared: &Shared<F>, step: &Step) -> bool {
+fn must_skip<F: FileSystem>(shared: &Shared<F>, step: &Step) -> bool {
     let entry = match step {
         Step::Know { .. } => return false,
         Step::Touch { entry, .. } | Step::Move { entry, .. } | Step::Install { entry, .. } => entry,

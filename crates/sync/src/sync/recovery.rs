@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::Notice;
-use super::index::Known;
+use super::index::IndexEntry;
 use super::shared::Shared;
 use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
 use crate::merge::{Change, Entry, Event, OnDisk, RelPath};
@@ -42,7 +42,7 @@ pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<(
         let is_needed = |content| {
             shared.history.tree().iter().any(|(path, node)| {
                 matches!(node.entry, Entry::File { content: other, .. } if other == content)
-                    && shared.index.get(path).is_none_or(|known| !known.is.entry.is_alike(&node.entry))
+                    && shared.index.get(path).is_none_or(|known| !known.on_disk.entry.is_alike(&node.entry))
             })
         };
         if !text.parse().is_ok_and(is_needed) {
@@ -59,44 +59,45 @@ pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<(
 }
 
 /// Updates the index with the changes that the crashed run made but did not record.
-pub(super) fn remember<F: FileSystem>(shared: &mut Shared<F>) {
+pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
     if shared.lost_power {
         shared.recovery.old_paths = shared.history.paths().into_iter().map(|path| (path, Vec::new())).collect();
     }
-    remember_own_events(shared);
-    let (begun, mut placed) = (shared.index.begun.clone(), std::mem::take(&mut shared.index.placed));
+    replay_own_events(shared);
+    let (begun, mut placed) = (shared.index.unfinished.clone(), std::mem::take(&mut shared.index.unindexed_installs));
     if shared.lost_power {
         placed.clear(); // the index file may be ahead of the disk
     }
     for path in &begun {
         let new = placed.get(path);
         let known = shared.index.get(path).cloned();
-        let base = known.as_ref().map(|known| known.is.base.clone()).unwrap_or_default();
+        let base = known.as_ref().map(|known| known.on_disk.base.clone()).unwrap_or_default();
         if let Some(known) = known.filter(|known| known.stamp.is_some()) {
-            let is_there = matches!(shared.as_known(path), Ok(Some(_)));
+            let is_there = matches!(shared.entry_if_unchanged(path), Ok(Some(_)));
             let is_taken = !is_there
-                && (is_kept(shared, path, &known).unwrap_or(true) || is_moved(shared, path, &known, &begun, &placed));
+                && (is_in_store(shared, path, &known).unwrap_or(true)
+                    || is_moved(shared, path, &known, &begun, &placed));
             if !is_taken || mutant!("sync_trusts_the_index_after_a_kill") {
                 // Either the engine did not replace this file, or the user changed it just before the install. In the second case, the user
                 // has seen both versions.
-                let seen = new.into_iter().flat_map(|new| &new.is.base);
-                let base: BTreeSet<_> = known.is.base.iter().chain(seen).copied().collect();
-                let is = OnDisk { base: base.into_iter().collect(), ..known.is };
-                shared.index.put(path.clone(), Known { is, ..known });
+                let seen = new.into_iter().flat_map(|new| &new.on_disk.base);
+                let base: BTreeSet<_> = known.on_disk.base.iter().chain(seen).copied().collect();
+                let on_disk = OnDisk { base: base.into_iter().collect(), ..known.on_disk };
+                shared.index.put(path.clone(), IndexEntry { on_disk, ..known });
                 continue;
             }
             // The engine moved this version away, so later local changes at the path are not based on it.
-            shared.index.take_away(path);
+            shared.index.mark_unknown(path);
             shared.index.record_origin(&shared.history, path, &known);
             shared.todo.wanted.insert(path.clone());
             // Check the paths explicitly, because a listing cannot detect deletions in a directory that is not indexed.
-            shared.with_all_below(path).into_iter().for_each(|below| shared.look_again(below));
+            shared.with_all_below(path).into_iter().for_each(|below| shared.recheck(below));
         }
         if let Some(new) = new {
             // The install completed and the user could see it, so a later local change replaces the installed version.
             shared.index.put(path.clone(), new.clone());
             shared.todo.wanted.insert(path.clone());
-            shared.look_again(path.clone()); // a listing misses deletions in an unindexed directory
+            shared.recheck(path.clone()); // a listing misses deletions in an unindexed directory
             continue;
         }
         shared.recovery.old_paths.entry(path.clone()).or_insert(base);
@@ -104,32 +105,34 @@ pub(super) fn remember<F: FileSystem>(shared: &mut Shared<F>) {
 }
 
 /// Applies this device's latest events to the index, because they describe the state of the disk when they were published.
-fn remember_own_events<F: FileSystem>(shared: &mut Shared<F>) {
-    let noted = shared.index.noted.map_or(usize::MAX, |noted| usize::try_from(noted).unwrap_or(usize::MAX));
+fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
+    let noted = shared.index.indexed_events.map_or(usize::MAX, |noted| usize::try_from(noted).unwrap_or(usize::MAX));
     let own: Vec<_> = shared.history.events_from(noted).filter(|event| event.author == shared.author).collect();
     for Event { id, change: Change { path, entry, .. }, .. } in own {
         if !entry.as_ref().is_some_and(Entry::is_directory) {
             shared.with_all_below(&path).iter().for_each(|gone| drop(shared.index.remove(gone)));
         }
         shared.todo.wanted.insert(path.clone());
-        shared.index.begun.remove(&path);
+        shared.index.unfinished.remove(&path);
         let Some(entry) = entry else { continue }; // after a tombstone, any file at the path is new
-        let is = OnDisk { entry, base: vec![id] };
-        shared.index.put(path.clone(), Known { is, stamp: None, is_fresh: true, is_unsure: true, is_held: false });
-        shared.look_again(path); // a listing misses deletions in an unindexed directory
+        let on_disk = OnDisk { entry, base: vec![id] };
+        shared
+            .index
+            .put(path.clone(), IndexEntry { on_disk, stamp: None, is_racy: true, is_unflushed: true, is_held: false });
+        shared.recheck(path); // a listing misses deletions in an unindexed directory
     }
 }
 
 /// Returns true if the indexed version is in the store, which shows that the engine replaced or deleted the file. For a large file, the
 /// store holds only the chunks that the newer versions lack.
-fn is_kept<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &Known) -> io::Result<bool> {
-    let Entry::File { content, size, .. } = known.is.entry else { return Ok(true) };
+fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexEntry) -> io::Result<bool> {
+    let Entry::File { content, size, .. } = known.on_disk.entry else { return Ok(true) };
     let is_whole = shared.store.has_content(&shared.disk, content)?;
     if is_whole || size <= WHOLE {
         return Ok(is_whole);
     }
     let Some(manifest) = shared.store.manifest(&shared.disk, content)? else { return Ok(true) };
-    let (mut living, seen) = (BTreeSet::new(), shared.history.seen_with(&known.is.base));
+    let (mut living, seen) = (BTreeSet::new(), shared.history.seen_with(&known.on_disk.base));
     for event in shared.history.events_of(path) {
         let Some(Entry::File { content: newer, size, .. }) = event.change.entry else { continue };
         if newer != content && size > WHOLE && !seen.contains(&event.id) {
@@ -146,11 +149,11 @@ fn is_kept<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &Known) -> 
 fn is_moved<F: FileSystem>(
     shared: &mut Shared<F>,
     path: &RelPath,
-    known: &Known,
+    known: &IndexEntry,
     begun: &BTreeSet<RelPath>,
-    placed: &BTreeMap<RelPath, Known>,
+    placed: &BTreeMap<RelPath, IndexEntry>,
 ) -> bool {
-    let (Entry::File { content, size, .. }, Some(stamp)) = (&known.is.entry, known.stamp) else { return true };
+    let (Entry::File { content, size, .. }, Some(stamp)) = (&known.on_disk.entry, known.stamp) else { return true };
     if placed.values().any(|new| new.stamp.is_some_and(|new| new.inode == stamp.inode)) {
         return true;
     }

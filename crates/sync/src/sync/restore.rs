@@ -6,22 +6,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use super::index::Known;
+use super::index::IndexEntry;
 use super::{Engine, Notice};
 use crate::folder::{FileSystem, Manifest, Stat};
 use crate::merge::{Change, ContentId, Entry, EventId, OnDisk, RelPath};
 
 /// Maximum number of old contents that are checked for late writes before other work can run.
-const LATE: usize = 100;
+const LATE_CHECKS_PER_STEP: usize = 100;
 
 /// The state of a restore in progress.
 pub(super) enum Restore {
     /// The restore is waiting for its content.
-    Sought(Entry),
+    Fetching(Entry),
     /// The event is published, and the install is pending.
-    Told,
+    Installing,
     /// The content is only fetched into the store, without changing a file.
-    Wanted(Entry),
+    StoreOnly(Entry),
 }
 
 #[derive(Default)]
@@ -31,22 +31,22 @@ pub(super) struct Restorer {
 
 impl Restorer {
     /// Returns the contents that pending restores need.
-    pub(super) fn sought(&self) -> BTreeSet<ContentId> {
+    pub(super) fn needed_contents(&self) -> BTreeSet<ContentId> {
         let content = |restore: &Restore| match restore {
-            Restore::Sought(Entry::File { content, .. }) | Restore::Wanted(Entry::File { content, .. }) => {
+            Restore::Fetching(Entry::File { content, .. }) | Restore::StoreOnly(Entry::File { content, .. }) => {
                 Some(*content)
             }
-            Restore::Sought(_) | Restore::Wanted(_) | Restore::Told => None,
+            Restore::Fetching(_) | Restore::StoreOnly(_) | Restore::Installing => None,
         };
         self.restores.values().filter_map(content).collect()
     }
 
     /// Returns true if a pending restore needs this content.
-    pub(super) fn seeks(&self, content: ContentId) -> bool {
+    pub(super) fn needs(&self, content: ContentId) -> bool {
         let is_it = |entry: &Entry| matches!(entry, Entry::File { content: other, .. } if *other == content);
         self.restores
             .values()
-            .any(|restore| matches!(restore, Restore::Sought(entry) | Restore::Wanted(entry) if is_it(entry)))
+            .any(|restore| matches!(restore, Restore::Fetching(entry) | Restore::StoreOnly(entry) if is_it(entry)))
     }
 }
 
@@ -64,11 +64,11 @@ impl<F: FileSystem> Engine<F> {
             self.retire_copies();
         }
         if let Entry::File { content, size, .. } = entry
-            && !self.shared.is_here(content, size)?
+            && !self.shared.is_local(content, size)?
         {
-            self.fetches.look_for(&mut self.shared, &path, &entry)?;
+            self.fetches.start_fetch(&mut self.shared, &path, &entry)?;
         }
-        self.restorer.restores.insert(path, Restore::Sought(entry));
+        self.restorer.restores.insert(path, Restore::Fetching(entry));
         Ok(())
     }
 
@@ -78,15 +78,15 @@ impl<F: FileSystem> Engine<F> {
     /// # Errors
     /// Fails if the store cannot be written.
     pub fn find_damage(&mut self, path: &RelPath) -> io::Result<Option<Entry>> {
-        let Some(known) = self.shared.as_known(path).ok().flatten() else { return Ok(None) };
-        let Entry::File { content, size, mode, mtime } = known.is.entry else { return Ok(None) };
+        let Some(known) = self.shared.entry_if_unchanged(path).ok().flatten() else { return Ok(None) };
+        let Entry::File { content, size, mode, mtime } = known.on_disk.entry else { return Ok(None) };
         let Ok(Some(manifest)) = self.shared.read_manifest(path, size) else { return Ok(None) };
         if manifest.content() == content {
             return Ok(None);
         }
         self.shared.store.put_manifest(&self.shared.disk, &manifest)?;
         let entry = Entry::File { content: manifest.content(), size, mode, mtime };
-        self.shared.index.put(path.clone(), Known { is: OnDisk { entry, ..known.is }, ..known });
+        self.shared.index.put(path.clone(), IndexEntry { on_disk: OnDisk { entry, ..known.on_disk }, ..known });
         self.shared.todo.wanted.insert(path.clone());
         Ok(self.shared.history.tree().at(path).map(|node| node.entry.clone()))
     }
@@ -111,30 +111,30 @@ impl<F: FileSystem> Engine<F> {
     pub fn bring(&mut self, content: ContentId, size: u64) -> io::Result<()> {
         let entry = Entry::File { content, size, mode: 0o600, mtime: self.shared.clock.wall };
         let path = RelPath::private(&format!("brought/{content}")); // a placeholder that never exists on the disk
-        if !self.shared.is_here(content, size)? {
-            self.fetches.look_for(&mut self.shared, &path, &entry)?;
+        if !self.shared.is_local(content, size)? {
+            self.fetches.start_fetch(&mut self.shared, &path, &entry)?;
         }
-        self.restorer.restores.insert(path, Restore::Wanted(entry));
+        self.restorer.restores.insert(path, Restore::StoreOnly(entry));
         Ok(())
     }
 
     /// Notifies the engine that a program wrote and closed a replaced or deleted file, which the store holds as `content`.
     pub fn touch_old(&mut self, content: ContentId) {
-        self.shared.late.written.insert(content);
+        self.shared.late.suspects.insert(content);
     }
 
     /// Publishes writes to files that were already replaced or deleted. Each write becomes a change of the version that the program had
     /// open, as if another device had made it. Returns false if there are no such writes.
-    pub(super) fn tell_late_changes(&mut self) -> io::Result<bool> {
-        let mut some = std::mem::take(&mut self.shared.late.written);
-        if let Some(next) = some.iter().nth(LATE).copied() {
-            self.shared.late.written = some.split_off(&next);
+    pub(super) fn publish_late_writes(&mut self) -> io::Result<bool> {
+        let mut some = std::mem::take(&mut self.shared.late.suspects);
+        if let Some(next) = some.iter().nth(LATE_CHECKS_PER_STEP).copied() {
+            self.shared.late.suspects = some.split_off(&next);
         }
-        let has_more = !self.shared.late.written.is_empty();
+        let has_more = !self.shared.late.suspects.is_empty();
         for old in some {
             let mut written = Vec::new();
             if let Err(error) = self.shared.store.rename_written(&self.shared.disk, old, &mut written) {
-                self.shared.late.written.insert(old); // retry when space may be available
+                self.shared.late.suspects.insert(old); // retry when space may be available
                 self.shared.trouble(RelPath::private("chunks"), &error);
             }
             let changes = written.into_iter().filter_map(|(manifest, stat)| self.late_change(old, &manifest, &stat));
@@ -145,7 +145,7 @@ impl<F: FileSystem> Engine<F> {
         if changes.is_empty() {
             return Ok(has_more && !self.shared.troubles.contains_key(&RelPath::private("chunks")));
         }
-        if let Err(error) = self.shared.tell(changes.clone())? {
+        if let Err(error) = self.shared.publish_before_install(changes.clone())? {
             self.shared.late.changes = changes;
             self.shared.trouble(RelPath::private("events.jsonl"), &error);
             return Ok(false);
@@ -160,7 +160,7 @@ impl<F: FileSystem> Engine<F> {
         // Without an `Origin` record, guess the latest event that has this content and whose file was replaced.
         let by_content = || {
             let is_replaced =
-                |path: &RelPath| !self.shared.index.get(path).is_some_and(|known| has_old(&known.is.entry));
+                |path: &RelPath| !self.shared.index.get(path).is_some_and(|known| has_old(&known.on_disk.entry));
             let events = history.events().filter(|event| event.change.entry.as_ref().is_some_and(has_old));
             events.filter(|event| is_replaced(&event.change.path)).last().map(|event| (event.id, event.change.path))
         };
@@ -177,7 +177,7 @@ impl<F: FileSystem> Engine<F> {
         let (mut found, mut brought, mut ended) = (Vec::new(), Vec::new(), Vec::new());
         for (path, restore) in &self.restorer.restores {
             match restore {
-                Restore::Sought(Entry::File { content, .. }) | Restore::Wanted(Entry::File { content, .. })
+                Restore::Fetching(Entry::File { content, .. }) | Restore::StoreOnly(Entry::File { content, .. })
                     if self.fetches.waits_for(*content) =>
                 {
                     if self.shared.peers.is_empty() {
@@ -188,17 +188,17 @@ impl<F: FileSystem> Engine<F> {
                         ended.push((path.clone(), Some("no connected peer has that version".to_owned())));
                     }
                 }
-                Restore::Sought(Entry::File { content, size, .. })
-                | Restore::Wanted(Entry::File { content, size, .. })
-                    if !self.fetches.has(*content) && !self.shared.is_here(*content, *size)? =>
+                Restore::Fetching(Entry::File { content, size, .. })
+                | Restore::StoreOnly(Entry::File { content, size, .. })
+                    if !self.fetches.has(*content) && !self.shared.is_local(*content, *size)? =>
                 {
                     let trouble = self.shared.troubles.get(path).map(|trouble| trouble.why.clone());
                     let why = || "the old version was removed before it could be restored".to_owned();
                     ended.push((path.clone(), Some(trouble.unwrap_or_else(why))));
                 }
-                Restore::Sought(entry) => found.push((path.clone(), entry.clone())),
-                Restore::Wanted(entry) => brought.push((path.clone(), entry.clone())),
-                Restore::Told => {
+                Restore::Fetching(entry) => found.push((path.clone(), entry.clone())),
+                Restore::StoreOnly(entry) => brought.push((path.clone(), entry.clone())),
+                Restore::Installing => {
                     let trouble = self.shared.troubles.get(path).map(|trouble| trouble.why.clone());
                     if trouble.is_some() || !self.shared.todo.wanted.contains(path) {
                         ended.push((path.clone(), trouble));
@@ -208,18 +208,18 @@ impl<F: FileSystem> Engine<F> {
         }
         for (path, entry) in &brought {
             let Entry::File { content, size, .. } = *entry else { continue };
-            if !self.shared.is_here(content, size)?
+            if !self.shared.is_local(content, size)?
                 && let Some(temp) =
                     self.fetches.write_content(&mut self.shared, path, entry, self.installer.has_staged(content))?
             {
                 let Stat { size, mtime, .. } = self.shared.disk.stat(&temp)?;
                 self.shared.store.keep(&self.shared.disk, &temp, content, None, (size, mtime))?;
-                self.fetches.forget_content(content);
+                self.fetches.release_buffer(content);
             }
             ended.push((path.clone(), None));
         }
         for (path, why) in ended {
-            if let Some(Restore::Wanted(Entry::File { content, .. })) = self.restorer.restores.remove(&path) {
+            if let Some(Restore::StoreOnly(Entry::File { content, .. })) = self.restorer.restores.remove(&path) {
                 self.shared.notices.push_back(Notice::Brought { content, is_here: why.is_none() });
                 continue;
             }
@@ -234,7 +234,7 @@ impl<F: FileSystem> Engine<F> {
         };
         for (path, _) in found.extract_if(.., has_it).collect::<Vec<_>>() {
             self.shared.todo.wanted.insert(path.clone());
-            self.restorer.restores.insert(path, Restore::Told);
+            self.restorer.restores.insert(path, Restore::Installing);
         }
         if found.is_empty() {
             return Ok(false);
@@ -246,11 +246,11 @@ impl<F: FileSystem> Engine<F> {
             moved_from: None,
             forgets: false,
         };
-        match self.shared.tell(found.iter().map(change).collect())? {
+        match self.shared.publish_before_install(found.iter().map(change).collect())? {
             Ok(()) => {
                 for (path, _) in found {
                     self.shared.todo.wanted.insert(path.clone());
-                    self.restorer.restores.insert(path, Restore::Told);
+                    self.restorer.restores.insert(path, Restore::Installing);
                 }
             }
             Err(error) => {

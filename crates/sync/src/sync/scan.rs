@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::time::Duration;
 
-use super::index::{Known, Stamp};
+use super::index::{IndexEntry, Stamp};
 use super::shared::Shared;
-use super::todo::{BUSY, Found, HOLD, Look, Writer};
+use super::todo::{BUSY_DELAY, Check, DEBOUNCE, LocalChange, Writer};
 use super::{Engine, Message, Notice};
 use crate::folder::{FileHasher, FileSystem, IgnoreRules, Kind, Stat, is_absent};
 use crate::merge::{Entry, OnDisk, PRIVATE, RelPath, WallTime};
@@ -24,21 +24,21 @@ use netbelt_machines::protocol::Time;
 const NO_DISK: &str = "it is on another file system than before, and its files are missing, so it is not synchronised until they are \
                                  back. To delete them everywhere, remove the directory";
 /// Maximum time to wait for more files to disappear, so that related deletions are evaluated together.
-const PATIENCE: Duration = Duration::from_secs(2);
+const DELETE_WINDOW: Duration = Duration::from_secs(2);
 /// Replaces `DELETE_WINDOW` once `MANY_MISSING` files are missing, because a mass deletion may be in progress.
-const LONG_PATIENCE: Duration = Duration::from_secs(60);
-const MANY: usize = 10;
+const MASS_DELETE_WINDOW: Duration = Duration::from_secs(60);
+const MANY_MISSING: usize = 10;
 /// Maximum time to wait for a program to finish writing a file, because some programs never stop.
-const LONGEST: Duration = Duration::from_secs(10);
+const MAX_WRITER_WAIT: Duration = Duration::from_secs(10);
 /// Time within which the watcher is expected to report a rename.
-pub(super) const TOLD: Duration = Duration::from_secs(1);
+pub(super) const WATCHER_LATENCY: Duration = Duration::from_secs(1);
 /// Two writes within this time may get the same timestamp from the file system.
-const SAME_TIME: Duration = Duration::from_secs(2);
+const TIMESTAMP_GRANULARITY: Duration = Duration::from_secs(2);
 /// Files up to this size are hashed in one step. Larger files are hashed incrementally, between other work.
-const SMALL: u64 = 1 << 20;
-const PIECE: usize = 4 << 20;
+const MAX_ONE_STEP_SIZE: u64 = 1 << 20;
+const BYTES_PER_STEP: usize = 4 << 20;
 /// Maximum number of paths that are checked before other work can run.
-const PATHS: usize = 256;
+const PATHS_PER_STEP: usize = 256;
 
 /// A large file that is being hashed.
 pub(super) struct Hashing<F: FileSystem> {
@@ -46,7 +46,7 @@ pub(super) struct Hashing<F: FileSystem> {
     file: F::File,
     hasher: FileHasher,
     stamp: Stamp,
-    look: Look,
+    check: Check,
 }
 
 pub(super) struct Scanner<F: FileSystem> {
@@ -54,14 +54,14 @@ pub(super) struct Scanner<F: FileSystem> {
     pub(super) unlisted: BTreeSet<RelPath>,
     pub(super) hashing: VecDeque<Hashing<F>>,
     /// Missing paths that are not treated as deleted yet.
-    pub(super) gone: BTreeSet<RelPath>,
-    gone_since: Option<Time>,
+    pub(super) missing: BTreeSet<RelPath>,
+    missing_since: Option<Time>,
 }
 
 impl<F: FileSystem> Default for Scanner<F> {
     fn default() -> Self {
-        let (unlisted, hashing, gone) = Default::default();
-        Self { unlisted, hashing, gone, gone_since: None }
+        let (unlisted, hashing, missing) = Default::default();
+        Self { unlisted, hashing, missing, missing_since: None }
     }
 }
 
@@ -73,67 +73,76 @@ impl<F: FileSystem> Hashing<F> {
 
 impl<F: FileSystem> Scanner<F> {
     /// Returns true if the path is, or contains, a directory that could not be listed. Such a path cannot be removed.
-    pub(super) fn hides(&self, path: &RelPath) -> bool {
+    pub(super) fn contains_unlisted(&self, path: &RelPath) -> bool {
         self.unlisted.range(path..).next().is_some_and(|at| at == path || at.is_below(path))
     }
 
     /// Returns true if the path is below a directory that could not be listed, so its state is unknown.
-    pub(super) fn is_hidden(&self, path: &RelPath) -> bool {
+    pub(super) fn is_below_unlisted(&self, path: &RelPath) -> bool {
         !self.unlisted.is_empty() && path.ancestors().any(|at| self.unlisted.contains(&at))
     }
 
     /// Detects a rename by inode. Returns the old path, the entry, and whether the content is certainly unchanged. The content is uncertain
     /// if the file was indexed so soon after a write that a second write could have the same timestamp.
-    fn moved_here(&self, shared: &Shared<F>, path: &RelPath, stamp: &Stamp) -> Option<(RelPath, Entry, bool)> {
+    fn detect_rename(&self, shared: &Shared<F>, path: &RelPath, stamp: &Stamp) -> Option<(RelPath, Entry, bool)> {
         shared.index.with_inode(stamp.inode).filter(|from| *from != path).find_map(|from| {
             let known = shared.index.get(from)?;
-            let is_moved = known.stamp.is_some_and(|before| before.is_moved(stamp));
-            let Entry::File { content, size, .. } = known.is.entry else { return None };
+            let is_moved = known.stamp.is_some_and(|before| before.equals_except_ctime(stamp));
+            let Entry::File { content, size, .. } = known.on_disk.entry else { return None };
             let entry = Entry::File { content, size, mode: stamp.mode, mtime: stamp.mtime };
-            (is_moved && matches!(shared.disk.find(from), Ok(None))).then(|| (from.clone(), entry, !known.is_fresh))
+            (is_moved && matches!(shared.disk.find(from), Ok(None))).then(|| (from.clone(), entry, !known.is_racy))
         })
     }
 
     /// Records a rename as one change. Otherwise, peers would delete the file at the old path and fetch it again for the new path.
-    fn judge_moved(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: Entry, stamp: Stamp, from: RelPath) {
+    fn record_rename(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: Entry, stamp: Stamp, from: RelPath) {
         if shared.index.get(&from).is_some() {
-            self.gone.remove(&from);
-            let gone = Found { entry: None, stamp: None, is_fresh: false, from: None };
-            shared.todo.found.insert(from.clone(), gone);
+            self.missing.remove(&from);
+            let gone = LocalChange { entry: None, stamp: None, is_racy: false, from: None };
+            shared.todo.unpublished.insert(from.clone(), gone);
         }
-        self.judge(shared, path, entry, stamp, Some(from));
+        self.classify(shared, path, entry, stamp, Some(from));
     }
 
     /// Indexes an entry without publishing it, because it is not a local change. The path is then reconciled with the tree.
-    fn have_seen(&mut self, shared: &mut Shared<F>, path: &RelPath, is: OnDisk, stamp: Stamp, is_fresh: bool) {
-        if !is.entry.is_directory() {
+    fn index_without_publishing(
+        &mut self,
+        shared: &mut Shared<F>,
+        path: &RelPath,
+        on_disk: OnDisk,
+        stamp: Stamp,
+        is_racy: bool,
+    ) {
+        if !on_disk.entry.is_directory() {
             for below in shared.with_all_below(path).split_off(1) {
                 shared.index.remove(&below);
                 shared.todo.wanted.insert(below);
             }
         }
-        shared.index.put(path.clone(), Known { is, stamp: Some(stamp), is_fresh, is_unsure: true, is_held: false });
+        shared
+            .index
+            .put(path.clone(), IndexEntry { on_disk, stamp: Some(stamp), is_racy, is_unflushed: true, is_held: false });
         shared.todo.wanted.insert(path.clone());
     }
 
     /// Clears the error of a readable path. If an install is pending at the path, retries the install immediately instead.
-    fn untrouble(&mut self, shared: &mut Shared<F>, path: &RelPath) {
+    fn clear_trouble(&mut self, shared: &mut Shared<F>, path: &RelPath) {
         if !shared.todo.wanted.contains(path) {
             shared.troubles.remove(path);
         } else if let Some(trouble) = shared.troubles.get_mut(path) {
-            trouble.is_tried = true;
+            trouble.is_retrying = true;
             shared.todo.wanted.wake(path);
         }
     }
 
     fn list(&mut self, shared: &mut Shared<F>, directory: &RelPath) -> io::Result<()> {
         let now = shared.clock.now;
-        let look = Look::at(now, Writer::Unknown);
+        let check = Check::at(now, Writer::Unknown);
         let names = match shared.disk.list(directory) {
             Ok(names) => names,
             Err(error) if directory.is_root() => return Err(error),
             Err(error) if is_absent(&error) => {
-                shared.todo.looks.insert(directory.clone(), look);
+                shared.todo.checks.insert(directory.clone(), check);
                 return Ok(());
             }
             // The contents of the directory are unknown, so none of its files count as deleted.
@@ -144,25 +153,25 @@ impl<F: FileSystem> Scanner<F> {
             }
         };
         if directory.is_root() && names.iter().all(|(name, _)| **name != *PRIVATE) {
-            return Err(no_home());
+            return Err(missing_sync_dir_error());
         }
         // Publish the directory before its files. The directory may have replaced a file of the same name.
         let is_directory = |entry: Option<&Entry>| entry.is_some_and(Entry::is_directory);
         if !directory.is_root()
-            && !is_directory(shared.index.get(directory).map(|known| &known.is.entry))
-            && !is_directory(shared.todo.found.get(directory).and_then(|found| found.entry.as_ref()))
+            && !is_directory(shared.index.get(directory).map(|known| &known.on_disk.entry))
+            && !is_directory(shared.todo.unpublished.get(directory).and_then(|found| found.entry.as_ref()))
             && let Ok(Some(stat)) = shared.disk.find(directory)
         {
-            self.see(shared, directory, &stat, look)?;
+            self.check_existing(shared, directory, &stat, check)?;
         }
-        if shared.lacks_disk(directory) {
+        if shared.is_unmounted(directory) {
             self.unlisted.insert(directory.clone());
             shared.trouble_because(directory.clone(), NO_DISK);
             return Ok(());
         }
         if self.unlisted.remove(directory) {
-            self.untrouble(shared, directory);
-            shared.look_again(directory.clone());
+            self.clear_trouble(shared, directory);
+            shared.recheck(directory.clone());
         }
         let (mut there, mut bad) = (BTreeSet::new(), None);
         for (name, stat) in names.iter().filter(|(name, _)| !directory.is_root() || **name != *PRIVATE) {
@@ -172,8 +181,8 @@ impl<F: FileSystem> Scanner<F> {
                         shared.todo.listings.insert(path.clone());
                     }
                     // Skip a path that is waiting for its writer, because each listing would otherwise restart the wait.
-                    if shared.todo.looks.get(&path).is_none_or(|look| look.patience.is_none()) {
-                        self.see(shared, &path, stat, look)?;
+                    if shared.todo.checks.get(&path).is_none_or(|check| check.deadline.is_none()) {
+                        self.check_existing(shared, &path, stat, check)?;
                     }
                     there.insert(path);
                 }
@@ -185,26 +194,26 @@ impl<F: FileSystem> Scanner<F> {
                 let why = format!("a path in it cannot be synchronised: {why}");
                 shared.trouble_because(directory.clone(), why);
             }
-            None => self.untrouble(shared, directory),
+            None => self.clear_trouble(shared, directory),
         }
         let known = shared.index.range(directory).map(|(path, _)| path);
         let gone = known.filter(|path| path.parent().as_ref() == Some(directory) && !there.contains(*path));
         for path in gone.cloned().collect::<Vec<_>>() {
-            shared.todo.looks.entry(path).or_insert(look);
+            shared.todo.checks.entry(path).or_insert(check);
         }
         Ok(())
     }
 
     /// Checks a path that exists on the disk.
-    fn see(&mut self, shared: &mut Shared<F>, path: &RelPath, stat: &Stat, look: Look) -> io::Result<()> {
+    fn check_existing(&mut self, shared: &mut Shared<F>, path: &RelPath, stat: &Stat, check: Check) -> io::Result<()> {
         let is_directory = stat.kind == Kind::Directory;
-        if !path.is_root() && shared.rules.is_ignored(path, is_directory) || self.is_hidden(path) {
+        if !path.is_root() && shared.rules.is_ignored(path, is_directory) || self.is_below_unlisted(path) {
             return Ok(());
         }
         // A changed device number may be the first sign that the parent directory was unmounted.
         if let Some(parent) = path.parent()
             && shared.index.get(&parent).and_then(|known| known.stamp).is_some_and(|known| known.device != stat.device)
-            && shared.lacks_disk(&parent)
+            && shared.is_unmounted(&parent)
         {
             shared.todo.listings.insert(parent);
             return Ok(());
@@ -215,7 +224,7 @@ impl<F: FileSystem> Scanner<F> {
         if let Some(known) = shared.index.get(path).filter(|known| known.is_held).cloned()
             && shared.history.tree().at(path).is_some()
         {
-            shared.index.put(path.clone(), Known { is_held: false, ..known }); // the file has reappeared
+            shared.index.put(path.clone(), IndexEntry { is_held: false, ..known }); // the file has reappeared
             shared.deletes.confirmed.remove(path);
         }
         if !is_directory {
@@ -229,9 +238,9 @@ impl<F: FileSystem> Scanner<F> {
         }
         let stamp = Stamp::of(stat);
         let known = shared.index.get(path);
-        if path.is_root() || known.is_some_and(|known| known.stamp == Some(stamp) && !known.is_fresh) {
+        if path.is_root() || known.is_some_and(|known| known.stamp == Some(stamp) && !known.is_racy) {
             if !is_directory {
-                self.untrouble(shared, path);
+                self.clear_trouble(shared, path);
             }
             return Ok(());
         }
@@ -240,47 +249,47 @@ impl<F: FileSystem> Scanner<F> {
                 shared.trouble_because(path.clone(), format!("it is {what}, which is not synchronised"));
             }
             Kind::Symlink => match shared.disk.read_link(path) {
-                Ok(target) => self.judge(shared, path, Entry::Symlink { target }, stamp, None),
-                Err(error) if is_absent(&error) => shared.todo.looks.extend([(path.clone(), look)]),
+                Ok(target) => self.classify(shared, path, Entry::Symlink { target }, stamp, None),
+                Err(error) if is_absent(&error) => shared.todo.checks.extend([(path.clone(), check)]),
                 Err(error) => shared.trouble(path.clone(), &error),
             },
-            Kind::Directory if shared.lacks_disk(path) => drop(shared.todo.listings.insert(path.clone())), // the listing reports the error
+            Kind::Directory if shared.is_unmounted(path) => drop(shared.todo.listings.insert(path.clone())), // the listing reports the error
             Kind::Directory => {
-                if !known.is_some_and(|known| known.is.entry.is_directory()) {
+                if !known.is_some_and(|known| known.on_disk.entry.is_directory()) {
                     shared.todo.listings.insert(path.clone());
                 }
-                self.judge(shared, path, Entry::Directory { mode: stamp.mode }, stamp, None);
+                self.classify(shared, path, Entry::Directory { mode: stamp.mode }, stamp, None);
             }
-            Kind::File => self.see_file(shared, path, stamp, look)?,
+            Kind::File => self.check_file(shared, path, stamp, check)?,
         }
         Ok(())
     }
 
-    fn see_file(&mut self, shared: &mut Shared<F>, path: &RelPath, stamp: Stamp, look: Look) -> io::Result<()> {
+    fn check_file(&mut self, shared: &mut Shared<F>, path: &RelPath, stamp: Stamp, check: Check) -> io::Result<()> {
         let (now, wall) = (shared.clock.now, shared.clock.wall);
-        if let Some((from, entry, is_certain)) = self.moved_here(shared, path, &stamp) {
-            if !look.is_held {
-                self.look_later(shared, path.clone(), HOLD, Look { is_held: true, ..look });
+        if let Some((from, entry, is_certain)) = self.detect_rename(shared, path, &stamp) {
+            if !check.is_second {
+                self.check_later(shared, path.clone(), DEBOUNCE, Check { is_second: true, ..check });
                 return Ok(());
             }
             if is_certain {
-                self.judge_moved(shared, path, entry, stamp, from);
+                self.record_rename(shared, path, entry, stamp, from);
                 return Ok(());
             }
         }
         let since = Duration::from_nanos(wall.0.saturating_sub(stamp.ctime.0).try_into().unwrap_or_default());
         let is_written =
-            |before: &Known| before.stamp.is_none_or(|it| (it.size, it.mtime) != (stamp.size, stamp.mtime));
-        let rest = look.writer.rest(&stamp, shared.index.get(path).is_some());
-        let patience = look.patience.unwrap_or(now + LONGEST);
+            |before: &IndexEntry| before.stamp.is_none_or(|it| (it.size, it.mtime) != (stamp.size, stamp.mtime));
+        let rest = check.writer.quiet_period(&stamp, shared.index.get(path).is_some());
+        let patience = check.deadline.unwrap_or(now + MAX_WRITER_WAIT);
         if since < rest && now < patience && shared.index.get(path).is_none_or(is_written) {
-            self.look_later(shared, path.clone(), rest - since, Look { patience: Some(patience), ..look });
+            self.check_later(shared, path.clone(), rest - since, Check { deadline: Some(patience), ..check });
             return Ok(());
         }
-        if let Some(next) = shared.todo.paces.get(path).map(|pace| pace.next).filter(|next| *next > now) {
+        if let Some(next) = shared.todo.throttles.get(path).map(|pace| pace.next).filter(|next| *next > now) {
             let writer =
-                if look.writer == Writer::Closed(None) { Writer::Closed(Some(stamp.ctime)) } else { look.writer };
-            self.look_later(shared, path.clone(), next.since(now), Look { writer, ..look });
+                if check.writer == Writer::Closed(None) { Writer::Closed(Some(stamp.ctime)) } else { check.writer };
+            self.check_later(shared, path.clone(), next.since(now), Check { writer, ..check });
             return Ok(());
         }
         if self.hashing.iter().any(|hashing| hashing.path == *path) {
@@ -289,7 +298,7 @@ impl<F: FileSystem> Scanner<F> {
         let file = match shared.disk.open(path) {
             Ok(file) => file,
             Err(error) if is_absent(&error) || error.kind() == io::ErrorKind::InvalidInput => {
-                shared.todo.looks.insert(path.clone(), look); // the path was removed or changed its type
+                shared.todo.checks.insert(path.clone(), check); // the path was removed or changed its type
                 return Ok(());
             }
             Err(error) => {
@@ -297,13 +306,15 @@ impl<F: FileSystem> Scanner<F> {
                 return Ok(());
             }
         };
-        let old = match shared.index.get(path).map(|known| &known.is.entry) {
-            Some(Entry::File { content, .. }) if stamp.size > SMALL => shared.store.manifest(&shared.disk, *content)?,
+        let old = match shared.index.get(path).map(|known| &known.on_disk.entry) {
+            Some(Entry::File { content, .. }) if stamp.size > MAX_ONE_STEP_SIZE => {
+                shared.store.manifest(&shared.disk, *content)?
+            }
             _ => None,
         };
         let hasher = FileHasher::new(stamp.size, &old.unwrap_or_default());
-        let mut hashing = Hashing { path: path.clone(), file, hasher, stamp, look };
-        if stamp.size > SMALL {
+        let mut hashing = Hashing { path: path.clone(), file, hasher, stamp, check };
+        if stamp.size > MAX_ONE_STEP_SIZE {
             self.hashing.push_back(hashing);
             return Ok(());
         }
@@ -317,63 +328,72 @@ impl<F: FileSystem> Scanner<F> {
                 }
             }
         }
-        self.have_read(shared, hashing)
+        self.finish_hashing(shared, hashing)
     }
 
     /// Classifies a scanned entry as unchanged, equal to the tree, left over from a crash, or a local change. Only local changes are
     /// published.
-    fn judge(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: Entry, stamp: Stamp, from: Option<RelPath>) {
+    fn classify(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: Entry, stamp: Stamp, from: Option<RelPath>) {
         if !entry.is_directory() {
-            self.untrouble(shared, path);
+            self.clear_trouble(shared, path);
         }
-        let is_fresh = shared.clock.wall.0.saturating_sub(stamp.ctime.0) < SAME_TIME.as_nanos() as i64;
+        let is_racy = shared.clock.wall.0.saturating_sub(stamp.ctime.0) < TIMESTAMP_GRANULARITY.as_nanos() as i64;
         let tree = shared.history.tree();
         let wanted = tree.at(path).map(|node| &node.entry);
         let known = shared.index.get(path).cloned();
         if let Some(known) = &known
-            && known.is.entry.is_alike(&entry)
+            && known.on_disk.entry.is_alike(&entry)
         {
-            let is_touched = known.stamp.map_or(known.is.entry != entry, |before| {
+            let is_touched = known.stamp.map_or(known.on_disk.entry != entry, |before| {
                 before.mode != stamp.mode && !matches!(entry, Entry::Symlink { .. })
                     || before.mtime != stamp.mtime && matches!(entry, Entry::File { .. })
             });
             // If different content is about to be installed, do not publish the attributes, because the install overwrites them.
             if !is_touched || wanted.is_none_or(|wanted| !wanted.is_alike(&entry)) {
-                let is = OnDisk { entry: if is_touched { entry } else { known.is.entry.clone() }, ..known.is.clone() };
+                let on_disk = OnDisk {
+                    entry: if is_touched { entry } else { known.on_disk.entry.clone() },
+                    ..known.on_disk.clone()
+                };
                 shared.index.put(
                     path.clone(),
-                    Known { is, stamp: Some(stamp), is_fresh, is_unsure: known.is_unsure, is_held: false },
+                    IndexEntry {
+                        on_disk,
+                        stamp: Some(stamp),
+                        is_racy,
+                        is_unflushed: known.is_unflushed,
+                        is_held: false,
+                    },
                 );
                 return;
             }
             // During recovery, new attributes are not a local change if a power failure may have reverted them, or if they already match
             // the tree.
-            if shared.recovers && (shared.lost_power || wanted == Some(&entry)) {
-                let is = OnDisk { entry, base: known.is.base.clone() };
-                self.have_seen(shared, path, is, stamp, is_fresh);
+            if shared.is_recovering && (shared.lost_power || wanted == Some(&entry)) {
+                let on_disk = OnDisk { entry, base: known.on_disk.base.clone() };
+                self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
                 return;
             }
-        } else if !shared.may_have_lost() && known.as_ref().is_some_and(|known| shared.stands_beside(known)) {
+        } else if !shared.may_have_lost_writes() && known.as_ref().is_some_and(|known| shared.is_live_version(known)) {
             // The user replaced a version that is still in the tree. Publish the change, or that version would return as a conflict copy.
         } else if wanted.is_some_and(|wanted| wanted.is_alike(&entry)) {
             // Another peer made the same change, or sync-peer installed this entry and crashed before updating the index.
-            let is = OnDisk { entry, base: tree.heads(path) };
-            self.have_seen(shared, path, is, stamp, is_fresh);
+            let on_disk = OnDisk { entry, base: tree.heads(path) };
+            self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
             return;
-        } else if shared.recovers
-            && let Some(is) = what_was_undone(shared, path, known.as_ref(), &entry, &stamp)
+        } else if shared.is_recovering
+            && let Some(on_disk) = crash_leftover(shared, path, known.as_ref(), &entry, &stamp)
         {
-            self.have_seen(shared, path, is, stamp, is_fresh);
+            self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
             return;
         }
-        if shared.recovery.unread.remove(path)
+        if shared.recovery.unreadable.remove(path)
             && let Some(event) = shared.history.find(path, &entry)
         {
-            let is = OnDisk { entry, base: vec![event] };
-            self.have_seen(shared, path, is, stamp, is_fresh);
+            let on_disk = OnDisk { entry, base: vec![event] };
+            self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
             return;
         }
-        let is_apart = shared.may_have_lost();
+        let is_apart = shared.may_have_lost_writes();
         if !entry.is_directory() {
             // If a file replaced a directory, the paths below it were deleted. After a power failure, those paths may instead have been
             // lost.
@@ -391,63 +411,66 @@ impl<F: FileSystem> Scanner<F> {
         if is_apart {
             // The disk or the index may have lost recent writes, so it is unknown which version the user replaced.
             shared.index.remove(path);
-            shared.recovery.are_apart.insert(path.clone());
+            shared.recovery.unknown_base.insert(path.clone());
         }
-        shared.todo.found.insert(path.clone(), Found { entry: Some(entry), stamp: Some(stamp), is_fresh, from });
+        shared
+            .todo
+            .unpublished
+            .insert(path.clone(), LocalChange { entry: Some(entry), stamp: Some(stamp), is_racy, from });
     }
 
     /// Checks a path that does not exist on the disk.
-    fn miss(&mut self, shared: &mut Shared<F>, path: &RelPath, look: Look) {
+    fn check_missing(&mut self, shared: &mut Shared<F>, path: &RelPath, check: Check) {
         self.unlisted.remove(path);
-        if self.is_hidden(path) {
+        if self.is_below_unlisted(path) {
             return;
         }
         // The file system may store the reported name with a different spelling. Listing the parent finds that spelling.
-        if !look.is_held && shared.disk.stat(path).is_ok() {
+        if !check.is_second && shared.disk.stat(path).is_ok() {
             shared.todo.listings.extend(path.parent());
         }
         let tree = shared.history.tree();
         let Some(known) = shared.index.get(path) else {
             // The path was created and removed before it was published, so drop the unpublished changes at and below it.
-            let there = shared.todo.found.range(path..).take_while(|(at, _)| *at == path || at.is_below(path));
+            let there = shared.todo.unpublished.range(path..).take_while(|(at, _)| *at == path || at.is_below(path));
             let there: Vec<_> = there.filter(|(_, found)| found.entry.is_some()).map(|(at, _)| at.clone()).collect();
-            there.iter().for_each(|at| drop(shared.todo.found.remove(at)));
-            return self.untrouble(shared, path);
+            there.iter().for_each(|at| drop(shared.todo.unpublished.remove(at)));
+            return self.clear_trouble(shared, path);
         };
-        if shared.rules.is_ignored(path, known.is.entry.is_directory()) {
+        if shared.rules.is_ignored(path, known.on_disk.entry.is_directory()) {
             return;
         }
         // Fetch the file again if it may be missing because of an incomplete backup, or because it was not flushed before a power failure.
         // Also publish no tombstone if peers have already deleted the path, unless the local version is still in the tree as a conflict
         // copy.
-        let is_lost = shared.is_copy || shared.may_have_lost() && known.is_unsure;
-        if is_lost || tree.at(path).is_none() && !shared.stands_beside(known) {
+        let is_lost = shared.is_copy || shared.may_have_lost_writes() && known.is_unflushed;
+        if is_lost || tree.at(path).is_none() && !shared.is_live_version(known) {
             // Check the children separately, because the user may have deleted them.
             for below in shared.with_all_below(path).split_off(1) {
-                shared.todo.looks.entry(below).or_insert(look);
+                shared.todo.checks.entry(below).or_insert(check);
             }
             shared.index.remove(path);
             shared.todo.wanted.insert(path.clone());
             return;
         }
-        if look.is_held {
-            self.gone.insert(path.clone());
+        if check.is_second {
+            self.missing.insert(path.clone());
         } else {
-            self.look_later(shared, path.clone(), HOLD, Look { is_held: true, ..look });
+            self.check_later(shared, path.clone(), DEBOUNCE, Check { is_second: true, ..check });
         }
     }
 
     /// Classifies a fully hashed file. If the file changed during the read, schedules a retry instead.
-    fn have_read(&mut self, shared: &mut Shared<F>, hashing: Hashing<F>) -> io::Result<()> {
-        let Hashing { path, hasher, stamp, look, .. } = hashing;
+    fn finish_hashing(&mut self, shared: &mut Shared<F>, hashing: Hashing<F>) -> io::Result<()> {
+        let Hashing { path, hasher, stamp, check, .. } = hashing;
         let is_same = matches!(shared.disk.find(&path), Ok(Some(stat)) if Stamp::of(&stat) == stamp);
         let manifest = hasher.finish().filter(|_| is_same);
         let Some(manifest) = manifest else {
-            if look.tries == 1 {
+            if check.tries == 1 {
                 shared.notices.push_back(Notice::Busy { path: path.clone() });
             }
-            let pause = BUSY * 2_u32.pow(look.tries.min(6));
-            self.look_later(shared, path, pause, Look { tries: look.tries + 1, ..look });
+            let pause = BUSY_DELAY * 2_u32.pow(check.tries.min(6));
+            self.check_later(shared, path, pause, Check { tries: check.tries + 1, ..check });
             return Ok(());
         };
         let entry = Entry::File { content: manifest.content(), size: stamp.size, mode: stamp.mode, mtime: stamp.mtime };
@@ -456,21 +479,21 @@ impl<F: FileSystem> Scanner<F> {
             shared.trouble(path, &error);
             return Ok(());
         }
-        match self.moved_here(shared, &path, &stamp) {
-            Some((from, before, _)) if before.is_alike(&entry) => self.judge_moved(shared, &path, entry, stamp, from),
-            _ => self.judge(shared, &path, entry, stamp, None),
+        match self.detect_rename(shared, &path, &stamp) {
+            Some((from, before, _)) if before.is_alike(&entry) => self.record_rename(shared, &path, entry, stamp, from),
+            _ => self.classify(shared, &path, entry, stamp, None),
         }
         Ok(())
     }
 
     /// Hashes the next part of a large file. Returns false if no file is being hashed.
-    pub(super) fn read_on(&mut self, shared: &mut Shared<F>) -> io::Result<bool> {
+    pub(super) fn hash_some(&mut self, shared: &mut Shared<F>) -> io::Result<bool> {
         let Some(mut hashing) = self.hashing.pop_front() else { return Ok(false) };
-        for _ in 0..PIECE / shared.buffer.len() {
+        for _ in 0..BYTES_PER_STEP / shared.buffer.len() {
             match hashing.hasher.work(&shared.disk, &hashing.file, &mut shared.buffer) {
                 Ok(true) => {}
                 Ok(false) => {
-                    self.have_read(shared, hashing)?;
+                    self.finish_hashing(shared, hashing)?;
                     return Ok(true);
                 }
                 Err(error) => {
@@ -484,23 +507,25 @@ impl<F: FileSystem> Scanner<F> {
     }
 
     /// Treats the missing paths as deleted, unless they have reappeared or their directory cannot be listed.
-    fn believe_what_is_gone(&mut self, shared: &mut Shared<F>) -> io::Result<()> {
-        if self.gone.is_empty() {
+    fn commit_deletions(&mut self, shared: &mut Shared<F>) -> io::Result<()> {
+        if self.missing.is_empty() {
             return Ok(());
         }
         // Wait while more files are disappearing, so that the whole deletion is evaluated at once.
-        let (now, since) = (shared.clock.now, *self.gone_since.get_or_insert(shared.clock.now));
-        let patience = if self.gone.len() >= MANY { LONG_PATIENCE } else { PATIENCE };
-        if now < since + patience && shared.todo.looks.values().any(|look| look.is_held && look.due <= now + HOLD) {
+        let (now, since) = (shared.clock.now, *self.missing_since.get_or_insert(shared.clock.now));
+        let patience = if self.missing.len() >= MANY_MISSING { MASS_DELETE_WINDOW } else { DELETE_WINDOW };
+        if now < since + patience
+            && shared.todo.checks.values().any(|look| look.is_second && look.due <= now + DEBOUNCE)
+        {
             return Ok(());
         }
         if shared.disk.find(&RelPath::private("events.jsonl"))?.is_none() {
-            return Err(no_home()); // removing the whole synchronised directory must not delete files on peers
+            return Err(missing_sync_dir_error()); // removing the whole synchronised directory must not delete files on peers
         }
-        self.gone_since = None;
+        self.missing_since = None;
         let mut lists = BTreeMap::new();
         let mut gone = BTreeSet::new();
-        for path in std::mem::take(&mut self.gone) {
+        for path in std::mem::take(&mut self.missing) {
             let is_missing = |at: &RelPath| !at.is_root() && matches!(shared.disk.find(at), Ok(None));
             // Find the topmost missing ancestor, because parent directories may be missing too.
             let top = path.ancestors().take_while(is_missing).last().unwrap_or_else(|| path.clone());
@@ -517,10 +542,10 @@ impl<F: FileSystem> Scanner<F> {
                 names.map_err(|error| (is_absent(&error), error.to_string()))
             });
             match names {
-                Ok(_) if shared.lacks_disk(&parent) => drop(shared.todo.listings.insert(parent)),
+                Ok(_) if shared.is_unmounted(&parent) => drop(shared.todo.listings.insert(parent)),
                 Ok(names) if !names.contains(top.name()) => gone.extend(shared.with_all_below(&path)),
-                Ok(_) => shared.look_again(path),
-                Err((true, _)) => shared.look_again(parent),
+                Ok(_) => shared.recheck(path),
+                Err((true, _)) => shared.recheck(parent),
                 Err((false, why)) => {
                     let why = why.clone();
                     shared.trouble_because(parent, why);
@@ -530,9 +555,9 @@ impl<F: FileSystem> Scanner<F> {
         // Unflushed files in a deleted or renamed directory may have been lost in the power failure before the user's change. Fetch them
         // again.
         let is_lost = |path: &RelPath| {
-            shared.may_have_lost()
-                && shared.index.get(path).is_some_and(|known| known.is_unsure)
-                && !shared.todo.found.contains_key(path)
+            shared.may_have_lost_writes()
+                && shared.index.get(path).is_some_and(|known| known.is_unflushed)
+                && !shared.todo.unpublished.contains_key(path)
         };
         for path in gone.extract_if(.., is_lost).collect::<Vec<_>>() {
             shared.index.remove(&path);
@@ -542,17 +567,17 @@ impl<F: FileSystem> Scanner<F> {
         Ok(())
     }
 
-    fn look_later(&mut self, shared: &mut Shared<F>, path: RelPath, after: Duration, look: Look) {
-        shared.todo.looks.insert(path, Look { due: shared.clock.now + after, ..look });
+    fn check_later(&mut self, shared: &mut Shared<F>, path: RelPath, after: Duration, check: Check) {
+        shared.todo.checks.insert(path, Check { due: shared.clock.now + after, ..check });
     }
 
     /// Returns true if all local changes have been scanned and published, except in files that change constantly.
-    pub(super) fn has_looked(&self, shared: &Shared<F>) -> bool {
-        let is_busy = |look: &Look| look.tries > 0;
+    pub(super) fn is_complete(&self, shared: &Shared<F>) -> bool {
+        let is_busy = |look: &Check| look.tries > 0;
         shared.todo.listings.is_empty()
             && self.hashing.is_empty()
-            && shared.todo.found.is_empty()
-            && shared.todo.looks.values().all(is_busy)
+            && shared.todo.unpublished.is_empty()
+            && shared.todo.checks.values().all(is_busy)
     }
 }
 
@@ -561,7 +586,7 @@ impl<F: FileSystem> Engine<F> {
     pub fn touch(&mut self, path: RelPath, is_closed: bool) {
         self.shared.has_new_rules |= is_closed && IgnoreRules::are_at(&path); // new rules must apply to files created right afterwards
         let writer = if is_closed { Writer::Closed(None) } else { Writer::MayWrite };
-        self.shared.todo.hear(self.shared.clock.now, path, writer);
+        self.shared.todo.schedule_check(self.shared.clock.now, path, writer);
     }
 
     /// Schedules a scan of the whole directory.
@@ -578,8 +603,8 @@ impl<F: FileSystem> Engine<F> {
     pub fn touch_closed(&mut self, path: RelPath, by: WallTime) {
         self.shared.has_new_rules |= IgnoreRules::are_at(&path);
         let now = self.shared.clock.now;
-        let is_own = self.installer.put.remove(&path).is_some_and(|at| now < at + TOLD);
-        self.shared.todo.hear(
+        let is_own = self.installer.installed_at.remove(&path).is_some_and(|at| now < at + WATCHER_LATENCY);
+        self.shared.todo.schedule_check(
             self.shared.clock.now,
             path,
             if is_own { Writer::MayWrite } else { Writer::Closed(Some(by)) },
@@ -588,75 +613,78 @@ impl<F: FileSystem> Engine<F> {
 
     /// Cancels the rate limits of constantly changing files, so that these files are checked immediately.
     pub fn hurry(&mut self) {
-        self.shared.todo.paces.clear();
-        let is_paced = |look: &&mut Look| look.tries == 0 && !look.is_held && look.patience.is_none();
+        self.shared.todo.throttles.clear();
+        let is_paced = |look: &&mut Check| look.tries == 0 && !look.is_second && look.deadline.is_none();
         self.shared
             .todo
-            .looks
+            .checks
             .values_mut()
             .filter(is_paced)
             .for_each(|look| look.due = look.due.min(self.shared.clock.now));
     }
 
     /// Lists one directory, or checks some paths that are due. Returns false if nothing is due.
-    pub(super) fn look_at_some(&mut self) -> io::Result<bool> {
+    pub(super) fn scan_some(&mut self) -> io::Result<bool> {
         if let Some(directory) = self.shared.todo.listings.pop_first() {
             self.scanner.list(&mut self.shared, &directory)?;
             return Ok(true);
         }
         let now = self.shared.clock.now;
         // Drop the errors of internal files whose retry did not fail.
-        self.shared.troubles.retain(|path, trouble| !path.is_private() || trouble.again_at > now || !trouble.is_tried);
+        self.shared
+            .troubles
+            .retain(|path, trouble| !path.is_private() || trouble.retry_at > now || !trouble.is_retrying);
         let mut is_own_due = false;
         for (path, trouble) in &mut self.shared.troubles {
-            if trouble.again_at <= now {
-                trouble.again_at = now + trouble.pause;
-                trouble.is_tried = true;
+            if trouble.retry_at <= now {
+                trouble.retry_at = now + trouble.backoff;
+                trouble.is_retrying = true;
                 if path.is_private() {
                     is_own_due = true;
                     continue;
                 }
                 self.shared.todo.wanted.wake(path);
-                let look = Look::at(now, Writer::Unknown);
-                self.shared.todo.looks.entry(path.clone()).or_insert(look);
+                let check = Check::at(now, Writer::Unknown);
+                self.shared.todo.checks.entry(path.clone()).or_insert(check);
             }
         }
         if is_own_due {
-            self.installer.keep_asides(&mut self.shared);
+            self.installer.retry_unstored(&mut self.shared);
             self.report_available();
             // If the log was full, received batches were dropped, so request them again.
             let known = self.shared.history.known();
-            self.shared.peers.values_mut().for_each(|peer| peer.say(Message::Known(known.clone())));
+            self.shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
         }
-        let due: Vec<_> = self.shared.todo.looks.iter().filter(|(_, look)| look.due <= now).take(PATHS).collect();
-        let due: Vec<_> = due.into_iter().map(|(path, look)| (path.clone(), *look)).collect();
-        for (path, look) in &due {
-            self.shared.todo.looks.remove(path);
+        let due: Vec<_> =
+            self.shared.todo.checks.iter().filter(|(_, check)| check.due <= now).take(PATHS_PER_STEP).collect();
+        let due: Vec<_> = due.into_iter().map(|(path, check)| (path.clone(), *check)).collect();
+        for (path, check) in &due {
+            self.shared.todo.checks.remove(path);
             match self.shared.disk.find(path) {
-                Ok(Some(stat)) => self.scanner.see(&mut self.shared, path, &stat, *look)?,
-                Ok(None) => self.scanner.miss(&mut self.shared, path, *look),
+                Ok(Some(stat)) => self.scanner.check_existing(&mut self.shared, path, &stat, *check)?,
+                Ok(None) => self.scanner.check_missing(&mut self.shared, path, *check),
                 Err(error) => self.shared.trouble(path.clone(), &error),
             }
         }
-        self.scanner.believe_what_is_gone(&mut self.shared)?;
+        self.scanner.commit_deletions(&mut self.shared)?;
         Ok(!due.is_empty())
     }
 }
 
-fn no_home() -> io::Error {
+fn missing_sync_dir_error() -> io::Error {
     let why = "its .sync is missing: the directory was removed, or another file system is mounted there";
     io::Error::new(io::ErrorKind::NotFound, why)
 }
 
 /// Returns the state to index if the scanned entry is left over from a crash. Returns `None` if the entry is a local change.
-fn what_was_undone<F: FileSystem>(
+fn crash_leftover<F: FileSystem>(
     shared: &Shared<F>,
     path: &RelPath,
-    known: Option<&Known>,
+    known: Option<&IndexEntry>,
     entry: &Entry,
     stamp: &Stamp,
 ) -> Option<OnDisk> {
-    let base = known.map(|known| &known.is.base[..]).unwrap_or_default();
+    let base = known.map(|known| &known.on_disk.base[..]).unwrap_or_default();
     // The previous run installed this version, or a power failure reverted the file to it.
     if (shared.lost_power || known.is_none())
         && let Some(had) = shared.recovery.old_paths.get(path)
@@ -666,7 +694,7 @@ fn what_was_undone<F: FileSystem>(
         return Some(OnDisk { entry: entry.clone(), base: vec![event] });
     }
     // A power failure can leave a recently written file empty or filled with zeros.
-    let had_bytes = known.is_some_and(|known| matches!(known.is.entry, Entry::File { size: 1.., .. }));
+    let had_bytes = known.is_some_and(|known| matches!(known.on_disk.entry, Entry::File { size: 1.., .. }));
     let is_hollow = || matches!(entry, Entry::File { size: 0, .. }) || has_only_zeros(shared, path, stamp);
     let is_undone = shared.lost_power && had_bytes && is_hollow() && !mutant!("sync_hollow_file_published");
     is_undone.then(|| OnDisk { entry: entry.clone(), base: base.to_vec() })

@@ -5,8 +5,8 @@ use std::io;
 
 use bytes::Bytes;
 
-use super::index::Known;
-use super::peer::{Access, Part, Peer, Question};
+use super::index::IndexEntry;
+use super::peer::{Access, Peer, Push, Request};
 use super::shared::Shared;
 use super::{Engine, Message, Notice};
 use crate::folder::{FileSystem, Manifest, WHOLE};
@@ -18,7 +18,7 @@ use netbelt_machines::mutant;
 pub(super) struct Rights {
     access: BTreeMap<DeviceId, Access>,
     /// Rejected events of read-only devices, with their authors and sequence numbers.
-    refused: BTreeMap<EventId, (Author, u64)>,
+    rejected: BTreeMap<EventId, (Author, u64)>,
     /// For each read-only author, the sequence number up to which its events are accepted, because a device with write access built on
     /// them.
     adopted: BTreeMap<Author, u64>,
@@ -26,7 +26,7 @@ pub(super) struct Rights {
 
 impl Rights {
     /// Returns the read-only device because of which the batch is rejected, or `None` if the batch is allowed.
-    fn whose_is_refused<F: FileSystem>(&self, shared: &Shared<F>, from: DeviceId, batch: &Batch) -> Option<DeviceId> {
+    fn read_only_source<F: FileSystem>(&self, shared: &Shared<F>, from: DeviceId, batch: &Batch) -> Option<DeviceId> {
         let Event { author, seq, .. } = &batch.events[0];
         let may_only_read = |device| self.access.get(&device) == Some(&Access::ReadOnly);
         if self.adopted.get(author).is_some_and(|last| seq <= last) {
@@ -50,23 +50,23 @@ impl Rights {
         for (id, peer) in &mut shared.peers {
             let access = of(&self.access, id);
             if access != of(&before, id) {
-                peer.say(Message::Settled(access_mark(access)));
-                peer.told = None; // resend the state: first-release peers mistake the mark for it
+                peer.send(Message::Settled(access_mark(access)));
+                peer.last_sent_digest = None; // resend the state: first-release peers mistake the mark for it
             }
         }
-        if !self.refused.is_empty() {
-            self.hear_refused_again(shared);
+        if !self.rejected.is_empty() {
+            self.request_rejected_again(shared);
         }
     }
 
     /// Requests the rejected events again, because some of them may have become acceptable.
-    fn hear_refused_again<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
-        self.refused.clear();
+    fn request_rejected_again<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
+        self.rejected.clear();
         let known = shared.history.known();
-        shared.peers.values_mut().for_each(|peer| peer.say(Message::Known(known.clone())));
+        shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
     }
 
-    fn take_batch<F: FileSystem>(
+    fn on_batch<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
         from: DeviceId,
@@ -80,14 +80,14 @@ impl Rights {
             batch.events.iter_mut().for_each(|event| event.time = event.time.min(shared.clock.wall));
         }
         let author = batch.events[0].author;
-        if let Some(of) = self.whose_is_refused(shared, from, &batch) {
+        if let Some(of) = self.read_only_source(shared, from, &batch) {
             let end = batch.events.last().expect("a batch has an event").id;
             let peer = shared.peers.get_mut(&from).expect("it is there");
-            if !peer.refuse(batch.events[0].prev, end) {
+            if !peer.record_rejected(batch.events[0].prev, end) {
                 return Ok(Err("too many changes by read-only peers".to_owned()));
             }
-            if self.refused.len() < MOST_REFUSED {
-                self.refused.extend(batch.events.iter().map(|event| (event.id, (author, event.seq))));
+            if self.rejected.len() < MAX_REJECTED_EVENTS {
+                self.rejected.extend(batch.events.iter().map(|event| (event.id, (author, event.seq))));
             }
             shared.notices.push_back(Notice::Refused { device: of });
             return Ok(Ok(()));
@@ -95,13 +95,13 @@ impl Rights {
         // If a device with write access built on rejected events, accept those events and their predecessors.
         let replaced = batch.events.iter().flat_map(|event| &event.change.replaces);
         let adopted: Vec<_> =
-            batch.events[0].prev.iter().chain(replaced).filter_map(|id| self.refused.get(id)).collect();
+            batch.events[0].prev.iter().chain(replaced).filter_map(|id| self.rejected.get(id)).collect();
         if !adopted.is_empty() {
             for (author, seq) in adopted {
                 let last = self.adopted.entry(*author).or_default();
                 *last = (*last).max(*seq);
             }
-            self.hear_refused_again(shared);
+            self.request_rejected_again(shared);
             return Ok(Ok(()));
         }
         let last = batch.events.last().expect("a batch has an event").id;
@@ -109,7 +109,7 @@ impl Rights {
             return Ok(Ok(()));
         }
         // The disk may already hold these versions, because the directory may be a copy or may have lost its log.
-        if shared.recovers && (shared.lost_power || shared.index.noted.is_none()) {
+        if shared.is_recovering && (shared.lost_power || shared.index.indexed_events.is_none()) {
             let paths = batch.events.iter().map(|event| event.change.path.clone());
             shared.recovery.old_paths.extend(paths.map(|path| (path, Vec::new())));
         }
@@ -119,9 +119,9 @@ impl Rights {
             Ok(()) => {}
             Err(NotAdded::Gap { .. }) => {
                 // Request the missing batches. If the log was full, wait until its retry is due.
-                if shared.troubles.get(&log).is_none_or(|trouble| trouble.is_tried) {
+                if shared.troubles.get(&log).is_none_or(|trouble| trouble.is_retrying) {
                     let known = Message::Known(shared.history.known());
-                    shared.peers.get_mut(&from).expect("it is there").say(known);
+                    shared.peers.get_mut(&from).expect("it is there").send(known);
                 }
                 return Ok(Ok(()));
             }
@@ -138,13 +138,13 @@ impl Rights {
             shared.notices.push_back(Notice::Forked { device: author.device });
         }
         if author == shared.author {
-            self.go_on_as_another(shared);
+            self.switch_incarnation(shared);
         }
         shared.has_to_forget = true;
         // These events may have been rejected earlier, so remove them from the lists of rejected events.
-        self.refused.retain(|id, _| !ids.contains(id));
-        shared.peers.values_mut().for_each(|peer| peer.refused.retain(|(_, end)| !ids.contains(end)));
-        if shared.troubles.get(&log).is_some_and(|trouble| trouble.is_tried) {
+        self.rejected.retain(|id, _| !ids.contains(id));
+        shared.peers.values_mut().for_each(|peer| peer.rejected_chains.retain(|(_, end)| !ids.contains(end)));
+        if shared.troubles.get(&log).is_some_and(|trouble| trouble.is_retrying) {
             shared.troubles.remove(&log); // the log is writable again
         }
         shared.announce(number, Some(from), &[]);
@@ -152,9 +152,9 @@ impl Rights {
     }
 
     /// Switches to a new incarnation. This directory was restored or copied, so peers have events of the current incarnation that it lacks.
-    fn go_on_as_another<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
-        shared.author.incarnation = shared.next_life;
-        shared.notices.push_back(Notice::Reborn { incarnation: shared.next_life });
+    fn switch_incarnation<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
+        shared.author.incarnation = shared.next_incarnation;
+        shared.notices.push_back(Notice::Reborn { incarnation: shared.next_incarnation });
     }
 }
 
@@ -170,42 +170,46 @@ impl<F: FileSystem> Engine<F> {
     /// Registers a newly connected peer, and queues a summary of the local events as the first message.
     pub fn join(&mut self, peer: DeviceId) {
         let mut joined = Peer::default();
-        joined.say(Message::Known(self.shared.history.known()));
+        joined.send(Message::Known(self.shared.history.known()));
         if self.rights.access.get(&peer) == Some(&Access::ReadOnly) {
-            joined.say(Message::Settled(access_mark(Access::ReadOnly)));
+            joined.send(Message::Settled(access_mark(Access::ReadOnly)));
         }
         self.shared.peers.insert(peer, joined);
         if self.is_idle {
-            tell_settled(&mut self.shared);
+            send_settled(&mut self.shared);
         }
-        self.fetches.ask_for_what_did_not_follow(&mut self.shared);
+        self.fetches.request_missing_small(&mut self.shared);
     }
 
     /// Removes a disconnected peer, and moves its open requests to other peers.
     pub fn leave(&mut self, peer: DeviceId) {
         self.shared.peers.remove(&peer);
-        self.fetches.ask_others(&mut self.shared, peer, None);
-        self.fetches.ask_for_what_did_not_follow(&mut self.shared);
+        self.fetches.reassign_requests(&mut self.shared, peer, None);
+        self.fetches.request_missing_small(&mut self.shared);
     }
 
     /// Returns true if both directories are idle and have the same files, apart from rejected changes of the peer.
     pub fn is_in_step(&self, peer: DeviceId) -> bool {
         self.is_idle
-            && has_all(&self.shared)
-            && self.shared.peers.get(&peer).is_some_and(|peer| knows_all(&self.shared, peer))
+            && is_fully_installed(&self.shared)
+            && self.shared.peers.get(&peer).is_some_and(|peer| is_settled_on_same_events(&self.shared, peer))
     }
 
     /// Returns true if the peer is idle and has the same events, but one side could not install everything or holds a mass deletion.
     pub fn is_lacking(&self, peer: DeviceId) -> bool {
-        let cannot = |peer: &Peer| peer.settled == Some(not_all(self.shared.history.digest_with(&peer.refused)));
-        let lacks =
-            |peer: &Peer| cannot(peer) || self.is_idle && !has_all(&self.shared) && knows_all(&self.shared, peer);
+        let cannot = |peer: &Peer| {
+            peer.settled == Some(incomplete_digest(self.shared.history.digest_with(&peer.rejected_chains)))
+        };
+        let lacks = |peer: &Peer| {
+            cannot(peer)
+                || self.is_idle && !is_fully_installed(&self.shared) && is_settled_on_same_events(&self.shared, peer)
+        };
         self.shared.peers.get(&peer).is_some_and(lacks)
     }
 
     /// Returns true if changes sent by this peer were rejected.
     pub fn is_refused(&self, peer: DeviceId) -> bool {
-        self.shared.peers.get(&peer).is_some_and(|peer| !peer.refused.is_empty())
+        self.shared.peers.get(&peer).is_some_and(|peer| !peer.rejected_chains.is_empty())
     }
 
     /// Returns true if the peer treats this directory as read-only and ignores its changes.
@@ -222,63 +226,63 @@ impl<F: FileSystem> Engine<F> {
             return Ok(Ok(()));
         }
         let peer = self.shared.peers.get_mut(&from).expect("it is there");
-        peer.hear(self.shared.clock.now);
+        peer.on_message(self.shared.clock.now);
         match message {
             Message::Known(theirs) => {
-                peer.has_told = true;
+                peer.has_sent_known = true;
                 // Clearing the queue cancels the pushed contents. Keep the `Followed` marker, or the peer would keep waiting for them.
-                let has_promised = peer.parts.iter().any(|part| matches!(part, Part::Followed));
-                peer.parts.clear();
-                peer.parts.extend(has_promised.then_some(Part::Followed));
+                let has_promised = peer.push_queue.iter().any(|part| matches!(part, Push::Followed));
+                peer.push_queue.clear();
+                peer.push_queue.extend(has_promised.then_some(Push::Followed));
                 let missing = self.shared.history.missing(&theirs);
-                peer.parts.extend(missing.into_iter().map(|number| Part::Batch {
+                peer.push_queue.extend(missing.into_iter().map(|number| Push::Batch {
                     number,
                     contents: Vec::new(),
                     is_old: true,
                 }));
                 if self.shared.history.lacks(&theirs, self.shared.author) {
-                    self.rights.go_on_as_another(&mut self.shared);
+                    self.rights.switch_incarnation(&mut self.shared);
                 }
             }
             Message::Batch { text, contents_follow } => {
                 self.is_idle = false;
                 peer.contents_follow |= contents_follow;
-                return self.rights.take_batch(&mut self.shared, from, &text);
+                return self.rights.on_batch(&mut self.shared, from, &text);
             }
             Message::Followed => {
                 peer.contents_follow = false;
-                self.fetches.ask_for_what_did_not_follow(&mut self.shared);
+                self.fetches.request_missing_small(&mut self.shared);
             }
-            Message::GetContent(_) | Message::GetManifest { .. } if peer.questions.len() >= MOST_QUESTIONS => {
-                return Ok(Err(format!("more than {MOST_QUESTIONS} open requests")));
+            Message::GetContent(_) | Message::GetManifest { .. } if peer.requests.len() >= MAX_OPEN_REQUESTS => {
+                return Ok(Err(format!("more than {MAX_OPEN_REQUESTS} open requests")));
             }
-            Message::GetContent(content) => peer.questions.push_back(Question::Content(content)),
+            Message::GetContent(content) => peer.requests.push_back(Request::Content(content)),
             Message::GetManifest { content, like } => {
-                peer.questions.push_back(Question::Manifest { content, like });
+                peer.requests.push_back(Request::Manifest { content, like });
             }
             Message::Content(bytes) if bytes.len() as u64 > WHOLE => {
                 return Ok(Err("a file content of more than 64 KiB in one message".to_owned()));
             }
-            Message::Content(bytes) => self.fetches.have_content(&mut self.shared, from, bytes),
+            Message::Content(bytes) => self.fetches.on_content(&mut self.shared, from, bytes),
             Message::Manifest { content, like, difference } => {
-                peer.has_sent(content);
-                let taken = self.fetches.have_manifest(&mut self.shared, content, like, &difference)?;
+                peer.on_response(content);
+                let taken = self.fetches.on_manifest(&mut self.shared, content, like, &difference)?;
                 return Ok(taken.map_err(str::to_owned));
             }
             Message::GetChunk { content, offset, chunk, len } => {
-                if peer.chunks.len() >= MOST_ASKED {
-                    return Ok(Err(format!("more than {MOST_ASKED} open requests for chunks")));
+                if peer.chunk_requests.len() >= MAX_CHUNK_REQUESTS {
+                    return Ok(Err(format!("more than {MAX_CHUNK_REQUESTS} open requests for chunks")));
                 }
-                peer.chunks.push_back((content, offset, chunk, len));
+                peer.chunk_requests.push_back((content, offset, chunk, len));
             }
-            Message::Chunk(bytes) => self.fetches.have_chunk(&mut self.shared, from, &bytes)?,
+            Message::Chunk(bytes) => self.fetches.on_chunk(&mut self.shared, from, &bytes)?,
             Message::Lacking(content) => {
-                peer.has_not(content);
+                peer.on_lacking(content);
                 if self.fetches.waits_for(content) {
-                    peer.cannot_send(content);
-                    self.fetches.ask_others(&mut self.shared, from, Some(content));
+                    peer.mark_lacking(content);
+                    self.fetches.reassign_requests(&mut self.shared, from, Some(content));
                 } else {
-                    self.fetches.no_longer_asked(content);
+                    self.fetches.drop_request(content);
                 }
             }
             Message::Settled(mark) if mark == access_mark(Access::ReadWrite) => peer.ignores_changes = false,
@@ -290,8 +294,8 @@ impl<F: FileSystem> Engine<F> {
             Message::Settled(digest) => {
                 peer.settled = Some(digest);
                 // The peer may have obtained contents that it lacked before.
-                peer.may_have_more();
-                self.fetches.ask_for_what_did_not_follow(&mut self.shared);
+                peer.clear_failures();
+                self.fetches.request_missing_small(&mut self.shared);
             }
         }
         Ok(Ok(()))
@@ -309,16 +313,16 @@ fn access_mark(access: Access) -> EventId {
 }
 
 /// Returns the digest that a peer sends if it has the events in `digest` but could not install all of them.
-fn not_all(digest: EventId) -> EventId {
+fn incomplete_digest(digest: EventId) -> EventId {
     EventId(blake3::hash(&digest.0).into())
 }
 
 /// Maximum number of open content and manifest requests from one peer.
-const MOST_QUESTIONS: usize = 1 << 20;
+const MAX_OPEN_REQUESTS: usize = 1 << 20;
 /// Maximum number of rejected events that are remembered.
-const MOST_REFUSED: usize = 1 << 20;
+const MAX_REJECTED_EVENTS: usize = 1 << 20;
 /// Maximum number of open chunk requests from one peer.
-const MOST_ASKED: usize = 4096;
+const MAX_CHUNK_REQUESTS: usize = 4096;
 
 /// Returns the next message for a peer, in this order of priority: short messages, responses, batches, chunks.
 ///
@@ -327,32 +331,32 @@ const MOST_ASKED: usize = 4096;
 fn next_message<F: FileSystem>(shared: &mut Shared<F>, to: DeviceId) -> io::Result<Option<Message>> {
     loop {
         let Some(peer) = shared.peers.get_mut(&to) else { return Ok(None) };
-        if let Some(message) = peer.short.pop_front() {
+        if let Some(message) = peer.priority_queue.pop_front() {
             return Ok(Some(message));
         }
-        if let Some(question) = peer.questions.pop_front() {
-            return answer(shared, question).map(Some);
+        if let Some(question) = peer.requests.pop_front() {
+            return respond(shared, question).map(Some);
         }
-        match peer.parts.pop_front() {
-            Some(Part::Batch { number, contents, is_old }) => {
+        match peer.push_queue.pop_front() {
+            Some(Push::Batch { number, contents, is_old }) => {
                 let text = shared.log.read(&shared.disk, number)?;
                 let contents = if is_old { small_contents(shared, &text) } else { contents };
                 let contents_follow = !contents.is_empty();
                 let peer = shared.peers.get_mut(&to).expect("it is there");
                 if contents_follow {
-                    peer.parts.push_front(Part::Followed);
-                    contents.into_iter().rev().for_each(|content| peer.parts.push_front(Part::Content(content)));
+                    peer.push_queue.push_front(Push::Followed);
+                    contents.into_iter().rev().for_each(|content| peer.push_queue.push_front(Push::Content(content)));
                 }
                 return Ok(Some(Message::Batch { text, contents_follow }));
             }
-            Some(Part::Followed) => return Ok(Some(Message::Followed)),
-            Some(Part::Content(content)) => {
+            Some(Push::Followed) => return Ok(Some(Message::Followed)),
+            Some(Push::Content(content)) => {
                 if let Some(bytes) = read_small(shared, content) {
                     return Ok(Some(Message::Content(bytes)));
                 }
             }
             None => {
-                let Some((content, offset, chunk, len)) = peer.chunks.pop_front() else { return Ok(None) };
+                let Some((content, offset, chunk, len)) = peer.chunk_requests.pop_front() else { return Ok(None) };
                 return Ok(Some(match read_chunk(shared, content, offset, chunk, len) {
                     Some(bytes) => Message::Chunk(bytes),
                     None => Message::Lacking(content),
@@ -362,12 +366,12 @@ fn next_message<F: FileSystem>(shared: &mut Shared<F>, to: DeviceId) -> io::Resu
     }
 }
 
-fn answer<F: FileSystem>(shared: &mut Shared<F>, question: Question) -> io::Result<Message> {
-    match question {
-        Question::Content(content) => {
+fn respond<F: FileSystem>(shared: &mut Shared<F>, request: Request) -> io::Result<Message> {
+    match request {
+        Request::Content(content) => {
             Ok(read_small(shared, content).map_or(Message::Lacking(content), Message::Content))
         }
-        Question::Manifest { content, like } => manifest_for(shared, content, like),
+        Request::Manifest { content, like } => manifest_for(shared, content, like),
     }
 }
 
@@ -437,7 +441,7 @@ fn manifest_for<F: FileSystem>(
         if let Some((path, known)) = path.and_then(|path| shared.index.get(&path).cloned().map(|known| (path, known)))
             && !shared.troubles.contains_key(&path)
         {
-            shared.index.put(path.clone(), Known { is_fresh: true, ..known });
+            shared.index.put(path.clone(), IndexEntry { is_racy: true, ..known });
             shared.touch(path); // a program may be writing the file
         }
         return Ok(Message::Lacking(content));
@@ -447,25 +451,26 @@ fn manifest_for<F: FileSystem>(
     Ok(Message::Manifest { content, like, difference: old.unwrap_or_default().difference(&manifest) })
 }
 
-pub(super) fn knows_all<F: FileSystem>(shared: &Shared<F>, peer: &Peer) -> bool {
-    peer.settled == Some(shared.history.digest_with(&peer.refused))
+pub(super) fn is_settled_on_same_events<F: FileSystem>(shared: &Shared<F>, peer: &Peer) -> bool {
+    peer.settled == Some(shared.history.digest_with(&peer.rejected_chains))
 }
 
 /// Returns true if every change is installed and no deletion is held.
-pub(super) fn has_all<F: FileSystem>(shared: &Shared<F>) -> bool {
+pub(super) fn is_fully_installed<F: FileSystem>(shared: &Shared<F>) -> bool {
     shared.todo.wanted.is_empty() && shared.deletes.held.is_empty()
 }
 
 /// Sends `Settled` to each peer if the state has changed since the last `Settled`. The receiver retries its failed requests, so repeating
 /// an unchanged state would make two peers that lack the same content loop forever.
-pub(super) fn tell_settled<F: FileSystem>(shared: &mut Shared<F>) {
-    let (has_all, version) = (has_all(shared), shared.index.version());
+pub(super) fn send_settled<F: FileSystem>(shared: &mut Shared<F>) {
+    let (has_all, version) = (is_fully_installed(shared), shared.index.version());
     for peer in shared.peers.values_mut() {
-        let theirs = shared.history.digest_with(&peer.refused);
-        let told = (if has_all && peer.refused.is_empty() { theirs } else { not_all(theirs) }, version);
-        if peer.told != Some(told) {
-            peer.told = Some(told);
-            peer.say(Message::Settled(told.0));
+        let theirs = shared.history.digest_with(&peer.rejected_chains);
+        let told =
+            (if has_all && peer.rejected_chains.is_empty() { theirs } else { incomplete_digest(theirs) }, version);
+        if peer.last_sent_digest != Some(told) {
+            peer.last_sent_digest = Some(told);
+            peer.send(Message::Settled(told.0));
         }
     }
 }

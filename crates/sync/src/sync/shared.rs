@@ -9,26 +9,26 @@ use ed25519_dalek::SigningKey;
 
 use super::copies::OwnCopies;
 use super::deletes::{Deletes, Verdict};
-use super::index::{Index, Known, Stamp, git_of};
+use super::index::{Index, IndexEntry, Stamp, git_dir_of_object};
 use super::late::LateWrites;
 use super::log::Log;
 use super::notice::{Notice, Trouble};
-use super::peer::{Part, Peer};
-use super::todo::{Found, Todo, Writer};
+use super::peer::{Peer, Push};
+use super::todo::{LocalChange, Todo, Writer};
 use crate::folder::{FileHasher, FileSystem, IgnoreRules, Manifest, Stat, Store};
 use crate::merge::{Author, Batch, Change, ContentId, DeviceId, Entry, EventId, History, RelPath, WallTime};
 use netbelt_machines::mutant;
 use netbelt_machines::protocol::Time;
 
 /// Delay before the first retry of a failed path. Each further failure doubles the delay.
-const SHORTEST_PAUSE: Duration = Duration::from_millis(500);
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+const MIN_BACKOFF: Duration = Duration::from_millis(500);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// Minimum interval between periodic saves of the index.
-pub(super) const SAVE: Duration = Duration::from_millis(200);
+pub(super) const SAVE_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum number of files that are flushed individually. For more files, the whole file system is flushed.
-pub(super) const ONE_BY_ONE: usize = 16;
+pub(super) const MAX_SINGLE_FLUSHES: usize = 16;
 /// Delay before a failed save of the index is retried.
-const SAVE_AGAIN: Duration = Duration::from_secs(5);
+const SAVE_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Retention limits for old versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,9 +54,9 @@ pub(super) struct Recovery {
     /// Paths that may hold a version installed by an earlier run. The value lists the events of the previous version, if they are known.
     pub(super) old_paths: BTreeMap<RelPath, Vec<EventId>>,
     /// Paths that were removed from the index because they were unreadable after a power failure.
-    pub(super) unread: BTreeSet<RelPath>,
+    pub(super) unreadable: BTreeSet<RelPath>,
     /// Paths whose local change has an unknown base version, and therefore must not replace any other version.
-    pub(super) are_apart: BTreeSet<RelPath>,
+    pub(super) unknown_base: BTreeSet<RelPath>,
 }
 
 /// State shared by all parts of the engine. The parts communicate only through this struct or through the engine.
@@ -81,12 +81,12 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) deletes: Deletes,
     pub(super) keep: Keep,
     /// Total size of the files that peers have deleted since the last clean-up.
-    pub(super) removed: u64,
+    pub(super) deleted_bytes: u64,
     pub(super) recovery: Recovery,
     /// True if the disk was full, so old versions must be removed to free space.
-    pub(super) needs_room: bool,
+    pub(super) needs_space: bool,
     /// Earliest time for the next attempt to free space.
-    pub(super) room_at: Time,
+    pub(super) free_space_at: Time,
     pub(super) late: LateWrites,
     pub(super) copies: OwnCopies,
     pub(super) has_new_rules: bool,
@@ -95,11 +95,11 @@ pub(super) struct Shared<F: FileSystem> {
     /// Earliest time for the next periodic save of the index.
     pub(super) save_at: Time,
     /// Spare incarnation for `author`, used if a copy of this directory has written events under the current incarnation.
-    pub(super) next_life: u64,
+    pub(super) next_incarnation: u64,
     /// Connected peers and their send queues.
     pub(super) peers: BTreeMap<DeviceId, Peer>,
     /// True from a start after a crash until the first full scan is complete.
-    pub(super) recovers: bool,
+    pub(super) is_recovering: bool,
     /// True if the computer may have lost power since the previous run, so recent writes may be missing from the disk.
     pub(super) lost_power: bool,
     /// True if the directory was copied or restored from a backup, and the first full scan is not complete. Files may be missing.
@@ -113,7 +113,7 @@ impl<F: FileSystem> Shared<F> {
         // Free space only if the OS reported a full disk, or if copies use space. Removing old versions does not help a file that is too
         // large for the disk.
         let is_full = matches!(why.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
-        self.needs_room |= is_full && (why.raw_os_error().is_some() || self.copies.take_space());
+        self.needs_space |= is_full && (why.raw_os_error().is_some() || self.copies.uses_space());
         match why.kind() {
             io::ErrorKind::CrossesDevices => {
                 self.trouble_because(path, "sync-peer writes no changes into a file system that is mounted here");
@@ -129,16 +129,16 @@ impl<F: FileSystem> Shared<F> {
         if before.is_none_or(|before| before.why != why) {
             self.notices.push_back(Notice::Skipped { path: path.clone(), why: why.clone() });
         }
-        let (pause, again_at) = match before {
-            None => (SHORTEST_PAUSE, now + SHORTEST_PAUSE),
+        let (backoff, retry_at) = match before {
+            None => (MIN_BACKOFF, now + MIN_BACKOFF),
             // A retry is already scheduled, so keep the current backoff.
-            Some(before) if !before.is_tried => (before.pause, before.again_at),
+            Some(before) if !before.is_retrying => (before.backoff, before.retry_at),
             Some(before) => {
-                let pause = (2 * before.pause).min(LONGEST_PAUSE);
-                (pause, now + pause)
+                let backoff = (2 * before.backoff).min(MAX_BACKOFF);
+                (backoff, now + backoff)
             }
         };
-        self.troubles.insert(path, Trouble { why, pause, again_at, is_tried: false });
+        self.troubles.insert(path, Trouble { why, backoff, retry_at, is_retrying: false });
     }
 
     /// Returns an unused temporary path for staging a file or directory.
@@ -173,10 +173,10 @@ impl<F: FileSystem> Shared<F> {
     }
 
     /// Returns the index entry of a path, or `None` if the path has changed on the disk since it was indexed.
-    pub(super) fn as_known(&self, path: &RelPath) -> io::Result<Option<Known>> {
+    pub(super) fn entry_if_unchanged(&self, path: &RelPath) -> io::Result<Option<IndexEntry>> {
         let Some(known) = self.index.get(path) else { return Ok(None) };
         let stat = self.disk.find(path)?.map(|stat| Stamp::of(&stat));
-        let is_same = match (&known.is.entry, stat, known.stamp) {
+        let is_same = match (&known.on_disk.entry, stat, known.stamp) {
             (Entry::Directory { .. }, Some(now), Some(_)) => now.is_directory,
             (Entry::File { .. } | Entry::Symlink { .. }, now, seen) => now.is_some() && now == seen,
             (Entry::Directory { .. }, _, _) => false,
@@ -188,31 +188,31 @@ impl<F: FileSystem> Shared<F> {
     pub(super) fn lacks_content(&self, path: &RelPath, content: ContentId) -> bool {
         let has_it = |entry: &Entry| matches!(entry, Entry::File { content: other, .. } if *other == content);
         self.history.tree().at(path).is_some_and(|node| has_it(&node.entry))
-            && !self.index.get(path).is_some_and(|known| has_it(&known.is.entry))
+            && !self.index.get(path).is_some_and(|known| has_it(&known.on_disk.entry))
     }
 
     /// Returns true if the directory is on a different device than before and its files are missing. This means that a disk was unmounted,
     /// or that another disk was mounted over it. The device number alone proves nothing, because it can change with each boot.
-    pub(super) fn lacks_disk(&self, directory: &RelPath) -> bool {
+    pub(super) fn is_unmounted(&self, directory: &RelPath) -> bool {
         let Some(before) = self.index.get(directory).and_then(|known| known.stamp) else { return false };
         let Ok(now) = self.disk.stat(directory) else { return false };
         if now.device == before.device {
             return false;
         }
-        let is_in_it = |(path, _): &(&RelPath, &Known)| path.parent().as_ref() == Some(directory);
-        let is_same = |(path, known): (&RelPath, &Known)| {
+        let is_in_it = |(path, _): &(&RelPath, &IndexEntry)| path.parent().as_ref() == Some(directory);
+        let is_same = |(path, known): (&RelPath, &IndexEntry)| {
             let is_it = |stat: Stat| now.inode == before.inode || known.stamp.is_some_and(|it| it.inode == stat.inode);
             self.disk.find(path).is_ok_and(|stat| stat.is_some_and(is_it))
         };
-        let is_missing = |(path, _): (&RelPath, &Known)| !matches!(self.disk.find(path), Ok(Some(_)));
+        let is_missing = |(path, _): (&RelPath, &IndexEntry)| !matches!(self.disk.find(path), Ok(Some(_)));
         // The user may have copied everything to a new disk.
         let known = || self.index.range(directory).filter(is_in_it);
         known().any(is_missing) && !known().any(is_same)
     }
 
     /// Returns true if the tree still contains this version, at its path or as a conflict copy.
-    pub(super) fn stands_beside(&self, known: &Known) -> bool {
-        known.is.base.iter().any(|event| self.history.counts(event))
+    pub(super) fn is_live_version(&self, known: &IndexEntry) -> bool {
+        known.on_disk.base.iter().any(|event| self.history.is_live(event))
     }
 
     /// Appends changes to the log as new events, without sending them. The inner error means that the disk is full and the log is
@@ -227,7 +227,7 @@ impl<F: FileSystem> Shared<F> {
             let rest = changes.split_off(Batch::fits(&changes));
             let (batch, text) = Batch::write(&self.key, self.author, after, self.clock.wall, changes);
             if let Err(error) = self.log.append(&self.disk, &text) {
-                self.log.take_back(&self.disk, before)?;
+                self.log.truncate(&self.disk, before)?;
                 return Ok(Err(error));
             }
             after = batch.events.last().map(|event| (event.seq, event.id));
@@ -238,7 +238,7 @@ impl<F: FileSystem> Shared<F> {
     }
 
     /// Returns true if the content is available locally, in a file or in the store.
-    pub(super) fn is_here(&self, content: ContentId, size: u64) -> io::Result<bool> {
+    pub(super) fn is_local(&self, content: ContentId, size: u64) -> io::Result<bool> {
         // The index may still have files whose deletion is not published yet.
         let is_there = |path| matches!(self.disk.find(path), Ok(Some(_)));
         Ok(size == 0
@@ -258,69 +258,69 @@ impl<F: FileSystem> Shared<F> {
         Ok(())
     }
 
-    pub(super) fn look_again(&mut self, path: RelPath) {
-        self.todo.look_again(self.clock.now, path);
+    pub(super) fn recheck(&mut self, path: RelPath) {
+        self.todo.recheck(self.clock.now, path);
     }
 
     /// Schedules a check of a path that a program may be writing. An existing check is left alone, because otherwise each attempt to copy
     /// the file would restart the check, and it would never finish.
     pub(super) fn touch(&mut self, path: RelPath) {
-        if !self.todo.looks.contains_key(&path) {
-            self.todo.hear(self.clock.now, path, Writer::MayWrite);
+        if !self.todo.checks.contains_key(&path) {
+            self.todo.schedule_check(self.clock.now, path, Writer::MayWrite);
         }
     }
 
     /// Schedules a check of a path after a short delay, so that other work can finish first.
-    pub(super) fn look_soon(&mut self, path: RelPath) {
-        self.todo.look_soon(self.clock.now, path);
+    pub(super) fn check_soon(&mut self, path: RelPath) {
+        self.todo.check_soon(self.clock.now, path);
     }
 
     /// Returns true between a power failure and the end of the next full scan. During this time, recent writes may be missing from the
     /// disk.
-    pub(super) const fn may_have_lost(&self) -> bool {
-        self.recovers && self.lost_power
+    pub(super) const fn may_have_lost_writes(&self) -> bool {
+        self.is_recovering && self.lost_power
     }
 
     /// Returns the number of log events that the index reflects, or `None` during the recovery from a power failure.
-    pub(super) fn noted(&self) -> Option<usize> {
-        (!self.may_have_lost()).then(|| self.history.count())
+    pub(super) fn indexed_events(&self) -> Option<usize> {
+        (!self.may_have_lost_writes()).then(|| self.history.count())
     }
 
     /// Queues a new batch for all peers except `from`, the peer that sent the batch.
     pub(super) fn announce(&mut self, number: usize, from: Option<DeviceId>, contents: &[ContentId]) {
-        for (_, peer) in self.peers.iter_mut().filter(|(id, peer)| Some(**id) != from && peer.has_told) {
-            peer.parts.push_back(Part::Batch { number, contents: contents.to_vec(), is_old: false });
+        for (_, peer) in self.peers.iter_mut().filter(|(id, peer)| Some(**id) != from && peer.has_sent_known) {
+            peer.push_queue.push_back(Push::Batch { number, contents: contents.to_vec(), is_old: false });
         }
     }
 
     /// Flushes all files to disk, and marks them as flushed in the index.
-    pub(super) fn settle(&mut self) -> io::Result<()> {
+    pub(super) fn flush_all(&mut self) -> io::Result<()> {
         self.disk.sync_all()?;
-        while !self.index.settle_some() {
+        while !self.index.mark_some_flushed() {
             self.save_index();
         }
         Ok(())
     }
 
     pub(super) fn save_index_if_due(&mut self) {
-        if self.clock.now >= self.save_at && self.index.has_news() {
+        if self.clock.now >= self.save_at && self.index.is_dirty() {
             self.save_index();
         }
     }
 
     pub(super) fn save_index(&mut self) {
-        self.save_at = self.clock.now + SAVE;
-        if let Err(error) = self.index.save(&self.disk, self.noted(), false) {
-            self.save_at = self.clock.now + SAVE_AGAIN;
+        self.save_at = self.clock.now + SAVE_INTERVAL;
+        if let Err(error) = self.index.save(&self.disk, self.indexed_events(), false) {
+            self.save_at = self.clock.now + SAVE_RETRY_DELAY;
             self.trouble(RelPath::private("index"), &error);
         }
     }
 
     /// Publishes changes that are not on the disk yet and will be installed later. The inner error means that the disk is full and nothing
     /// was published.
-    pub(super) fn tell(&mut self, changes: Vec<Change>) -> io::Result<io::Result<()>> {
+    pub(super) fn publish_before_install(&mut self, changes: Vec<Change>) -> io::Result<io::Result<()>> {
         // Mark the index first. Otherwise, recovery after a crash would assume that these events had already been applied to the disk.
-        if let Err(error) = self.index.save(&self.disk, self.noted().and(Some(usize::MAX)), false) {
+        if let Err(error) = self.index.save(&self.disk, self.indexed_events().and(Some(usize::MAX)), false) {
             return Ok(Err(error));
         }
         let before = self.log.batches();
@@ -345,27 +345,27 @@ impl<F: FileSystem> Shared<F> {
         if gone.is_empty() {
             return true;
         }
-        let moved: BTreeSet<_> = self.todo.found.values().filter_map(|found| found.from.as_ref()).collect();
+        let moved: BTreeSet<_> = self.todo.unpublished.values().filter_map(|found| found.from.as_ref()).collect();
         let is_file = |path: &RelPath| {
-            self.index.get(path).is_some_and(|known| matches!(known.is.entry, Entry::File { .. }))
+            self.index.get(path).is_some_and(|known| matches!(known.on_disk.entry, Entry::File { .. }))
                 && !moved.contains(path)
         };
         // If a git object is missing but its repository still exists, git has packed the object.
         let is_packed = |path: &RelPath| {
-            let head = git_of(path).and_then(|git| git.join(b"HEAD").ok());
+            let head = git_dir_of_object(path).and_then(|git| git.join(b"HEAD").ok());
             head.is_some_and(|head| matches!(self.disk.find(&head), Ok(Some(_))))
         };
-        let told = self.todo.found.iter().filter(|(path, found)| found.entry.is_none() && is_file(path));
-        let told = told.filter(|(path, _)| git_of(path).is_none()).count();
+        let told = self.todo.unpublished.iter().filter(|(path, found)| found.entry.is_none() && is_file(path));
+        let told = told.filter(|(path, _)| git_dir_of_object(path).is_none()).count();
         let files = gone.iter().filter(|path| is_file(path) && !is_packed(path)).cloned().collect();
-        if self.judge_deletion(&files, self.index.files_that_count() - told) == Verdict::Hold {
+        if self.judge_deletion(&files, self.index.user_files() - told) == Verdict::Hold {
             self.deletes.held.extend(gone);
             return false;
         }
-        self.deletes.record(self.clock.now, self.index.files_that_count());
+        self.deletes.record(self.clock.now, self.index.user_files());
         for path in gone {
             self.deletes.held.remove(&path); // the deletion may have been held
-            self.todo.found.insert(path, Found { entry: None, stamp: None, is_fresh: false, from: None });
+            self.todo.unpublished.insert(path, LocalChange { entry: None, stamp: None, is_racy: false, from: None });
         }
         true
     }
@@ -377,7 +377,7 @@ impl<F: FileSystem> Shared<F> {
         if verdict == Verdict::Hold {
             for path in gone {
                 if let Some(known) = self.index.get(path).cloned() {
-                    self.index.put(path.clone(), Known { is_held: true, ..known });
+                    self.index.put(path.clone(), IndexEntry { is_held: true, ..known });
                 }
             }
             self.notices.push_back(Notice::Doubtful { files: gone.len(), of: files });
@@ -388,7 +388,7 @@ impl<F: FileSystem> Shared<F> {
     /// Re-evaluates all held deletions together, because a subset could fall below the threshold for a mass deletion.
     pub(super) fn judge_held_again(&mut self) {
         for path in std::mem::take(&mut self.deletes.held) {
-            self.look_again(path.clone());
+            self.recheck(path.clone());
             self.todo.wanted.insert(path);
         }
     }

@@ -8,39 +8,39 @@ use crate::merge::{Entry, RelPath, WallTime};
 use netbelt_machines::protocol::Time;
 
 /// Delay before a missing path counts as deleted, because many editors save a file by replacing it.
-pub(super) const HOLD: Duration = Duration::from_millis(300);
+pub(super) const DEBOUNCE: Duration = Duration::from_millis(300);
 /// Initial delay before a file is read again if it changed during the read. The delay doubles with each attempt.
-pub(super) const BUSY: Duration = Duration::from_millis(200);
+pub(super) const BUSY_DELAY: Duration = Duration::from_millis(200);
 /// A file that may still be open for writing is read once it has been unchanged for this time.
-const WRITES: Duration = Duration::from_secs(2);
+const WRITE_QUIET_PERIOD: Duration = Duration::from_secs(2);
 
 /// Delay before an install is retried if the path has changed since its scan.
-pub(super) const PAUSE: Duration = Duration::from_millis(200);
+pub(super) const INSTALL_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
 pub(super) struct Todo {
     /// Paths to compare with the index.
-    pub(super) looks: BTreeMap<RelPath, Look>,
+    pub(super) checks: BTreeMap<RelPath, Check>,
     /// Directories to list.
     pub(super) listings: BTreeSet<RelPath>,
     /// Local changes that are not published yet.
-    pub(super) found: BTreeMap<RelPath, Found>,
-    pub(super) wanted: Wanted,
+    pub(super) unpublished: BTreeMap<RelPath, LocalChange>,
+    pub(super) wanted: InstallQueue,
     /// Earliest time for the next install.
     pub(super) install_at: Time,
     /// Rate limits for publishing files that have changed recently.
-    pub(super) paces: BTreeMap<RelPath, Pace>,
+    pub(super) throttles: BTreeMap<RelPath, Throttle>,
 }
 
 /// Paths where the disk differs from the tree. Only the ready paths are planned, because thousands of paths may be waiting.
 #[derive(Debug, Default)]
-pub(super) struct Wanted {
+pub(super) struct InstallQueue {
     ready: BTreeSet<RelPath>,
     /// Paths whose install is blocked, usually by missing content.
     waiting: BTreeSet<RelPath>,
 }
 
-impl Wanted {
+impl InstallQueue {
     pub(super) fn insert(&mut self, path: RelPath) {
         if !self.waiting.contains(&path) {
             self.ready.insert(path);
@@ -87,7 +87,7 @@ impl Wanted {
     }
 }
 
-impl Extend<RelPath> for Wanted {
+impl Extend<RelPath> for InstallQueue {
     fn extend<T: IntoIterator<Item = RelPath>>(&mut self, paths: T) {
         paths.into_iter().for_each(|path| self.insert(path));
     }
@@ -95,20 +95,20 @@ impl Extend<RelPath> for Wanted {
 
 /// A scheduled comparison of a path with the index.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Look {
+pub(super) struct Check {
     pub(super) due: Time,
     pub(super) writer: Writer,
     /// True if a previous check found the path missing or renamed. If this check finds the same, the change is accepted.
-    pub(super) is_held: bool,
+    pub(super) is_second: bool,
     /// Number of reads that failed because the file changed during the read.
     pub(super) tries: u32,
     /// Time after which the file is read even if a program is still writing it.
-    pub(super) patience: Option<Time>,
+    pub(super) deadline: Option<Time>,
 }
 
-impl Look {
+impl Check {
     pub(super) const fn at(due: Time, writer: Writer) -> Self {
-        Self { due, writer, is_held: false, tries: 0, patience: None }
+        Self { due, writer, is_second: false, tries: 0, deadline: None }
     }
 }
 
@@ -125,73 +125,73 @@ pub(super) enum Writer {
 impl Writer {
     /// Returns how long the file must be unchanged before it is read. If an indexed file changed without a watcher event, it is assumed to
     /// be open for writing, because the watcher would have reported a close.
-    pub(super) fn rest(self, stamp: &Stamp, is_known: bool) -> Duration {
+    pub(super) fn quiet_period(self, stamp: &Stamp, is_known: bool) -> Duration {
         match self {
             Self::Closed(at) if at.is_none_or(|at| stamp.ctime <= at) => Duration::ZERO,
-            Self::Unknown if !is_known => HOLD,
-            Self::Closed(_) | Self::MayWrite | Self::Unknown => WRITES,
+            Self::Unknown if !is_known => DEBOUNCE,
+            Self::Closed(_) | Self::MayWrite | Self::Unknown => WRITE_QUIET_PERIOD,
         }
     }
 }
 
 /// A local change that is not published yet.
-pub(super) struct Found {
+pub(super) struct LocalChange {
     /// The new entry, or `None` if the path was deleted.
     pub(super) entry: Option<Entry>,
     pub(super) stamp: Option<Stamp>,
-    pub(super) is_fresh: bool,
+    pub(super) is_racy: bool,
     /// The previous path of a renamed file.
     pub(super) from: Option<RelPath>,
 }
 
 /// Limits how often a constantly changing file is published.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pace {
+pub(super) struct Throttle {
     pub(super) next: Time,
-    pub(super) pause: Duration,
+    pub(super) interval: Duration,
 }
 
-impl Pace {
+impl Throttle {
     /// Returns true if the file has been unchanged for long enough that its next change can be published immediately.
-    pub(super) fn is_over(&self, now: Time) -> bool {
-        now > self.next + self.pause
+    pub(super) fn has_expired(&self, now: Time) -> bool {
+        now > self.next + self.interval
     }
 }
 
 impl Todo {
     /// Schedules a check of a path that may have changed.
-    pub(super) fn hear(&mut self, now: Time, path: RelPath, writer: Writer) {
+    pub(super) fn schedule_check(&mut self, now: Time, path: RelPath, writer: Writer) {
         if path.is_root() {
             return self.scan(now, path); // the root has no entry, so check its children
         }
-        let look = Look::at(now, writer);
-        let sooner = |before: &mut Look| {
+        let check = Check::at(now, writer);
+        let sooner = |before: &mut Check| {
             // Keep the backoff of a file that changed during a previous read.
             if before.tries == 0 {
-                before.due = before.due.min(look.due);
+                before.due = before.due.min(check.due);
             }
-            before.is_held = false; // the new change invalidates the first check
+            before.is_second = false; // the new change invalidates the first check
             if matches!(writer, Writer::Closed(_)) {
                 before.writer = writer;
             }
         };
-        self.looks.entry(path).and_modify(sooner).or_insert(look);
+        self.checks.entry(path).and_modify(sooner).or_insert(check);
     }
 
-    pub(super) fn look_again(&mut self, now: Time, path: RelPath) {
-        self.hear(now, path, Writer::Unknown);
+    pub(super) fn recheck(&mut self, now: Time, path: RelPath) {
+        self.schedule_check(now, path, Writer::Unknown);
     }
 
     /// Schedules a check of a path after a short delay, so that other work can finish first.
-    pub(super) fn look_soon(&mut self, now: Time, path: RelPath) {
-        let look = Look::at(now + BUSY, Writer::Unknown);
-        self.looks.entry(path).and_modify(|before| before.due = before.due.max(look.due)).or_insert(look);
+    pub(super) fn check_soon(&mut self, now: Time, path: RelPath) {
+        let check = Check::at(now + BUSY_DELAY, Writer::Unknown);
+        self.checks.entry(path).and_modify(|before| before.due = before.due.max(check.due)).or_insert(check);
     }
 
     /// Schedules a recursive scan of a directory.
     pub(super) fn scan(&mut self, now: Time, directory: RelPath) {
         if !directory.is_root() {
-            self.looks.entry(directory.clone()).or_insert(Look::at(now, Writer::Unknown));
+            self.checks.entry(directory.clone()).or_insert(Check::at(now, Writer::Unknown));
         }
         self.listings.insert(directory);
     }

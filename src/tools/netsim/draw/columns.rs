@@ -27,7 +27,7 @@ impl Columns {
                 self.busy.clear();
             }
         }
-        let node = if line.event == "send" { line.place("from") } else { line.place("id").or(line.place("to")) };
+        let node = if line.event == "send" { line.index("from") } else { line.index("id").or(line.index("to")) };
         self.busy.extend(node);
         f64::from(self.column)
     }

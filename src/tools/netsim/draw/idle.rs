@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::timeline::{Arrow, Axis, Kind, Timeline, What, Words};
+use super::timeline::{Arrow, Axis, Kind, MarkKind, Timeline, Words};
 
 /// Removes idle heartbeats and their replies. In the trace of a script, also removes the columns that become empty.
 pub(super) fn remove_heartbeats(timeline: &mut Timeline) {
@@ -42,14 +42,14 @@ fn is_heartbeat(arrow: &Arrow, words: &Words) -> bool {
 /// Returns the node and the time (as `f64` bits) of every state change.
 fn changes(timeline: &Timeline) -> BTreeSet<(usize, u64)> {
     let marks = timeline.marks.iter().filter_map(|mark| match mark.what {
-        What::Commit { node, .. }
-        | What::Votes { node, .. }
-        | What::Crash { node }
-        | What::Wipe { node }
-        | What::Start { node }
-        | What::Client { node, .. }
-        | What::Told { node, .. } => Some((node, mark.at)),
-        What::Cut { .. } | What::Join { .. } | What::Heal => None,
+        MarkKind::Commit { node, .. }
+        | MarkKind::Votes { node, .. }
+        | MarkKind::Crash { node }
+        | MarkKind::Wipe { node }
+        | MarkKind::Start { node }
+        | MarkKind::Client { node, .. }
+        | MarkKind::Other { node, .. } => Some((node, mark.at)),
+        MarkKind::Cut { .. } | MarkKind::Join { .. } | MarkKind::Heal => None,
     });
     let bands = timeline.bands.iter().map(|band| (band.node, band.from));
     let logs = timeline.logs.iter().map(|log| (log.node, log.at));

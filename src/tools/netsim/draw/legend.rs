@@ -2,7 +2,7 @@
 
 use super::colour;
 use super::picture::{LEFT, Picture, escape, is_ballot};
-use super::timeline::{Kind, Mark, Role, What};
+use super::timeline::{Kind, Mark, MarkKind, Role};
 
 const ROW: f64 = 28.0;
 
@@ -52,11 +52,11 @@ impl Picture<'_> {
         }
         self.numbers();
         let marked = |which: fn(&Mark) -> bool| window.marks.iter().filter(|mark| which(mark)).count();
-        let crashes = marked(|mark| matches!(mark.what, What::Crash { .. }));
+        let crashes = marked(|mark| matches!(mark.what, MarkKind::Crash { .. }));
         if crashes > 0 {
             self.entry(&cross(7.0, 4.0), "crash", crashes);
         }
-        let starts = marked(|mark| matches!(mark.what, What::Start { .. }));
+        let starts = marked(|mark| matches!(mark.what, MarkKind::Start { .. }));
         if starts > 0 {
             self.entry("<path d=\"M5 -8l14 8l-14 8z\" class=\"f-good\"/>", "restart", starts);
         }
@@ -65,12 +65,12 @@ impl Picture<'_> {
             let rect = "<rect y=\"-7\" width=\"24\" height=\"14\" rx=\"4\"";
             self.entry(&format!("{rect} {dashed} stroke-width=\"2\" stroke-dasharray=\"5 3\"/>"), "cut off", 0);
         }
-        let cuts = marked(|mark| matches!(mark.what, What::Cut { .. }));
+        let cuts = marked(|mark| matches!(mark.what, MarkKind::Cut { .. }));
         if cuts > 0 {
             let path = "<path d=\"M12 -8v16\" stroke-width=\"1.6\" stroke-dasharray=\"3 3\"";
             self.entry(&format!("{path} {dashed}/>"), "one way of a link is cut", cuts);
         }
-        if marked(|mark| matches!(mark.what, What::Join { .. })) > 0 {
+        if marked(|mark| matches!(mark.what, MarkKind::Join { .. })) > 0 {
             let path = "<path d=\"M12 -8v16\" stroke-width=\"1.6\" stroke-dasharray=\"3 3\"";
             self.entry(&format!("{path} fill=\"none\" class=\"s-good\"/>"), "joined again", 0);
         }
@@ -118,7 +118,7 @@ impl Picture<'_> {
             [(true, "prevote", "pre-votes it has"), (false, "vote", "votes it has, with its own")]
         {
             let votes = window.marks.iter().find_map(|mark| match mark.what {
-                What::Votes { votes, of, pre, .. } if pre == which => Some((votes, of)),
+                MarkKind::Votes { votes, of, pre, .. } if pre == which => Some((votes, of)),
                 _ => None,
             });
             if let Some((votes, of)) = votes {
@@ -129,12 +129,16 @@ impl Picture<'_> {
             (false, "M7 -9V8m-4 -6l4 6l4 -6", "a client writes"),
             (true, "M7 8V-9m-4 6l4 -6l4 6", "the client is answered"),
         ] {
-            if window.marks.iter().any(|mark| matches!(mark.what, What::Client { answered, .. } if answered == which)) {
+            if window
+                .marks
+                .iter()
+                .any(|mark| matches!(mark.what, MarkKind::Client { answered, .. } if answered == which))
+            {
                 let arrow = format!("<path d=\"{path}\" fill=\"none\" class=\"s-ink\" stroke-width=\"1.8\"/>");
                 self.entry(&arrow, name, 0);
             }
         }
-        if window.marks.iter().any(|mark| matches!(mark.what, What::Commit { .. })) {
+        if window.marks.iter().any(|mark| matches!(mark.what, MarkKind::Commit { .. })) {
             let diamond = "<path d=\"M2 0l5 -5l5 5l-5 5z\" class=\"f-commit\"/>";
             self.entry(
                 &format!("{diamond}<text x=\"15\" y=\"5\" font-size=\"13\" class=\"f-commit\">2</text>"),
@@ -164,7 +168,7 @@ impl Picture<'_> {
                 let number = "x=\"12\" y=\"5\" font-size=\"13\" text-anchor=\"middle\" class=\"f-snapshot\"";
                 self.entry(&format!("{sign}<text {number}>≤{last}</text>"), "snapshot up to this index", 0);
             }
-            if entries().any(|entry| entry.says.is_empty()) {
+            if entries().any(|entry| entry.text.is_empty()) {
                 self.entry("<text x=\"10\" y=\"5\" text-anchor=\"middle\">–</text>", "no-op of a new leader", 0);
             }
         }

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 /// Maximum number of nodes that can be drawn.
-pub(super) const MOST_LANES: usize = 10_000;
+pub(super) const MAX_LANES: usize = 10_000;
 
 /// A line of a trace. Unknown fields are not an error.
 #[derive(Deserialize)]
@@ -24,12 +24,12 @@ impl Line {
         self.facts.get(name)?.as_u64()
     }
 
-    pub(super) fn measure(&self, name: &str) -> Option<f64> {
+    pub(super) fn float(&self, name: &str) -> Option<f64> {
         self.facts.get(name)?.as_f64()
     }
 
     /// Returns the field `name` as a `usize`, such as a node number or a count.
-    pub(super) fn place(&self, name: &str) -> Option<usize> {
+    pub(super) fn index(&self, name: &str) -> Option<usize> {
         self.number(name)?.try_into().ok()
     }
 
@@ -48,11 +48,11 @@ impl Line {
 
     /// Returns the number of the node that this line describes.
     pub(super) fn id(&self) -> Result<usize, String> {
-        lane(self.place("id").ok_or("it names no id")?)
+        lane(self.index("id").ok_or("it names no id")?)
     }
 
     pub(super) fn link(&self) -> Result<(usize, usize), String> {
-        let (from, to) = self.place("from").zip(self.place("to")).ok_or("it names no from and to")?;
+        let (from, to) = self.index("from").zip(self.index("to")).ok_or("it names no from and to")?;
         Ok((lane(from)?, lane(to)?))
     }
 
@@ -62,22 +62,22 @@ impl Line {
     }
 
     /// Formats the protocol-specific fields as text, without those in `except`.
-    pub(super) fn facts(&self, but: &[&str]) -> String {
+    pub(super) fn facts(&self, except: &[&str]) -> String {
         let say = |(name, value): (&String, &Value)| match value {
             Value::String(text) => format!("{name} {text}"),
             other => format!("{name} {other}"),
         };
-        let facts = self.facts.iter().filter(|(name, _)| !but.contains(&name.as_str()));
+        let facts = self.facts.iter().filter(|(name, _)| !except.contains(&name.as_str()));
         facts.map(say).collect::<Vec<_>>().join(", ")
     }
 }
 
 /// Checks that a node number is in range. The limit is needed because every number up to the largest gets a lane.
 fn lane(node: usize) -> Result<usize, String> {
-    if (1..=MOST_LANES).contains(&node) {
+    if (1..=MAX_LANES).contains(&node) {
         Ok(node)
     } else {
-        Err(format!("it names the node {node}: nodes have the numbers 1 to {MOST_LANES}"))
+        Err(format!("it names the node {node}: nodes have the numbers 1 to {MAX_LANES}"))
     }
 }
 

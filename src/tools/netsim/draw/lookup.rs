@@ -13,7 +13,7 @@ const RIGHT: f64 = 28.0;
 const ROW: f64 = 26.0;
 const HEAD: f64 = 84.0;
 /// Colours of queries by their depth in the lookup. All deeper queries use the last colour.
-const DEPTHS: [&str; 4] = ["append", "read", "vote", "transfer"];
+const DEPTH_COLOURS: [&str; 4] = ["append", "read", "vote", "transfer"];
 
 /// A query and its response. Times are in microseconds, and `sent_at` counts from the start of the lookup.
 #[derive(Clone, Debug)]
@@ -23,10 +23,10 @@ pub(super) struct Hop {
     addr: String,
     /// Bit length of the XOR distance to the target.
     distance: u64,
-    asked: f64,
-    took: Option<f64>,
+    sent_at: f64,
+    rtt: Option<f64>,
     nodes: u64,
-    has: bool,
+    has_value: bool,
 }
 
 impl Hop {
@@ -37,22 +37,22 @@ impl Hop {
             return Err(format!("a distance has 160 bits at the most, not {distance}"));
         }
         Ok(Some(Self {
-            depth: line.place("depth").ok_or("it names no depth")?.max(1),
+            depth: line.index("depth").ok_or("it names no depth")?.max(1),
             id: id.to_owned(),
             addr: line.word("addr").unwrap_or_default().to_owned(),
             distance,
-            asked: line.measure("asked_us").ok_or("it names no asked_us")?,
-            took: line.measure("rtt_us"),
+            sent_at: line.float("asked_us").ok_or("it names no asked_us")?,
+            rtt: line.float("rtt_us"),
             nodes: line.number("nodes").unwrap_or_default(),
-            has: line.flag("has") == Some(true),
+            has_value: line.flag("has") == Some(true),
         }))
     }
 }
 
 /// Returns the lookup as an SVG document.
 pub(super) fn draw(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
-    let answered = |hop: &&Hop| hop.took.is_some();
-    let end = hops.iter().map(|hop| hop.asked + hop.took.unwrap_or_default()).fold(1000.0, f64::max);
+    let answered = |hop: &&Hop| hop.rtt.is_some();
+    let end = hops.iter().map(|hop| hop.sent_at + hop.rtt.unwrap_or_default()).fold(1000.0, f64::max);
     let (near, far) = hops.iter().fold((160, 0), |(near, far), hop| (near.min(hop.distance), far.max(hop.distance)));
     let x = |at: f64| LEFT + 14.0 + at / end * (WIDTH - LEFT - RIGHT - 28.0);
     // Nodes with the same distance share a row. Spread them vertically in query order, so that they do not overlap.
@@ -106,15 +106,18 @@ pub(super) fn draw(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
     }
 
     for hop in hops {
-        let (from, y) = (x(hop.asked), y(hop));
-        let colour = DEPTHS[(hop.depth - 1).min(DEPTHS.len() - 1)];
+        let (from, y) = (x(hop.sent_at), y(hop));
+        let colour = DEPTH_COLOURS[(hop.depth - 1).min(DEPTH_COLOURS.len() - 1)];
         let says = format!("{} at {}, 2^{} from the target, question {}", hop.id, hop.addr, hop.distance, hop.depth);
         let says = escape(&says);
-        match hop.took {
+        match hop.rtt {
             Some(took) => {
-                let to = x(hop.asked + took);
-                let ring =
-                    if hop.has { "<circle r=\"9\" fill=\"none\" stroke-width=\"2\" class=\"s-good\"/>" } else { "" };
+                let to = x(hop.sent_at + took);
+                let ring = if hop.has_value {
+                    "<circle r=\"9\" fill=\"none\" stroke-width=\"2\" class=\"s-good\"/>"
+                } else {
+                    ""
+                };
                 put(format_args!(
                     "<g><title>{says}: answers after {:.0} ms with {} nodes</title>\
                      <path d=\"M{from:.1} {y:.1}H{to:.1}\" stroke-width=\"2\" class=\"s-{colour}\"/>\
@@ -137,7 +140,7 @@ pub(super) fn draw(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
 }
 
 fn legend(put: &mut impl FnMut(std::fmt::Arguments<'_>), hops: &[Hop], y: f64) {
-    let deepest = hops.iter().map(|hop| hop.depth).max().unwrap_or(1).min(DEPTHS.len());
+    let deepest = hops.iter().map(|hop| hop.depth).max().unwrap_or(1).min(DEPTH_COLOURS.len());
     let mut at = LEFT;
     let mut sign = |sign: String, says: &str| {
         put(format_args!(
@@ -147,7 +150,7 @@ fn legend(put: &mut impl FnMut(std::fmt::Arguments<'_>), hops: &[Hop], y: f64) {
         ));
         at += 34.0 + 7.2 * says.len() as f64 + 22.0;
     };
-    for (depth, colour) in DEPTHS.iter().enumerate().take(deepest) {
+    for (depth, colour) in DEPTH_COLOURS.iter().enumerate().take(deepest) {
         let says = match depth {
             0 => "known before",
             1 => "named by those",
@@ -161,7 +164,7 @@ fn legend(put: &mut impl FnMut(std::fmt::Arguments<'_>), hops: &[Hop], y: f64) {
         sign(question, says);
     }
     sign("<path d=\"M9 -4.5l9 9m0 -9l-9 9\" stroke-width=\"2.5\" class=\"s-bad\"/>".to_owned(), "does not answer");
-    if hops.iter().any(|hop| hop.has) {
+    if hops.iter().any(|hop| hop.has_value) {
         sign(
             "<circle cx=\"14\" r=\"9\" fill=\"none\" stroke-width=\"2\" class=\"s-good\"/>".to_owned(),
             "has the value",

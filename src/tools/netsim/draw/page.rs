@@ -8,15 +8,15 @@ use serde_json::{Value, json};
 use super::colour::Theme;
 use super::picture::{Picture, escape};
 use super::svg;
-use super::timeline::{Lost, Role, Timeline, What};
+use super::timeline::{Lost, MarkKind, Role, Timeline};
 
-const FRAME: &str = include_str!("page.html");
+const TEMPLATE: &str = include_str!("page.html");
 
 pub(super) fn page(window: &Timeline, title: Option<&str>, theme: Theme) -> io::Result<String> {
     let mut drawing = Vec::new();
     svg::write(&mut drawing, window, None, theme)?;
     let picture = Picture::new(window, None);
-    let steps: Vec<_> = places(window).into_iter().map(|at| step(window, &picture, at)).collect();
+    let steps: Vec<_> = event_positions(window).into_iter().map(|at| step(window, &picture, at)).collect();
     let data = json!({
         "steps": steps,
         "left": picture.x(window.from), "right": picture.right(), "top": picture.top - 30.0, "bottom": picture.bottom() + 9.0,
@@ -36,7 +36,7 @@ pub(super) fn page(window: &Timeline, title: Option<&str>, theme: Theme) -> io::
     ];
     // Fill the template in a single pass, so that placeholder names inside the inserted text are not replaced.
     let mut page = String::new();
-    let mut rest = FRAME;
+    let mut rest = TEMPLATE;
     while let Some((at, name, part)) =
         parts.iter().filter_map(|(name, part)| Some((rest.find(name)?, *name, *part))).min()
     {
@@ -48,7 +48,7 @@ pub(super) fn page(window: &Timeline, title: Option<&str>, theme: Theme) -> io::
 }
 
 /// Returns the sorted positions on the time axis at which an event occurs.
-fn places(window: &Timeline) -> Vec<f64> {
+fn event_positions(window: &Timeline) -> Vec<f64> {
     let mut places: Vec<f64> =
         window.arrows.iter().flat_map(|arrow| [Some(arrow.sent), arrow.ended]).flatten().collect();
     places.extend(window.marks.iter().map(|mark| mark.at));
@@ -71,29 +71,31 @@ fn events(window: &Timeline, picture: &Picture<'_>, at: f64) -> Vec<String> {
         window.lines.iter().filter(|line| line.0 == at).map(|(_, _, text)| format!("Script: {text}")).collect();
     for arrow in &window.arrows {
         if arrow.ended == Some(at) {
-            let how = if arrow.lost == Some(Lost::OnItsWay) { "Lost" } else { "Received" };
-            events.push(format!("{how}: {}", arrow.says));
+            let how = if arrow.lost == Some(Lost::InTransit) { "Lost" } else { "Received" };
+            events.push(format!("{how}: {}", arrow.text));
         }
     }
     events.extend(window.marks.iter().filter(|mark| mark.at == at).map(|mark| match &mark.what {
-        What::Commit { node, index } => format!("n{node} knows that entries up to {index} are committed"),
-        What::Votes { node, votes, of, pre } => {
+        MarkKind::Commit { node, index } => format!("n{node} knows that entries up to {index} are committed"),
+        MarkKind::Votes { node, votes, of, pre } => {
             format!("n{node} has {votes} {} of {of}", if *pre { "pre-votes" } else { "votes" })
         }
-        What::Crash { node } => format!("n{node} crashes"),
-        What::Wipe { node } => format!("n{node} loses its disk"),
-        What::Start { node } => format!("n{node} starts again"),
-        What::Cut { from, to } => format!("The link from n{from} to n{to} is cut"),
-        What::Join { from, to } => format!("The link from n{from} to n{to} works again"),
-        What::Heal => "All faults end".to_owned(),
-        What::Client { node, says, answered: false } => format!("A client asks n{node} to write {says}"),
-        What::Client { node, says, answered: true } => format!("n{node} tells the client that {says} is written"),
-        What::Told { node, says } => format!("n{node}: {says}"),
+        MarkKind::Crash { node } => format!("n{node} crashes"),
+        MarkKind::Wipe { node } => format!("n{node} loses its disk"),
+        MarkKind::Start { node } => format!("n{node} starts again"),
+        MarkKind::Cut { from, to } => format!("The link from n{from} to n{to} is cut"),
+        MarkKind::Join { from, to } => format!("The link from n{from} to n{to} works again"),
+        MarkKind::Heal => "All faults end".to_owned(),
+        MarkKind::Client { node, text: says, answered: false } => format!("A client asks n{node} to write {says}"),
+        MarkKind::Client { node, text: says, answered: true } => {
+            format!("n{node} tells the client that {says} is written")
+        }
+        MarkKind::Other { node, text: says } => format!("n{node}: {says}"),
     }));
     for band in window.bands.iter().filter(|band| band.from == at && band.role != Role::Down) {
         events.push(format!("n{}: {}", band.node, picture.describe(band)));
     }
-    events.extend(window.arrows.iter().filter(|arrow| arrow.sent == at).map(|arrow| format!("Sent: {}", arrow.says)));
+    events.extend(window.arrows.iter().filter(|arrow| arrow.sent == at).map(|arrow| format!("Sent: {}", arrow.text)));
     events
 }
 
@@ -103,7 +105,7 @@ fn state(window: &Timeline, picture: &Picture<'_>, node: usize, at: f64) -> Valu
     let role = band.map(|band| picture.describe(band));
     let log = window.logs.iter().rfind(|log| log.node == node && log.at <= at).map(|log| {
         let entry = |says: &String| if says.is_empty() { "–".to_owned() } else { says.clone() };
-        log.entries.iter().map(|e| json!({ "index": e.index, "term": e.term, "says": entry(&e.says) })).collect()
+        log.entries.iter().map(|e| json!({ "index": e.index, "term": e.term, "says": entry(&e.text) })).collect()
     });
     let committed = window.committed(node, at);
     let name = window.names.get(node - 1).cloned().unwrap_or_else(|| format!("n{node}"));

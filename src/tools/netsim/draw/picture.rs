@@ -7,9 +7,9 @@ use super::timeline::{Arrow, Axis, Kind, Timeline};
 pub(super) const LEFT: f64 = 64.0;
 const RIGHT: f64 = 30.0;
 /// Maximum width of a picture, so that it fits the text column of a web page.
-const MOST_WIDTH: f64 = 900.0;
+const MAX_WIDTH: f64 = 900.0;
 /// The minimum width of the picture of a script, without its margins.
-const LEAST_INNER: f64 = 480.0;
+const MIN_INNER_WIDTH: f64 = 480.0;
 /// Preferred width of a script step. Steps are narrower if the picture would be too wide.
 const STEP: f64 = 26.0;
 /// Height of a band.
@@ -19,7 +19,7 @@ const LOG: f64 = 62.0;
 /// Vertical space between two lanes.
 const GAP: f64 = 84.0;
 /// Script lines with more characters are truncated. A tooltip shows the full line.
-const LONGEST_LABEL: usize = 48;
+const MAX_LABEL_CHARS: usize = 48;
 
 pub(super) struct Picture<'a> {
     pub(super) window: &'a Timeline,
@@ -40,16 +40,16 @@ pub(super) struct Picture<'a> {
 
 impl<'a> Picture<'a> {
     pub(super) fn new(window: &'a Timeline, title: Option<&str>) -> Self {
-        let most = MOST_WIDTH - LEFT - RIGHT;
+        let most = MAX_WIDTH - LEFT - RIGHT;
         let inner = match window.axis {
             Axis::Time => most,
             Axis::Steps => {
                 // Limit the width so that each label, which extends to the right of its step, stays inside the picture.
                 let room = |(at, _, text): &(f64, usize, String)| {
                     let part = (at - window.from) / (window.to - window.from);
-                    (MOST_WIDTH - LEFT - width_beside_step(text)) / part.max(f64::MIN_POSITIVE)
+                    (MAX_WIDTH - LEFT - width_beside_step(text)) / part.max(f64::MIN_POSITIVE)
                 };
-                let wanted = (STEP * (window.to - window.from)).clamp(LEAST_INNER, most);
+                let wanted = (STEP * (window.to - window.from)).clamp(MIN_INNER_WIDTH, most);
                 window.lines.iter().map(room).fold(wanted, f64::min)
             }
         };
@@ -122,16 +122,16 @@ fn width_beside_step(text: &str) -> f64 {
 /// Returns a script line without its comment, truncated to `MAX_LABEL_CHARS`.
 pub(super) fn label(text: &str) -> String {
     let text = text.split(" #").next().unwrap_or_default().trim();
-    let short: String = text.chars().take(LONGEST_LABEL).collect();
+    let short: String = text.chars().take(MAX_LABEL_CHARS).collect();
     if short.len() < text.len() { format!("{short}…") } else { short }
 }
 
 /// Wraps a title into rows of at most `max_chars` characters, and escapes each row for SVG.
-fn wrap(text: &str, most: usize) -> Vec<String> {
+fn wrap(text: &str, max_chars: usize) -> Vec<String> {
     let mut rows: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match rows.last_mut() {
-            Some(row) if row.chars().count() + word.chars().count() < most => *row += &format!(" {word}"),
+            Some(row) if row.chars().count() + word.chars().count() < max_chars => *row += &format!(" {word}"),
             _ => rows.push(word.to_owned()),
         }
     }

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead};
 
 use super::columns::Columns;
-use super::line::{EntryLine, Line, MOST_LANES};
+use super::line::{EntryLine, Line, MAX_LANES};
 use super::lookup::Hop;
 use super::timeline::{
-    Arrow, Axis, Band, CutOff, Kind, LONGEST_LOG, LogAt, LogEntry, Lost, Mark, Role, Timeline, What,
+    Arrow, Axis, Band, Kind, LogAt, LogEntry, Lost, MAX_LOG_ENTRIES, Mark, MarkKind, Partition, Role, Timeline,
 };
 
 /// Maximum length of a line. The limit protects against input that is not a trace.
-const LONGEST_LINE: u64 = 16 << 20;
+const MAX_LINE_BYTES: u64 = 16 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TraceError {
@@ -37,7 +37,7 @@ pub(super) fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
     let mut hops = Vec::new();
     for number in 1.. {
         let mut text = String::new();
-        if io::Read::take(&mut lines, LONGEST_LINE).read_line(&mut text)? == 0 {
+        if io::Read::take(&mut lines, MAX_LINE_BYTES).read_line(&mut text)? == 0 {
             break;
         }
         let wrong = |what: String| TraceError::Wrong { line: number, what };
@@ -51,7 +51,7 @@ pub(super) fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
                     "the first line is neither {\"event\":\"trace\",..} nor {\"event\":\"hop\",..}".to_owned(),
                 ));
             }
-            Some(reader) => reader.take(&line).map_err(wrong)?,
+            Some(reader) => reader.handle_line(&line).map_err(wrong)?,
         }
     }
     if !hops.is_empty() {
@@ -67,7 +67,7 @@ struct Reader {
     columns: Columns,
     /// The current, unfinished band of each node.
     open: BTreeMap<usize, Band>,
-    flying: BTreeMap<u64, Arrow>,
+    in_flight: BTreeMap<u64, Arrow>,
     /// For each candidate, the nodes that have voted for it so far.
     votes: BTreeMap<usize, BTreeSet<usize>>,
     /// For each node, the number of voters in its cluster.
@@ -77,7 +77,7 @@ struct Reader {
     /// The time, the node and the data of the script's last `propose` command.
     proposal: Option<(f64, usize, String)>,
     /// Client writes that are not committed yet, by leader and log index.
-    asked: BTreeMap<(usize, u64), String>,
+    pending_writes: BTreeMap<(usize, u64), String>,
     /// The directed links that are currently cut.
     cut: BTreeSet<(usize, usize)>,
     /// The start time of each current partition, by the first and last lane of the isolated group.
@@ -93,16 +93,16 @@ struct Reader {
 impl Reader {
     fn new(header: &Line) -> Self {
         let axis = if header.word("axis") == Some("step") { Axis::Steps } else { Axis::Time };
-        let nodes = header.place("nodes").unwrap_or_default().min(MOST_LANES);
+        let nodes = header.index("nodes").unwrap_or_default().min(MAX_LANES);
         let from = if axis == Axis::Steps { 1.0 } else { 0.0 };
         let names = header.words("names");
         Self { timeline: Timeline { axis, nodes, names, from, ..Timeline::default() }, ..Self::default() }
     }
 
-    fn take(&mut self, line: &Line) -> Result<(), String> {
+    fn handle_line(&mut self, line: &Line) -> Result<(), String> {
         let at = match self.timeline.axis {
             Axis::Time => line.time_us as f64,
-            Axis::Steps => self.columns.of(line, |msg| self.flying.get(&msg)),
+            Axis::Steps => self.columns.of(line, |msg| self.in_flight.get(&msg)),
         };
         self.timeline.to = self.timeline.to.max(at);
         match line.event.as_str() {
@@ -121,7 +121,7 @@ impl Reader {
         Ok(())
     }
 
-    fn mark(&mut self, at: f64, what: What) {
+    fn mark(&mut self, at: f64, what: MarkKind) {
         self.timeline.marks.push(Mark { at, what });
     }
 
@@ -129,32 +129,32 @@ impl Reader {
         let (from, to) = line.link()?;
         let arrow = self.arrow(line, from, to, at);
         self.timeline.nodes = self.timeline.nodes.max(from).max(to);
-        self.flying.insert(line.number("msg").ok_or("it names no msg")?, arrow);
+        self.in_flight.insert(line.number("msg").ok_or("it names no msg")?, arrow);
         Ok(())
     }
 
     fn arrive(&mut self, line: &Line, at: f64) {
-        let Some(mut arrow) = line.number("msg").and_then(|msg| self.flying.remove(&msg)) else { return };
+        let Some(mut arrow) = line.number("msg").and_then(|msg| self.in_flight.remove(&msg)) else { return };
         arrow.ended = Some(at);
         if line.event == "drop" {
             let down = line.word("why") == Some("down");
-            arrow.lost = Some(if down { Lost::AtTheEnd } else { Lost::OnItsWay });
-            arrow.says += match line.word("why") {
+            arrow.lost = Some(if down { Lost::AtReceiver } else { Lost::InTransit });
+            arrow.text += match line.word("why") {
                 Some("down") => ": the receiver is down",
                 Some("cut") => ": lost, the link is cut",
                 _ => ": lost",
             };
         } else {
-            self.count(&arrow, line.number("term"), at);
+            self.count_vote(&arrow, line.number("term"), at);
         }
         self.timeline.arrows.push(arrow);
     }
 
     fn wipe(&mut self, node: usize, at: f64) {
         // A wipe stops and restarts the node at once, so remove the crash mark and draw only the wipe.
-        self.timeline.marks.retain(|mark| mark.at < at || mark.what != What::Crash { node });
-        self.mark(at, What::Wipe { node });
-        self.open.insert(node, Band { node, from: at, to: at, role: Role::Started, term: None, says: String::new() });
+        self.timeline.marks.retain(|mark| mark.at < at || mark.what != MarkKind::Crash { node });
+        self.mark(at, MarkKind::Wipe { node });
+        self.open.insert(node, Band { node, from: at, to: at, role: Role::Started, term: None, text: String::new() });
         self.logs.remove(&node);
         self.timeline.logs.push(LogAt { node, at, first: 1, entries: Vec::new() });
     }
@@ -164,26 +164,26 @@ impl Reader {
             pause.to = pause.to.min(at);
         }
         self.enter(node, at, Role::Down, None, String::new());
-        self.mark(at, What::Crash { node });
+        self.mark(at, MarkKind::Crash { node });
     }
 
     fn start(&mut self, node: usize, at: f64) {
         let before = self.open.get(&node);
         let restart = before.is_some_and(|band| band.role == Role::Down);
-        let (term, says) = before.map_or((None, String::new()), |band| (band.term, band.says.clone()));
+        let (term, says) = before.map_or((None, String::new()), |band| (band.term, band.text.clone()));
         self.enter(node, at, Role::Started, term, says);
         if let Some((first, log)) = self.logs.get(&node) {
             self.timeline.logs.push(LogAt { node, at, first: *first, entries: log.clone() });
         }
         if restart {
-            self.mark(at, What::Start { node });
+            self.mark(at, MarkKind::Start { node });
         }
     }
 
     fn pause(&mut self, line: &Line, at: f64) -> Result<(), String> {
         let to = at + line.number("lasts_us").ok_or("it names no lasts_us")? as f64;
         let node = line.id()?;
-        self.timeline.pauses.push(Band { node, from: at, to, role: Role::Follower, term: None, says: String::new() });
+        self.timeline.pauses.push(Band { node, from: at, to, role: Role::Follower, term: None, text: String::new() });
         Ok(())
     }
 
@@ -191,21 +191,21 @@ impl Reader {
         let what = match line.event.as_str() {
             "heal" => {
                 self.cut.clear();
-                What::Heal
+                MarkKind::Heal
             }
             "cut" => {
                 let (from, to) = line.link()?;
                 self.cut.insert((from, to));
-                What::Cut { from, to }
+                MarkKind::Cut { from, to }
             }
             _ => {
                 let (from, to) = line.link()?;
                 self.cut.remove(&(from, to));
-                What::Join { from, to }
+                MarkKind::Join { from, to }
             }
         };
         self.mark(at, what);
-        self.look_at_links(at);
+        self.update_partitions(at);
         Ok(())
     }
 
@@ -220,33 +220,33 @@ impl Reader {
         }
         let looks = ["state", "pending", "progress", "expect"];
         if !looks.contains(&text.split_whitespace().next().unwrap_or_default()) {
-            self.timeline.lines.push((at, line.place("line").unwrap_or_default(), text));
+            self.timeline.lines.push((at, line.index("line").unwrap_or_default(), text));
         }
     }
 
     /// Records a change of a node's visible state, as [`Look`](crate::sim::observe::Look) defines it.
     fn look(&mut self, line: &Line, at: f64) {
-        let Some(node) = line.place("id") else { return };
+        let Some(node) = line.index("id") else { return };
         let log = || Some((line.number("first")?, line.number("keep")?, line.entries()?));
         match (line.event.as_str(), line.number("commit"), log()) {
             ("commit", Some(index), _) => {
-                self.mark(at, What::Commit { node, index });
-                let done: Vec<_> = self.asked.extract_if((node, 0)..=(node, index), |_, _| true).collect();
-                for (_, says) in done {
-                    self.mark(at, What::Client { node, says, answered: true });
+                self.mark(at, MarkKind::Commit { node, index });
+                let done: Vec<_> = self.pending_writes.extract_if((node, 0)..=(node, index), |_, _| true).collect();
+                for (_, text) in done {
+                    self.mark(at, MarkKind::Client { node, text, answered: true });
                 }
             }
             ("log", _, Some((first, keep, entries))) => self.log(node, at, first, keep, entries),
             (name, _, _) => {
                 let facts = line.facts(&["id"]);
-                let says = if facts.is_empty() { name.to_owned() } else { format!("{name}: {facts}") };
-                self.mark(at, What::Told { node, says });
+                let text = if facts.is_empty() { name.to_owned() } else { format!("{name}: {facts}") };
+                self.mark(at, MarkKind::Other { node, text });
             }
         }
     }
 
     fn role(&mut self, line: &Line, node: usize, at: f64) {
-        let (term, voters) = (line.number("term"), line.place("voters"));
+        let (term, voters) = (line.number("term"), line.index("voters"));
         self.is_raft |= voters.is_some();
         let says = match term.zip(voters) {
             Some((term, _)) => format!("term {term}"),
@@ -257,23 +257,23 @@ impl Reader {
             Some("candidate") if line.flag("pre_vote") == Some(true) => Role::PreCandidate,
             Some("candidate") => Role::Candidate,
             Some("follower") => Role::Follower,
-            Some(other) => Role::Other(place_of(&mut self.timeline.words.states, other)),
-            None => Role::Plain(place_of(&mut self.plain, &says)),
+            Some(other) => Role::Other(intern(&mut self.timeline.words.states, other)),
+            None => Role::Plain(intern(&mut self.plain, &says)),
         };
         self.voters.insert(node, voters.unwrap_or(self.timeline.nodes));
         self.enter(node, at, role, term, says);
     }
 
     fn log(&mut self, node: usize, at: f64, first: u64, keep: u64, entries: Vec<EntryLine>) {
-        self.asked.retain(|(leader, index), _| *leader != node || *index <= keep);
+        self.pending_writes.retain(|(leader, index), _| *leader != node || *index <= keep);
         let is_proposed = |entry: &EntryLine| {
             let proposal = self.proposal.as_ref().filter(|(when, to, _)| (*when, *to) == (at, node));
             proposal.is_some_and(|(_, _, data)| entry.data.as_ref() == Some(data))
         };
         if let Some(entry) = entries.iter().find(|entry| is_proposed(entry)) {
-            let says = entry.data.clone().unwrap_or_default();
-            self.asked.insert((node, entry.index), says.clone());
-            self.timeline.marks.push(Mark { at, what: What::Client { node, says, answered: false } });
+            let text = entry.data.clone().unwrap_or_default();
+            self.pending_writes.insert((node, entry.index), text.clone());
+            self.timeline.marks.push(Mark { at, what: MarkKind::Client { node, text, answered: false } });
         }
         let (begins, log) = self.logs.entry(node).or_default();
         *begins = first;
@@ -281,72 +281,72 @@ impl Reader {
         log.extend(entries.into_iter().map(|EntryLine { index, term, data }| LogEntry {
             index,
             term,
-            says: data.unwrap_or_default(),
+            text: data.unwrap_or_default(),
         }));
         // Long logs are not drawn, so keep only enough entries to detect that a log is too long.
-        log.truncate(LONGEST_LOG + 1);
+        log.truncate(MAX_LOG_ENTRIES + 1);
         self.timeline.logs.push(LogAt { node, at, first, entries: log.clone() });
     }
 
     fn arrow(&mut self, line: &Line, from: usize, to: usize, sent: f64) -> Arrow {
         let name = line.word("type").unwrap_or_default();
         let entries = line.entries().unwrap_or_default();
-        let known = of_raft(name, !entries.is_empty()).filter(|_| self.is_raft);
+        let known = raft_kind(name, !entries.is_empty()).filter(|_| self.is_raft);
         let kind = known
-            .unwrap_or_else(|| Kind::Other(place_of(&mut self.timeline.words.types, name.trim_end_matches("_reply"))));
+            .unwrap_or_else(|| Kind::Other(intern(&mut self.timeline.words.types, name.trim_end_matches("_reply"))));
         let answer = line.flag("granted").or(line.flag("success"));
-        let mut says = format!("{name} from n{from} to n{to}");
+        let mut text = format!("{name} from n{from} to n{to}");
         match line.number("term").filter(|_| self.is_raft) {
-            Some(term) => says += &format!(", term {term}"),
+            Some(term) => text += &format!(", term {term}"),
             None => {
                 let facts = line.facts(&["msg", "from", "to", "type"]);
-                says += &if facts.is_empty() { facts } else { format!(": {facts}") };
+                text += &if facts.is_empty() { facts } else { format!(": {facts}") };
             }
         }
         match (answer, &*entries) {
             _ if !self.is_raft => {}
-            (Some(yes), _) => says += if yes { ": yes" } else { ": no" },
+            (Some(yes), _) => text += if yes { ": yes" } else { ": no" },
             (None, []) => {}
             (None, entries) => {
                 let entries: Vec<_> = entries
                     .iter()
                     .map(|entry| format!("{} {}", entry.index, entry.data.as_deref().unwrap_or("no-op")))
                     .collect();
-                says += &format!(": {}", entries.join(", "));
+                text += &format!(": {}", entries.join(", "));
             }
         }
         let entries = entries.first().zip(entries.last()).map(|(first, last)| (first.index, last.index));
-        Arrow { from, to, sent, ended: None, lost: None, kind, reply: name.ends_with("_reply"), says, entries, answer }
+        Arrow { from, to, sent, ended: None, lost: None, kind, reply: name.ends_with("_reply"), text, entries, answer }
     }
 
-    fn enter(&mut self, node: usize, at: f64, role: Role, term: Option<u64>, says: String) {
+    fn enter(&mut self, node: usize, at: f64, role: Role, term: Option<u64>, text: String) {
         self.timeline.nodes = self.timeline.nodes.max(node);
         if role != Role::Leader {
-            self.asked.retain(|(leader, _), _| *leader != node); // a node that is not the leader never confirms its pending writes
+            self.pending_writes.retain(|(leader, _), _| *leader != node); // a node that is not the leader never confirms its pending writes
         }
         if let Some(band) = self.open.get_mut(&node) {
-            let (term, says) = if role == Role::Down { (band.term, band.says.clone()) } else { (term, says) };
-            let has_said_nothing = band.says.is_empty() && term == Some(0);
-            if band.role == Role::Started && role == Role::Follower && (has_said_nothing || band.says == says) {
-                (band.role, band.term, band.says) = (role, term, says.clone()); // every Raft node starts as a follower
+            let (term, text) = if role == Role::Down { (band.term, band.text.clone()) } else { (term, text) };
+            let has_said_nothing = band.text.is_empty() && term == Some(0);
+            if band.role == Role::Started && role == Role::Follower && (has_said_nothing || band.text == text) {
+                (band.role, band.term, band.text) = (role, term, text.clone()); // every Raft node starts as a follower
             }
-            if (band.role, &band.says) == (role, &says) {
+            if (band.role, &band.text) == (role, &text) {
                 return; // no visible change, for example if only the known leader has changed
             }
             self.votes.remove(&node);
             band.to = at;
-            let next = Band { node, from: at, to: at, role, term, says };
+            let next = Band { node, from: at, to: at, role, term, text };
             let last = std::mem::replace(band, next);
             if last.from < at {
                 self.timeline.bands.push(last);
             }
         } else {
-            self.open.insert(node, Band { node, from: at, to: at, role, term, says });
+            self.open.insert(node, Band { node, from: at, to: at, role, term, text });
         }
     }
 
     /// Adds a mark if `reply` grants a vote in the receiver's current election, and the vote is not a duplicate.
-    fn count(&mut self, reply: &Arrow, term: Option<u64>, at: f64) {
+    fn count_vote(&mut self, reply: &Arrow, term: Option<u64>, at: f64) {
         let node = reply.to;
         let Some(band) = self.open.get(&node).filter(|_| reply.reply && reply.answer == Some(true)) else { return };
         let pre = match (band.role, reply.kind) {
@@ -357,14 +357,14 @@ impl Reader {
         let votes = self.votes.entry(node).or_default();
         if votes.insert(reply.from) {
             let of = self.voters.get(&node).copied().unwrap_or(self.timeline.nodes);
-            let what = What::Votes { node, votes: votes.len() + 1, of, pre };
+            let what = MarkKind::Votes { node, votes: votes.len() + 1, of, pre };
             self.timeline.marks.push(Mark { at, what });
         }
     }
 
     /// Updates the partitions after a link has changed. A node is isolated if no path of links, in either direction, joins it to a
     /// majority.
-    fn look_at_links(&mut self, at: f64) {
+    fn update_partitions(&mut self, at: f64) {
         let nodes: Vec<usize> = self.open.keys().copied().collect();
         let mut off = BTreeSet::new();
         for (first, last) in self.groups(&nodes) {
@@ -374,7 +374,7 @@ impl Reader {
         let over: Vec<_> = self.isolated.extract_if(.., |group, _| !off.contains(group)).collect();
         for ((first, last), from) in over {
             if from < at {
-                self.timeline.isolations.push(CutOff { first, last, from, to: at });
+                self.timeline.isolations.push(Partition { first, last, from, to: at });
             }
         }
     }
@@ -407,11 +407,11 @@ impl Reader {
         for band in &mut self.timeline.bands {
             match band.role {
                 Role::Started if !self.is_raft => {
-                    let up = Role::Other(place_of(&mut self.timeline.words.states, "up"));
-                    (band.role, band.term, band.says) = (up, None, String::new());
+                    let up = Role::Other(intern(&mut self.timeline.words.states, "up"));
+                    (band.role, band.term, band.text) = (up, None, String::new());
                 }
-                Role::Started | Role::Down if self.is_raft && band.says.is_empty() => {
-                    (band.term, band.says) = (Some(0), "term 0".to_owned());
+                Role::Started | Role::Down if self.is_raft && band.text.is_empty() => {
+                    (band.term, band.text) = (Some(0), "term 0".to_owned());
                 }
                 _ => {}
             }
@@ -420,34 +420,34 @@ impl Reader {
             }
         }
         for ((first, last), from) in self.isolated {
-            self.timeline.isolations.push(CutOff { first, last, from, to: end });
+            self.timeline.isolations.push(Partition { first, last, from, to: end });
         }
         self.timeline.words.is_raft = self.is_raft;
-        self.timeline.arrows.extend(self.flying.into_values());
+        self.timeline.arrows.extend(self.in_flight.into_values());
         self.timeline.arrows.sort_by(|a, b| a.sent.total_cmp(&b.sent));
         // Remove the marks of single links where a partition frame already shows the change.
         let off = &self.timeline.isolations;
         let covered = |at: f64, from: usize, to: usize| {
-            let inside = |group: &CutOff, node| (group.first..=group.last).contains(&node);
+            let inside = |group: &Partition, node| (group.first..=group.last).contains(&node);
             off.iter().any(|g| (g.from == at || g.to == at) && inside(g, from) != inside(g, to))
         };
         self.timeline.marks.retain(|mark| match mark.what {
-            What::Cut { from, to } | What::Join { from, to } => !covered(mark.at, from, to),
-            What::Commit { .. }
-            | What::Votes { .. }
-            | What::Crash { .. }
-            | What::Wipe { .. }
-            | What::Start { .. }
-            | What::Client { .. }
-            | What::Told { .. }
-            | What::Heal => true,
+            MarkKind::Cut { from, to } | MarkKind::Join { from, to } => !covered(mark.at, from, to),
+            MarkKind::Commit { .. }
+            | MarkKind::Votes { .. }
+            | MarkKind::Crash { .. }
+            | MarkKind::Wipe { .. }
+            | MarkKind::Start { .. }
+            | MarkKind::Client { .. }
+            | MarkKind::Other { .. }
+            | MarkKind::Heal => true,
         });
         (end > 0.0).then_some(self.timeline)
     }
 }
 
 /// Returns the index of `word` in `words`, and appends the word if it is new.
-fn place_of(words: &mut Vec<String>, word: &str) -> usize {
+fn intern(words: &mut Vec<String>, word: &str) -> usize {
     words.iter().position(|known| known == word).unwrap_or_else(|| {
         words.push(word.to_owned());
         words.len() - 1
@@ -455,7 +455,7 @@ fn place_of(words: &mut Vec<String>, word: &str) -> usize {
 }
 
 /// Returns the kind of the Raft message type `name`, or `None` if Raft has no such message.
-fn of_raft(name: &str, has_entries: bool) -> Option<Kind> {
+fn raft_kind(name: &str, has_entries: bool) -> Option<Kind> {
     Some(match name.trim_end_matches("_reply") {
         "pre_vote" => Kind::PreVote,
         "request_vote" => Kind::Vote,

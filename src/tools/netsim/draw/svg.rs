@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use super::colour::{self, Theme};
 use super::picture::{BAND, LEFT, Picture, escape, is_ballot, label};
-use super::timeline::{Arrow, Axis, Band, Kind, LogAt, LogEntry, Lost, Mark, Role, Timeline, What};
+use super::timeline::{Arrow, Axis, Band, Kind, LogAt, LogEntry, Lost, Mark, MarkKind, Role, Timeline};
 
 /// The width of the box of a snapshot.
 const SNAPSHOT: f64 = 40.0;
@@ -177,12 +177,12 @@ impl Picture<'_> {
     /// Returns the role of a band, followed by its term or other facts.
     pub(super) fn describe(&self, band: &Band) -> String {
         let (_, name) = colour::of_role(band.role, &self.window.words);
-        [name, &band.says].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ")
+        [name, &band.text].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ")
     }
 
     /// Labels a band with the most detailed text that fits its width.
     fn band_label(&mut self, band: &Band) {
-        let Band { node, role, term, ref says, .. } = *band;
+        let Band { node, role, term, ref text, .. } = *band;
         let (x, y) = (self.x(band.from), self.y(node));
         let width = self.x(band.to) - x;
         let (colour, name) = colour::of_role(role, &self.window.words);
@@ -198,7 +198,7 @@ impl Picture<'_> {
             (Role::PreCandidate, _) => vec!["asks for pre-votes".to_owned(), "pre-vote".to_owned()],
             (Role::Follower, Some(0)) => Vec::new(),
             (Role::Follower, Some(term)) => vec![format!("term {term}"), format!("t{term}")],
-            (_, _) => vec![whole, name.to_owned(), says.clone()],
+            (_, _) => vec![whole, name.to_owned(), text.clone()],
         };
         // Leave space for the crash or restart symbol at the start of the band.
         let indent = if role == Role::Down || self.starts_at(node, band.from) { 18.0 } else { 7.0 };
@@ -215,7 +215,7 @@ impl Picture<'_> {
     }
 
     fn starts_at(&self, node: usize, at: f64) -> bool {
-        self.window.marks.iter().any(|mark| mark.at == at && mark.what == What::Start { node })
+        self.window.marks.iter().any(|mark| mark.at == at && mark.what == MarkKind::Start { node })
     }
 
     /// Draws the log of `node` after each change or commit, and skips states that would overlap. The last state is always drawn.
@@ -258,11 +258,11 @@ impl Picture<'_> {
             x += SNAPSHOT;
         }
         for entry in &log.entries {
-            let LogEntry { index, term, says } = entry;
+            let LogEntry { index, term, text } = entry;
             let width = box_width(entry);
             let dashed = if *index > commit { " stroke-dasharray=\"3 3\"" } else { "" };
             let colour = colour::of_term(*term);
-            let (said, short) = (escape(says), escape(&in_box(says)));
+            let (said, short) = (escape(text), escape(&box_text(text)));
             self.put(format_args!(
                 "<g><rect x=\"{x:.1}\" y=\"{y}\" width=\"{:.1}\" height=\"36\" rx=\"3\" stroke-width=\"1.4\" class=\"f-{colour} s-soft\"\
                  {dashed}/><text x=\"{:.1}\" y=\"{}\" text-anchor=\"middle\" font-size=\"14\">{short}</text>\
@@ -288,8 +288,8 @@ impl Picture<'_> {
         // sent.
         let (x2, y2) = match lost {
             None if ended.is_none() => (x1 + (end - x1).min(30.0), y1 + (y2 - y1) * 0.25),
-            None | Some(Lost::AtTheEnd) => (end, y2),
-            Some(Lost::OnItsWay) => (x1 + (end - x1).max(14.0) * 0.45, y1 + (y2 - y1) * 0.45),
+            None | Some(Lost::AtReceiver) => (end, y2),
+            Some(Lost::InTransit) => (x1 + (end - x1).max(14.0) * 0.45, y1 + (y2 - y1) * 0.45),
         };
         [x1, y1, x2, y2]
     }
@@ -316,7 +316,7 @@ impl Picture<'_> {
         } else {
             String::new()
         };
-        let says = escape(&arrow.says);
+        let says = escape(&arrow.text);
         self.put(format_args!(
             "<path clip-path=\"url(#within)\" d=\"M{x1:.1} {y1:.1}L{x2:.1} {y2:.1}\" fill=\"none\" class=\"s-{colour}\" \
              stroke-width=\"{width}\" opacity=\"{faint}\"{dash}{head}><title>{says}</title></path>"
@@ -373,7 +373,7 @@ impl Picture<'_> {
         // If vote counts would overlap, draw only the later one.
         let mut latest: BTreeMap<usize, f64> = BTreeMap::new();
         for mark in self.window.marks.iter().rev() {
-            if let What::Votes { node, votes, of, pre } = mark.what {
+            if let MarkKind::Votes { node, votes, of, pre } = mark.what {
                 let x = self.x(mark.at);
                 if latest.get(&node).is_none_or(|later| x + 30.0 < *later) {
                     latest.insert(node, x);
@@ -384,42 +384,42 @@ impl Picture<'_> {
         for mark in &self.window.marks {
             let x = self.x(mark.at);
             match mark.what {
-                What::Votes { .. } => {}
-                What::Told { node, ref says } => {
+                MarkKind::Votes { .. } => {}
+                MarkKind::Other { node, ref text } => {
                     let y = self.y(node) + BAND;
-                    let says = escape(says);
+                    let text = escape(text);
                     self.put(format_args!(
-                        "<path d=\"M{x:.1} {:.1}l5 5l-5 5l-5 -5z\" class=\"f-soft\"><title>n{node}: {says}</title></path>",
+                        "<path d=\"M{x:.1} {:.1}l5 5l-5 5l-5 -5z\" class=\"f-soft\"><title>n{node}: {text}</title></path>",
                         y - 5.0
                     ));
                 }
-                What::Crash { node } => self.cross(x, self.y(node) + BAND / 2.0, 11.0, 4.0),
-                What::Wipe { node } => {
+                MarkKind::Crash { node } => self.cross(x, self.y(node) + BAND / 2.0, 11.0, 4.0),
+                MarkKind::Wipe { node } => {
                     let y = self.y(node) - 4.0;
                     self.put(format_args!(
                         "<text x=\"{x:.1}\" y=\"{y:.1}\" font-size=\"14\" font-weight=\"bold\" text-anchor=\"middle\" \
                          class=\"f-bad s-paper halo\">wiped<title>n{node} loses its disk</title></text>"
                     ));
                 }
-                What::Start { node } => {
+                MarkKind::Start { node } => {
                     let y = self.y(node) + BAND / 2.0 - 8.0;
                     self.put(format_args!(
                         "<path d=\"M{x:.1} {y:.1}l14 8l-14 8z\" class=\"f-good\"><title>n{node} starts again</title></path>"
                     ));
                 }
-                What::Commit { node, index } => {
+                MarkKind::Commit { node, index } => {
                     let is_next = |other: &&Mark| {
-                        other.at > mark.at && matches!(other.what, What::Commit { node: of, .. } if of == node)
+                        other.at > mark.at && matches!(other.what, MarkKind::Commit { node: of, .. } if of == node)
                     };
                     let next = self.window.marks.iter().find(is_next).map_or(f64::MAX, |next| self.x(next.at));
                     let label = index.to_string();
                     let has_room = next - x > 14.0 + 8.0 * label.len() as f64;
                     self.commit(x, node, index, if has_room { &label } else { "" });
                 }
-                What::Client { node, ref says, answered } => self.client(x, node, says, answered),
-                What::Cut { from, to } => self.link_mark(x, from, to, "bad", "cut"),
-                What::Join { from, to } => self.link_mark(x, from, to, "good", "joined"),
-                What::Heal => {
+                MarkKind::Client { node, ref text, answered } => self.client(x, node, text, answered),
+                MarkKind::Cut { from, to } => self.link_mark(x, from, to, "bad", "cut"),
+                MarkKind::Join { from, to } => self.link_mark(x, from, to, "good", "joined"),
+                MarkKind::Heal => {
                     let (top, bottom) = (self.top - 8.0, self.bottom() + 10.0);
                     self.put(format_args!(
                         "<path d=\"M{x:.1} {top}V{bottom}\" class=\"s-good\" stroke-width=\"2\" stroke-dasharray=\"2 4\"/>\
@@ -445,7 +445,7 @@ impl Picture<'_> {
     fn client(&mut self, x: f64, node: usize, says: &str, answered: bool) {
         let (low, high) = (self.y(node) - 3.0, self.y(node) - 25.0);
         let (from, to, head) = if answered { (low, high, 6) } else { (high, low, -6) };
-        let label = if answered { "ok".to_owned() } else { escape(&in_box(says)) };
+        let label = if answered { "ok".to_owned() } else { escape(&box_text(says)) };
         let whole = if answered { "is written" } else { "is to be written" };
         let says = escape(says);
         self.put(format_args!(
@@ -488,7 +488,7 @@ impl Picture<'_> {
 }
 
 /// Returns the text for the box of a log entry: at most 8 characters, or a dash for a no-op.
-fn in_box(says: &str) -> String {
+fn box_text(says: &str) -> String {
     let short: String = says.chars().take(8).collect();
     if says.is_empty() {
         "–".to_owned()
@@ -505,7 +505,7 @@ fn log_width(log: &LogAt) -> f64 {
 }
 
 fn box_width(entry: &LogEntry) -> f64 {
-    (14.0 + 8.0 * in_box(&entry.says).chars().count() as f64).max(28.0)
+    (14.0 + 8.0 * box_text(&entry.text).chars().count() as f64).max(28.0)
 }
 
 /// Returns the smallest step of at least `least` that is 1, 2 or 5 times a power of ten.

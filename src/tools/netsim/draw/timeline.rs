@@ -1,7 +1,7 @@
 //! The data of a diagram: one lane per node with bands for its roles, arrows for messages, and marks for events.
 
 /// Logs are drawn only if no log has more entries than this.
-pub(super) const LONGEST_LOG: usize = 10;
+pub(super) const MAX_LOG_ENTRIES: usize = 10;
 
 /// The unit of the horizontal axis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -24,7 +24,7 @@ pub(super) struct Timeline {
     pub(super) to: f64,
     pub(super) bands: Vec<Band>,
     pub(super) pauses: Vec<Band>,
-    pub(super) isolations: Vec<CutOff>,
+    pub(super) isolations: Vec<Partition>,
     pub(super) arrows: Vec<Arrow>,
     pub(super) marks: Vec<Mark>,
     /// The lines of a script, as (step, line number, text).
@@ -63,7 +63,7 @@ pub(super) struct LogAt {
 pub(super) struct LogEntry {
     pub(super) index: u64,
     pub(super) term: u64,
-    pub(super) says: String,
+    pub(super) text: String,
 }
 
 /// An interval in which a node keeps the same state, drawn as a coloured part of its lane.
@@ -75,12 +75,12 @@ pub(super) struct Band {
     pub(super) role: Role,
     pub(super) term: Option<u64>,
     /// The term as text, or other facts about the node.
-    pub(super) says: String,
+    pub(super) text: String,
 }
 
 /// An interval in which the adjacent lanes `first..=last` are partitioned from the majority.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct CutOff {
+pub(super) struct Partition {
     pub(super) first: usize,
     pub(super) last: usize,
     pub(super) from: f64,
@@ -114,7 +114,7 @@ pub(super) struct Arrow {
     pub(super) lost: Option<Lost>,
     pub(super) kind: Kind,
     pub(super) reply: bool,
-    pub(super) says: String,
+    pub(super) text: String,
     /// First and last index of the log entries in the message.
     pub(super) entries: Option<(u64, u64)>,
     /// For a reply, whether the request was granted or succeeded.
@@ -123,8 +123,8 @@ pub(super) struct Arrow {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lost {
-    OnItsWay,
-    AtTheEnd,
+    InTransit,
+    AtReceiver,
 }
 
 /// A category of messages with its own colour. The most important categories come first, and a crowded picture omits them last.
@@ -156,11 +156,11 @@ impl Kind {
 #[derive(Clone, Debug)]
 pub(super) struct Mark {
     pub(super) at: f64,
-    pub(super) what: What,
+    pub(super) what: MarkKind,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum What {
+pub(super) enum MarkKind {
     Commit {
         node: usize,
         index: u64,
@@ -193,13 +193,13 @@ pub(super) enum What {
     /// A client sends a write to a leader, or receives the response.
     Client {
         node: usize,
-        says: String,
+        text: String,
         answered: bool,
     },
     /// Any other event that a protocol reports for a node.
-    Told {
+    Other {
         node: usize,
-        says: String,
+        text: String,
     },
 }
 

@@ -1,19 +1,21 @@
 //! Selects the part of a timeline that is drawn, and omits the least important details if that part is too crowded.
 
-use super::timeline::{Arrow, Axis, Band, CutOff, Kind, LONGEST_LOG, LogAt, Mark, Role, Timeline, What, Words};
+use super::timeline::{
+    Arrow, Axis, Band, Kind, LogAt, MAX_LOG_ENTRIES, Mark, MarkKind, Partition, Role, Timeline, Words,
+};
 
 /// Maximum number of arrows in a picture. More would make it unreadable.
-const MOST_ARROWS: usize = 400;
+const MAX_ARROWS: usize = 400;
 /// Maximum number of arrows if the window is selected automatically.
-const MOST_CHOSEN: usize = 150;
+const MAX_AUTO_ARROWS: usize = 150;
 /// Maximum number of marks in a picture.
-const MOST_MARKS: usize = 200;
+const MAX_MARKS: usize = 200;
 /// An automatic window is selected so that it has at most this many arrows, not counting routine messages.
-const BUSIEST_CHOSEN: usize = 90;
+const MAX_AUTO_NON_ROUTINE: usize = 90;
 /// Maximum length of an automatic window, as a multiple of the median message delay. In a longer window, arrows would look vertical.
-const LONGEST_CHOSEN: f64 = 120.0;
+const MAX_AUTO_LENGTH_IN_DELAYS: f64 = 120.0;
 /// Lower and upper bound for the maximum length of an automatic window, in microseconds.
-const LONGEST_CHOSEN_WITHIN: [f64; 2] = [120e3, 2e6];
+const AUTO_LENGTH_BOUNDS: [f64; 2] = [120e3, 2e6];
 /// Margin on each side of an automatic window, as a fraction of its maximum length.
 const MARGIN: f64 = 0.06;
 
@@ -30,16 +32,16 @@ pub(super) fn window(timeline: &Timeline, from: Option<f64>, to: Option<f64>) ->
         within.map(|b| Band { from: b.from.max(from), to: b.to.min(to), ..b.clone() }).collect::<Vec<_>>()
     };
     let isolations = timeline.isolations.iter().filter(|off| off.from < to && off.to > from);
-    let isolations = isolations.map(|off| CutOff { from: off.from.max(from), to: off.to.min(to), ..*off }).collect();
+    let isolations = isolations.map(|off| Partition { from: off.from.max(from), to: off.to.min(to), ..*off }).collect();
     let seen = |arrow: &&Arrow| arrow.sent <= to && arrow.ended.unwrap_or(timeline.to) >= from;
     let mut arrows: Vec<_> = timeline.arrows.iter().filter(seen).cloned().collect();
     let mut marks: Vec<_> = timeline.marks.iter().filter(|m| (from..=to).contains(&m.at)).cloned().collect();
     let commits = timeline.marks.iter().filter_map(|mark| match mark.what {
-        What::Commit { node, index } if mark.at <= to => Some((mark.at, node, index)),
+        MarkKind::Commit { node, index } if mark.at <= to => Some((mark.at, node, index)),
         _ => None,
     });
     let left_out =
-        thin(&mut arrows, &mut marks, &timeline.words, if chosen.is_some() { MOST_CHOSEN } else { MOST_ARROWS });
+        thin(&mut arrows, &mut marks, &timeline.words, if chosen.is_some() { MAX_AUTO_ARROWS } else { MAX_ARROWS });
     let mut notes = timeline.notes.clone();
     if chosen.is_some() {
         let seconds = |at: f64| format!("{:.3} s", at / 1e6);
@@ -80,13 +82,13 @@ fn logs(all: &[LogAt], from: f64, to: f64) -> Vec<LogAt> {
         logs.retain(|earlier| earlier.node != log.node || earlier.at < at);
         logs.push(LogAt { at, ..log.clone() });
     }
-    if logs.iter().any(|log| log.entries.len() > LONGEST_LOG) { Vec::new() } else { logs }
+    if logs.iter().any(|log| log.entries.len() > MAX_LOG_ENTRIES) { Vec::new() } else { logs }
 }
 
 /// Returns the most eventful range of a run that is too long to draw in full. Elections, crashes and partitions count, but heartbeats do
 /// not.
 fn choose(timeline: &Timeline) -> Option<(f64, f64)> {
-    if timeline.axis == Axis::Steps || timeline.arrows.len() <= MOST_CHOSEN {
+    if timeline.axis == Axis::Steps || timeline.arrows.len() <= MAX_AUTO_ARROWS {
         return None;
     }
     let mut events: Vec<(f64, u32)> = timeline.marks.iter().map(|mark| (mark.at, weight(&mark.what))).collect();
@@ -102,12 +104,12 @@ fn choose(timeline: &Timeline) -> Option<(f64, f64)> {
     let busy = |from: f64, to: f64| telling.partition_point(|at| *at <= to) - telling.partition_point(|at| *at < from);
     let mut delays: Vec<f64> = timeline.arrows.iter().filter_map(|a| Some(a.ended? - a.sent)).collect();
     delays.sort_by(f64::total_cmp);
-    let [least, most] = LONGEST_CHOSEN_WITHIN;
-    let longest = (LONGEST_CHOSEN * delays.get(delays.len() / 2)?).clamp(least, most);
+    let [least, most] = AUTO_LENGTH_BOUNDS;
+    let longest = (MAX_AUTO_LENGTH_IN_DELAYS * delays.get(delays.len() / 2)?).clamp(least, most);
     let margin = MARGIN * longest;
     let mut best: Option<(u32, f64, f64)> = None;
     for (first, (from, _)) in events.iter().enumerate() {
-        let fits = |to: f64| to - from <= longest && busy(from - margin, to + margin) <= BUSIEST_CHOSEN;
+        let fits = |to: f64| to - from <= longest && busy(from - margin, to + margin) <= MAX_AUTO_NON_ROUTINE;
         let inside: Vec<_> = events[first..].iter().take_while(|(at, _)| fits(*at)).collect();
         let score = inside.iter().map(|(_, weight)| weight).sum();
         if let Some((to, _)) = inside.last()
@@ -129,20 +131,20 @@ const fn band_weight(role: Role) -> u32 {
     }
 }
 
-const fn weight(what: &What) -> u32 {
+const fn weight(what: &MarkKind) -> u32 {
     match what {
-        What::Commit { .. } => 0,
-        What::Votes { pre, .. } => {
+        MarkKind::Commit { .. } => 0,
+        MarkKind::Votes { pre, .. } => {
             if *pre {
                 0
             } else {
                 2
             }
         }
-        What::Cut { .. } | What::Join { .. } | What::Told { .. } => 1,
-        What::Crash { .. } | What::Wipe { .. } | What::Heal => 4,
-        What::Start { .. } => 3,
-        What::Client { .. } => 0,
+        MarkKind::Cut { .. } | MarkKind::Join { .. } | MarkKind::Other { .. } => 1,
+        MarkKind::Crash { .. } | MarkKind::Wipe { .. } | MarkKind::Heal => 4,
+        MarkKind::Start { .. } => 3,
+        MarkKind::Client { .. } => 0,
     }
 }
 
@@ -152,10 +154,10 @@ fn is_routine(arrow: &Arrow) -> bool {
 }
 
 /// Removes the least important arrows and marks until the picture is within its limits. Returns descriptions of what was removed.
-fn thin(arrows: &mut Vec<Arrow>, marks: &mut Vec<Mark>, words: &Words, most: usize) -> Vec<String> {
+fn thin(arrows: &mut Vec<Arrow>, marks: &mut Vec<Mark>, words: &Words, max_arrows: usize) -> Vec<String> {
     let mut left_out = Vec::new();
     let mut leave = |arrows: &mut Vec<Arrow>, what: &str, which: &dyn Fn(&Arrow) -> bool| {
-        if arrows.len() > most {
+        if arrows.len() > max_arrows {
             let before = arrows.len();
             arrows.retain(|arrow| !which(arrow));
             if before > arrows.len() {
@@ -175,13 +177,13 @@ fn thin(arrows: &mut Vec<Arrow>, marks: &mut Vec<Mark>, words: &Words, most: usi
     }
     leave(arrows, "other messages", &|_| true);
     for (what, which) in [
-        ("commits", (|what| matches!(what, What::Commit { .. })) as fn(&What) -> bool),
-        ("cuts and joins of links", |what| matches!(what, What::Cut { .. } | What::Join { .. })),
-        ("counts of votes", |what| matches!(what, What::Votes { .. })),
-        ("other marks", |what| matches!(what, What::Told { .. } | What::Client { .. })),
-        ("crashes and starts", |what| matches!(what, What::Crash { .. } | What::Start { .. })),
+        ("commits", (|what| matches!(what, MarkKind::Commit { .. })) as fn(&MarkKind) -> bool),
+        ("cuts and joins of links", |what| matches!(what, MarkKind::Cut { .. } | MarkKind::Join { .. })),
+        ("counts of votes", |what| matches!(what, MarkKind::Votes { .. })),
+        ("other marks", |what| matches!(what, MarkKind::Other { .. } | MarkKind::Client { .. })),
+        ("crashes and starts", |what| matches!(what, MarkKind::Crash { .. } | MarkKind::Start { .. })),
     ] {
-        if marks.len() > MOST_MARKS {
+        if marks.len() > MAX_MARKS {
             let before = marks.len();
             marks.retain(|mark| !which(&mark.what));
             if before > marks.len() {

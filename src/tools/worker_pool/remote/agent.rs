@@ -25,20 +25,21 @@ use crate::pool::groups::Groups;
 use crate::pool::process::{self, Cancel, Limits, Running, Streams};
 use crate::threads;
 use crate::tools::entropy;
-use crate::tools::worker_pool::ending::{Ending, Status};
-use crate::tools::worker_pool::signals::Urgent;
+use crate::tools::worker_pool::ending::{AttemptResult, Status};
+use crate::tools::worker_pool::signals::UrgentSignals;
 use crate::tools::worker_pool::workers::processors;
 
 /// Serves one pool until its connection ends.
 pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
-    let (mut signals, mut urgent) = (Signals::patient()?, Urgent::new()?);
+    let (mut signals, mut urgent) = (Signals::patient()?, UrgentSignals::new()?);
     let closed = CancellationToken::new();
     let no_thread = |error| Failure::local(format!("cannot start a thread: {error}"));
     let events = start_writer(closed.clone()).map_err(no_thread)?;
     let mut requests = start_reader().map_err(no_thread)?;
     let runner = Runner { limits, cancel: Cancel::default(), groups: Arc::default(), events, closed, is_live: false };
     runner.send(&Event::Ready { version: VERSION.to_owned(), processors: processors().get() }).await;
-    let mut agent = Agent { runner, jobs: JoinSet::new(), patience: None, has_heartbeats: false, paused_at: None };
+    let mut agent =
+        Agent { runner, jobs: JoinSet::new(), max_missed_heartbeats: None, has_heartbeats: false, paused_at: None };
     let (mut heartbeat, mut missed) = (interval(HEARTBEAT), 0);
     heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let ended = loop {
@@ -55,7 +56,7 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
                 // If the queue is full, the queued events serve as heartbeats.
                 let _ = agent.runner.events.try_send(messages::line(&Event::Heartbeat));
                 missed += 1;
-                if agent.patience.is_some_and(|patience| missed > patience) {
+                if agent.max_missed_heartbeats.is_some_and(|patience| missed > patience) {
                     break Err(Failure::new(Kind::Deadline, "the pool has sent no heartbeat"));
                 }
             }
@@ -66,8 +67,8 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
         }
     };
     agent.runner.closed.cancel();
-    agent.obey(Order::Continue);
-    agent.obey(Order::End);
+    agent.apply_order(Order::Continue);
+    agent.apply_order(Order::End);
     agent.jobs.join_all().await;
     ended
 }
@@ -76,7 +77,7 @@ struct Agent {
     runner: Runner,
     jobs: JoinSet<()>,
     /// Heartbeat timeout, from [`Setup::patience`].
-    patience: Option<u64>,
+    max_missed_heartbeats: Option<u64>,
     /// True after the first heartbeat. The pool sends none while it connects to other hosts.
     has_heartbeats: bool,
     paused_at: Option<Instant>,
@@ -92,7 +93,7 @@ impl Agent {
                 let command = argv_base64.into_iter().map(|word| OsString::from_vec(word.0)).collect();
                 self.jobs.spawn(self.runner.clone().run(job, command, format!("{:016x}", entropy()?)));
             }
-            Request::Order { order } => self.obey(order),
+            Request::Order { order } => self.apply_order(order),
             Request::Setup { setup } => self.set_up(&setup)?,
         }
         Ok(())
@@ -105,12 +106,12 @@ impl Agent {
         }
         files::raise((setup.jobs as u64).saturating_add(1).saturating_mul(process::FILES));
         (self.runner.limits.timeout, self.runner.limits.grace) = (setup.timeout, setup.grace);
-        (self.runner.is_live, self.patience) = (setup.is_live, Some(setup.patience));
+        (self.runner.is_live, self.max_missed_heartbeats) = (setup.is_live, Some(setup.patience));
         let _ = self.runner.events.try_send(messages::line(&Event::Accepted)); // the queue is empty before the first job
         Ok(())
     }
 
-    fn obey(&mut self, order: Order) {
+    fn apply_order(&mut self, order: Order) {
         let Runner { cancel, groups, .. } = &self.runner;
         match order {
             Order::Heartbeat => self.has_heartbeats = true,
@@ -148,7 +149,7 @@ impl Runner {
             let _over = is_over.drop_guard_ref();
             match self.start(&command, &mark, &streams).await {
                 Ok(running) => running.until_over(&self.limits, &self.cancel).await.into(),
-                Err(error) => Ending::from(error),
+                Err(error) => AttemptResult::from(error),
             }
         };
         let forward = async {
@@ -161,9 +162,10 @@ impl Runner {
                 self.send(&Event::Output { job, is_stderr, base64: Base64(text) }).await;
             }
         };
-        let (Ending { mut status, exit, signal, printed, left_behind, trouble }, ()) = tokio::join!(run, forward);
+        let (AttemptResult { mut status, exit, signal, output, left_behind, error: trouble }, ()) =
+            tokio::join!(run, forward);
         let mut error = trouble.map(|trouble| trouble.to_string());
-        for (is_stderr, capture) in printed.iter().flat_map(|(stdout, stderr)| [(false, stdout), (true, stderr)]) {
+        for (is_stderr, capture) in output.iter().flat_map(|(stdout, stderr)| [(false, stdout), (true, stderr)]) {
             if let Err(unreadable) = self.send_capture(job, is_stderr, capture).await {
                 (status, error) = (Status::Failed, Some(format!("cannot read its output: {unreadable}")));
             }
@@ -187,15 +189,15 @@ impl Runner {
 
     /// Spawns a command, retrying while the system is out of resources. Fails if the shortage persists while no other job is running.
     async fn start(&self, command: &[OsString], mark: &str, streams: &Streams) -> Result<Running, process::Error> {
-        let (mut pause, mut alone) = (*START_PAUSE.start(), Duration::ZERO);
+        let (mut backoff, mut idle_time) = (*START_PAUSE.start(), Duration::ZERO);
         loop {
             match process::start(command, mark.to_owned(), streams, &self.limits, &self.groups) {
-                Err(error) if error.is_shortage() && alone < START_PATIENCE && !self.cancel.end.is_cancelled() => {}
+                Err(error) if error.is_shortage() && idle_time < START_PATIENCE && !self.cancel.end.is_cancelled() => {}
                 started => return started,
             }
-            alone = if self.groups.count() == 0 { alone + pause } else { Duration::ZERO };
-            sleep(pause).await;
-            pause = (pause * 2).min(*START_PAUSE.end());
+            idle_time = if self.groups.count() == 0 { idle_time + backoff } else { Duration::ZERO };
+            sleep(backoff).await;
+            backoff = (backoff * 2).min(*START_PAUSE.end());
         }
     }
 

@@ -11,14 +11,14 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 
 use super::messages::{self, Event, Request, Setup, VERSION};
-use super::ssh::{Exit, NoLine, Ssh};
+use super::ssh::{Exit, ReadError, Ssh};
 use crate::cli::{Failure, Kind};
 use crate::wire::hex;
 
 /// Seconds between the keepalive messages of ssh, unless the user's configuration sets them.
 const ALIVE_INTERVAL: u64 = 5;
 /// Login timeout in seconds, long enough to type a password.
-const LOGIN_PATIENCE: u64 = 60;
+const LOGIN_TIMEOUT: u64 = 60;
 /// Maximum number of lines to skip that the start-up files of a remote shell print.
 const MAX_NOISE: usize = 1000;
 /// The exit code of a shell that cannot find a command.
@@ -34,9 +34,9 @@ pub(super) struct Connector {
     options: Vec<String>,
     binary: Option<Arc<Binary>>,
     /// True if ssh may prompt for a password or for confirmation of the host key.
-    pub(super) may_ask: bool,
+    pub(super) may_prompt: bool,
     /// Number of missed heartbeats after which the agent terminates its jobs.
-    pub(super) patience: u64,
+    pub(super) max_missed_heartbeats: u64,
 }
 
 /// This program's executable, which `--bring` copies to the hosts.
@@ -76,7 +76,7 @@ impl Connector {
     pub(super) async fn new(host: &str, binary: Option<Arc<Binary>>) -> Result<Self, Failure> {
         let mut ssh = Ssh::start(&["-G", host]).map_err(|error| no_ssh(&error))?;
         let mut configuration = Vec::new();
-        while let (Ok(line), ..MAX_NOISE) = (ssh.output.line(LOGIN_PATIENCE).await, configuration.len()) {
+        while let (Ok(line), ..MAX_NOISE) = (ssh.output.line(LOGIN_TIMEOUT).await, configuration.len()) {
             configuration.push(String::from_utf8_lossy(&line).into_owned());
         }
         if ssh.close().await.code == Some(NOT_FOUND) {
@@ -91,8 +91,8 @@ impl Connector {
         options.extend(interval.is_none().then(|| format!("-oServerAliveInterval={ALIVE_INTERVAL}")));
         options.extend(number("connecttimeout ").is_none().then(|| "-oConnectTimeout=10".to_owned()));
         // The agent times out one interval before ssh disconnects, so its jobs get SIGTERM before another host retries them.
-        let patience = interval.unwrap_or(ALIVE_INTERVAL).saturating_mul(number("serveralivecountmax ").unwrap_or(3));
-        Ok(Self { host: host.to_owned(), options, binary, may_ask: false, patience: patience.max(3) })
+        let max_missed = interval.unwrap_or(ALIVE_INTERVAL).saturating_mul(number("serveralivecountmax ").unwrap_or(3));
+        Ok(Self { host: host.to_owned(), options, binary, may_prompt: false, max_missed_heartbeats: max_missed.max(3) })
     }
 
     /// Starts an agent on the host. `setup` builds the agent's settings from the host's number of processors.
@@ -126,27 +126,29 @@ impl Connector {
                 Ok(Ok((ssh, NonZeroUsize::new(processors).unwrap_or(NonZeroUsize::MIN))))
             }
             Ok(Event::Ready { version, .. }) => Err(self.other_version(&format!("version {version}"))),
-            Err(NoLine::Closed) => Ok(Err(ssh.close().await)),
-            Err(why @ NoLine::Silent(_)) => Ok(Err(Exit { code: None, message: Some(why.to_string()) })),
-            Ok(_) | Err(NoLine::Invalid) => Ok(Err(Exit { code: Some(0), message: Some(NoLine::Invalid.to_string()) })),
+            Err(ReadError::Closed) => Ok(Err(ssh.close().await)),
+            Err(why @ ReadError::Timeout(_)) => Ok(Err(Exit { code: None, message: Some(why.to_string()) })),
+            Ok(_) | Err(ReadError::Invalid) => {
+                Ok(Err(Exit { code: Some(0), message: Some(ReadError::Invalid.to_string()) }))
+            }
         }
     }
 
     async fn install(&self, binary: &Binary) -> Result<(), Failure> {
         let mut ssh = self.ssh(&binary.install_command())?;
         for part in binary.bytes.chunks(64 << 10) {
-            if !matches!(timeout(Duration::from_secs(LOGIN_PATIENCE), ssh.input.write_all(part)).await, Ok(Ok(()))) {
+            if !matches!(timeout(Duration::from_secs(LOGIN_TIMEOUT), ssh.input.write_all(part)).await, Ok(Ok(()))) {
                 break; // the exit code shows the failure
             }
         }
-        match ssh.finish(LOGIN_PATIENCE).await {
+        match ssh.finish(LOGIN_TIMEOUT).await {
             Exit { code: Some(0), .. } => Ok(()),
             exit => Err(self.failure(exit, "cannot copy worker-pool to", "")),
         }
     }
 
     fn ssh(&self, command: &str) -> Result<Ssh, Failure> {
-        let batch = (!self.may_ask).then_some("-oBatchMode=yes");
+        let batch = (!self.may_prompt).then_some("-oBatchMode=yes");
         let arguments: Vec<_> =
             self.options.iter().map(String::as_str).chain(batch).chain([&self.host, command]).collect();
         Ssh::start(&arguments).map_err(|error| no_ssh(&error))
@@ -175,7 +177,7 @@ impl Connector {
     }
 
     fn failure(&self, Exit { code, message }: Exit, what: &str, hint: &str) -> Failure {
-        let why = message.unwrap_or_else(|| NoLine::Closed.to_string());
+        let why = message.unwrap_or_else(|| ReadError::Closed.to_string());
         match code {
             Some(SSH_FAILED) | None => {
                 Failure::new(Kind::Unreachable, format!("cannot connect to {}: {why}", self.host))
@@ -186,15 +188,15 @@ impl Connector {
 }
 
 /// Returns the agent's next event. Skips any output of the remote shell's start-up files, even on the same line as the event.
-async fn next_event(ssh: &mut Ssh) -> Result<Event, NoLine> {
+async fn next_event(ssh: &mut Ssh) -> Result<Event, ReadError> {
     for _ in 0..MAX_NOISE {
-        let line = ssh.output.line(LOGIN_PATIENCE).await?;
+        let line = ssh.output.line(LOGIN_TIMEOUT).await?;
         let start = memchr::memmem::find(&line, br#"{"event":"#).unwrap_or_default();
         if let Ok(event) = serde_json::from_slice(&line[start..]) {
             return Ok(event);
         }
     }
-    Err(NoLine::Invalid)
+    Err(ReadError::Invalid)
 }
 
 fn no_ssh(error: &io::Error) -> Failure {

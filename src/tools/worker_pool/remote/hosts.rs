@@ -19,33 +19,33 @@ use super::connect::{Binary, Connector};
 use super::link::{self, Link};
 use super::login::Login;
 use super::messages::{Base64, Setup};
-use super::ssh::{NoLine, Ssh};
+use super::ssh::{ReadError, Ssh};
 use crate::cli::escape::harmless;
 use crate::cli::{Failure, Kind};
 use crate::pool::groups::Groups;
 use crate::pool::process::{Cancel, Limits, TERMINAL};
-use crate::tools::worker_pool::workers::{Relative, processors};
+use crate::tools::worker_pool::workers::{Concurrency, processors};
 
 /// Delays in seconds before each reconnection attempt. The last delay repeats.
-const RECONNECT_PAUSES: [u64; 6] = [1, 1, 2, 5, 10, 30];
+const RECONNECT_DELAYS: [u64; 6] = [1, 1, 2, 5, 10, 30];
 /// Number of failed reconnection attempts after which a host counts as down, so that jobs stop waiting for it.
-const ATTEMPTS_AWAITED: usize = 3;
+const ATTEMPTS_UNTIL_DOWN: usize = 3;
 /// A login that fails after this time has timed out, so it is not retried with a password prompt.
-const PROMPT_REFUSAL: Duration = Duration::from_secs(9);
+const MAX_REJECTION_TIME: Duration = Duration::from_secs(9);
 /// After this time, the pool reports the hosts that are still connecting.
 const SLOW_LOGIN: Duration = Duration::from_secs(3);
 /// Extra heartbeat intervals that the pool waits beyond the agent's timeout, so that the agent can terminate its jobs first.
-const HEAD_START: u64 = 5;
+const EXTRA_HEARTBEATS: u64 = 5;
 
 /// Held while ssh may prompt on the terminal.
-static ASKING: Mutex<()> = Mutex::const_new(());
+static PROMPT_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// The command-line options for running jobs on hosts.
 #[derive(Clone, Debug)]
-pub(crate) struct Wishes {
+pub(crate) struct HostOptions {
     pub(crate) logins: Vec<Login>,
     /// Number of concurrent jobs for hosts that are given without `/JOBS`.
-    pub(crate) jobs: Relative,
+    pub(crate) jobs: Concurrency,
     pub(crate) bring: bool,
     /// True with `--line-buffer`.
     pub(crate) is_live: bool,
@@ -58,7 +58,7 @@ pub(crate) struct Wishes {
 pub(crate) struct Hosts {
     all: watch::Sender<Vec<Host>>,
     /// Makes waiting jobs get their slots in FIFO order.
-    turn: Mutex<()>,
+    queue_lock: Mutex<()>,
 }
 
 #[derive(Debug)]
@@ -104,31 +104,34 @@ struct Connection {
 }
 
 /// Connects to all hosts concurrently. An unreachable host is reported through `print_notice` and skipped. Fails if no host is left.
-pub(crate) async fn connect(wishes: &Wishes, say: impl Fn(&str)) -> Result<(Hosts, Connections), Failure> {
-    let binary = wishes.bring.then(|| Binary::own().map(Arc::new)).transpose();
+pub(crate) async fn connect(
+    options: &HostOptions,
+    print_notice: impl Fn(&str),
+) -> Result<(Hosts, Connections), Failure> {
+    let binary = options.bring.then(|| Binary::own().map(Arc::new)).transpose();
     let binary = binary.map_err(|error| Failure::local(format!("--bring cannot read this program: {error}")))?;
     let (mut all, mut attempts) = (Vec::new(), JoinSet::new());
-    for (index, login) in wishes.logins.iter().enumerate() {
+    for (index, login) in options.logins.iter().enumerate() {
         let (state, slots) =
-            if login.is_local() { (State::Local, wishes.slots(login, processors())) } else { (State::Down, 0) };
+            if login.is_local() { (State::Local, options.slots(login, processors())) } else { (State::Down, 0) };
         all.push(Host { name: login.name.as_str().into(), slots, running: 0, state, was_lost: !login.is_local() });
         if !login.is_local() {
-            let attempt = wishes.clone().connect(login.clone(), binary.clone());
+            let attempt = options.clone().connect(login.clone(), binary.clone());
             attempts.spawn_local(async move { (index, attempt.await) });
         }
     }
-    let (mut connections, mut is_told) = (Connections::default(), false);
+    let (mut connections, mut has_reported) = (Connections::default(), false);
     let (mut awaited, mut slow) = (BTreeSet::from_iter(0..all.len()), pin!(sleep(SLOW_LOGIN)));
-    awaited.retain(|index| !wishes.logins[*index].is_local());
+    awaited.retain(|index| !options.logins[*index].is_local());
     while !awaited.is_empty() {
         let (index, attempt) = tokio::select! {
             biased;
             Some(attempt) = attempts.join_next() => attempt.unwrap_or_else(|error| resume_unwind(error.into_panic())),
-            () = &mut slow, if !is_told => {
-                is_told = true;
+            () = &mut slow, if !has_reported => {
+                has_reported = true;
                 let names: Vec<_> = awaited.iter().map(|index| &*all[*index].name).collect();
                 // Print nothing while ssh may be prompting, so that its prompt stays on the last line.
-                ASKING.try_lock().iter().for_each(|_| say(&format!("waiting for {}", names.join(", "))));
+                PROMPT_LOCK.try_lock().iter().for_each(|_| print_notice(&format!("waiting for {}", names.join(", "))));
                 continue;
             }
         };
@@ -141,20 +144,20 @@ pub(crate) async fn connect(wishes: &Wishes, say: impl Fn(&str)) -> Result<(Host
             }
             Err(failure) if failure.kind != Kind::Unreachable => return Err(failure),
             Err(failure) if attempts.is_empty() && all.iter().all(|host| host.slots == 0) => return Err(failure),
-            Err(failure) => say(&format!("{}; this host is not used", harmless(&failure.message))),
+            Err(failure) => print_notice(&format!("{}; this host is not used", harmless(&failure.message))),
         }
     }
-    Ok((Hosts { all: watch::Sender::new(all), turn: Mutex::default() }, connections))
+    Ok((Hosts { all: watch::Sender::new(all), queue_lock: Mutex::default() }, connections))
 }
 
-impl Wishes {
+impl HostOptions {
     fn slots(&self, login: &Login, processors: NonZeroUsize) -> usize {
-        login.jobs.unwrap_or_else(|| self.jobs.on(processors)).get()
+        login.jobs.unwrap_or_else(|| self.jobs.resolve(processors)).get()
     }
 
     async fn connect(self, login: Login, binary: Option<Arc<Binary>>) -> Result<Connection, Failure> {
         let mut connector = Connector::new(&login.name, binary).await?;
-        let patience = connector.patience;
+        let patience = connector.max_missed_heartbeats;
         let setup = |processors| Setup {
             jobs: self.slots(&login, processors),
             timeout: self.limits.timeout,
@@ -168,16 +171,16 @@ impl Wishes {
             // ssh may have failed because it needs a password. Retry with prompts enabled, for one host at a time.
             Err(failure)
                 if failure.kind == Kind::Unreachable
-                    && began.elapsed() < PROMPT_REFUSAL
+                    && began.elapsed() < MAX_REJECTION_TIME
                     && File::open(TERMINAL).is_ok() =>
             {
-                let _turn = ASKING.lock().await;
-                connector.may_ask = true;
+                let _turn = PROMPT_LOCK.lock().await;
+                connector.may_prompt = true;
                 connector.connect(setup).await?
             }
             connected => connected?,
         };
-        connector.may_ask = false; // on a reconnect, a prompt would mix with the output of jobs
+        connector.may_prompt = false; // on a reconnect, a prompt would mix with the output of jobs
         Ok(Connection { connector, ssh, setup })
     }
 }
@@ -198,7 +201,7 @@ impl Hosts {
     /// A retry avoids `last`, the host of its previous attempt, if another host is connected.
     pub(crate) async fn slot(&self, last: Option<&str>) -> Option<Slot<'_>> {
         // A retry skips the queue. While it waited, it would otherwise block other jobs from using the host that it avoids.
-        let _turn = if last.is_none() { Some(self.turn.lock().await) } else { None };
+        let _turn = if last.is_none() { Some(self.queue_lock.lock().await) } else { None };
         let mut changes = self.all.subscribe();
         loop {
             let mut slot = None;
@@ -251,12 +254,19 @@ impl Connections {
         hosts: &Arc<Hosts>,
         cancel: &Cancel,
         groups: &Arc<Groups>,
-        say: &(impl Fn(&str) + Clone + 'static),
+        print_notice: &(impl Fn(&str) + Clone + 'static),
     ) {
         for (index, connection) in self.unused.drain(..) {
             let (hosts, groups, closing) = (Arc::clone(hosts), Arc::clone(groups), self.closing.clone());
-            let keeper = Keeper { hosts, index, cancel: cancel.clone(), groups, closing, say: say.clone() };
-            self.tasks.spawn_local(keeper.run(connection));
+            let supervisor = HostSupervisor {
+                hosts,
+                index,
+                cancel: cancel.clone(),
+                groups,
+                closing,
+                print_notice: print_notice.clone(),
+            };
+            self.tasks.spawn_local(supervisor.run(connection));
         }
     }
 
@@ -268,34 +278,38 @@ impl Connections {
 }
 
 /// Serves the connection to one host, and reconnects if it fails.
-struct Keeper<S> {
+struct HostSupervisor<S> {
     hosts: Arc<Hosts>,
     index: usize,
     cancel: Cancel,
     groups: Arc<Groups>,
     closing: CancellationToken,
-    say: S,
+    print_notice: S,
 }
 
-impl<S: Fn(&str)> Keeper<S> {
+impl<S: Fn(&str)> HostSupervisor<S> {
     async fn run(self, Connection { connector, mut ssh, setup }: Connection) {
         let name = Arc::clone(&self.hosts.all.borrow()[self.index].name);
         loop {
             let (link, carrier) = link::open(setup.jobs);
             self.hosts.change(self.index, |host| host.state = State::Connected(link));
-            let carry =
-                carrier.run(&mut ssh, setup.patience.saturating_add(HEAD_START), &self.cancel, self.groups.pauses());
+            let carry = carrier.run(
+                &mut ssh,
+                setup.patience.saturating_add(EXTRA_HEARTBEATS),
+                &self.cancel,
+                self.groups.pauses(),
+            );
             let Some(why) = self.closing.run_until_cancelled(carry).await else { return drop(ssh.close().await) };
             self.hosts.change(self.index, |host| (host.state, host.was_lost) = (State::Connecting, true));
-            let message = ssh.close().await.message.filter(|_| matches!(why, NoLine::Closed));
-            (self.say)(&format!(
+            let message = ssh.close().await.message.filter(|_| matches!(why, ReadError::Closed));
+            (self.print_notice)(&format!(
                 "lost the connection to {name}: {}",
                 harmless(&message.unwrap_or_else(|| why.to_string()))
             ));
             let Some(again) = self.closing.run_until_cancelled(self.reconnect(&connector, &setup)).await else {
                 return;
             };
-            (self.say)(&format!("connected to {name} again"));
+            (self.print_notice)(&format!("connected to {name} again"));
             ssh = again;
         }
     }
@@ -303,12 +317,12 @@ impl<S: Fn(&str)> Keeper<S> {
     async fn reconnect(&self, connector: &Connector, setup: &Setup) -> Ssh {
         let mut attempts = 0;
         loop {
-            sleep(Duration::from_secs(RECONNECT_PAUSES[attempts.min(RECONNECT_PAUSES.len() - 1)])).await;
+            sleep(Duration::from_secs(RECONNECT_DELAYS[attempts.min(RECONNECT_DELAYS.len() - 1)])).await;
             attempts += 1;
             match connector.connect(|_| setup.clone()).await {
                 Ok((ssh, _)) => return ssh,
-                Err(failure) if attempts == ATTEMPTS_AWAITED => {
-                    (self.say)(&harmless(&failure.message));
+                Err(failure) if attempts == ATTEMPTS_UNTIL_DOWN => {
+                    (self.print_notice)(&harmless(&failure.message));
                     self.hosts.change(self.index, |host| host.state = State::Down);
                 }
                 Err(failure) => tracing::debug!("{}", harmless(&failure.message)),

@@ -11,11 +11,11 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::messages::{self, Base64, Event, HEARTBEAT, MAX_LINE, Order, Request};
-use super::ssh::{NoLine, Output, Ssh};
+use super::ssh::{Output, ReadError, Ssh};
 use crate::pool::capture::Capture;
 use crate::pool::groups::Pause;
 use crate::pool::process::Cancel;
-use crate::tools::worker_pool::ending::{Ending, Status, Trouble};
+use crate::tools::worker_pool::ending::{AttemptResult, JobError, Status};
 
 /// Handle that workers use to run jobs on a connection.
 #[derive(Clone, Debug)]
@@ -48,36 +48,36 @@ impl Link {
     }
 
     /// Runs a command on the host, and collects its stdout and stderr in `output`.
-    pub(crate) async fn run(&self, job: u64, command: &[OsString], mut printed: (Capture, Capture)) -> Ending {
+    pub(crate) async fn run(&self, job: u64, command: &[OsString], mut output: (Capture, Capture)) -> AttemptResult {
         let argv_base64 = command.iter().map(|word| Base64(word.as_bytes().to_vec())).collect();
         let request = messages::line(&Request::Run { job, argv_base64 });
         if request.len() > MAX_LINE {
-            return Ending::new(Status::Failed, Some(Trouble::Remote("the command is too long".to_owned())));
+            return AttemptResult::new(Status::Failed, Some(JobError::Remote("the command is too long".to_owned())));
         }
         let (events, mut received) = mpsc::channel(2);
         let _ = self.0.send(Submission { job, request, events }).await; // on a closed connection, the job is reported as lost below
         while let Some(event) = received.recv().await {
             match event {
                 Event::Output { is_stderr, base64, .. } => {
-                    let capture = if is_stderr { &mut printed.1 } else { &mut printed.0 };
+                    let capture = if is_stderr { &mut output.1 } else { &mut output.0 };
                     if let Err(error) = capture.push(&base64.0).await {
-                        return Ending::new(Status::Failed, Some(error.into()));
+                        return AttemptResult::new(Status::Failed, Some(error.into()));
                     }
                 }
                 Event::Job { status, exit, signal, left_behind, error, .. } => {
-                    return Ending {
+                    return AttemptResult {
                         status,
                         exit,
                         signal,
-                        printed: Some(printed),
+                        output: Some(output),
                         left_behind,
-                        trouble: error.map(Trouble::Remote),
+                        error: error.map(JobError::Remote),
                     };
                 }
                 Event::Ready { .. } | Event::Accepted | Event::Heartbeat => {}
             }
         }
-        Ending { printed: Some(printed), ..Ending::new(Status::Lost, None) }
+        AttemptResult { output: Some(output), ..AttemptResult::new(Status::Lost, None) }
     }
 }
 
@@ -86,16 +86,16 @@ impl Carrier {
     pub(super) async fn run(
         mut self,
         ssh: &mut Ssh,
-        patience: u64,
+        max_missed: u64,
         cancel: &Cancel,
         pauses: watch::Receiver<Pause>,
-    ) -> NoLine {
+    ) -> ReadError {
         let send = async {
             send(&mut self.queue, &self.running, &mut ssh.input, cancel, pauses).await;
             std::future::pending().await // results can still arrive until ssh exits
         };
         tokio::select! {
-            why = receive(&self.running, &mut ssh.output, patience) => why,
+            why = receive(&self.running, &mut ssh.output, max_missed) => why,
             why = send => why,
         }
     }
@@ -138,11 +138,15 @@ async fn send(
 }
 
 /// Routes each event to its job. If one job's output cannot be printed yet, the events of all jobs on this host are delayed.
-async fn receive(running: &RefCell<HashMap<u64, mpsc::Sender<Event>>>, from: &mut Output, patience: u64) -> NoLine {
+async fn receive(
+    running: &RefCell<HashMap<u64, mpsc::Sender<Event>>>,
+    from: &mut Output,
+    max_missed: u64,
+) -> ReadError {
     loop {
-        let event = match from.line(patience).await.map(|line| serde_json::from_slice(&line)) {
+        let event = match from.line(max_missed).await.map(|line| serde_json::from_slice(&line)) {
             Ok(Ok(event)) => event,
-            Ok(Err(_)) => return NoLine::Invalid,
+            Ok(Err(_)) => return ReadError::Invalid,
             Err(why) => return why,
         };
         let job = match &event {

@@ -19,9 +19,9 @@ use crate::pool::files;
 /// needs the results of the running jobs.
 const START: &str = r#"trap '' HUP INT QUIT TERM TSTP; exec ssh "$@""#;
 /// Maximum wait for ssh to exit after its input or output was closed.
-const EXIT_PATIENCE: Duration = Duration::from_secs(2);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of bytes that are kept from the end of stderr, where ssh reports its error.
-const KEPT: usize = 1024;
+const STDERR_TAIL_BYTES: usize = 1024;
 
 /// A running ssh process.
 #[derive(Debug)]
@@ -37,11 +37,11 @@ pub(super) struct Output(BufReader<pipe::Receiver>);
 
 /// The reason why no line could be read from ssh.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum NoLine {
+pub(super) enum ReadError {
     #[error("the connection was closed")]
     Closed,
     #[error("no answer for {0} s")]
-    Silent(u64),
+    Timeout(u64),
     #[error("it sent data that is not from worker-pool")]
     Invalid,
 }
@@ -78,7 +78,7 @@ impl Ssh {
         })?;
         let child = files::starting(|| command.spawn())?;
         let stderr = Arc::default();
-        let stderr_reader = tokio::spawn(keep_end(errors, Arc::clone(&stderr)));
+        let stderr_reader = tokio::spawn(collect_stderr_tail(errors, Arc::clone(&stderr)));
         let output = Output(BufReader::with_capacity(64 << 10, output));
         Ok(Self { input, output, process: Process { child, stderr, stderr_reader } })
     }
@@ -91,10 +91,10 @@ impl Ssh {
     }
 
     /// Closes stdin, and waits for the remote command to exit. Times out after `max_missed` heartbeat intervals without output.
-    pub(super) async fn finish(self, patience: u64) -> Exit {
+    pub(super) async fn finish(self, max_missed: u64) -> Exit {
         let Self { input, mut output, process } = self;
         drop(input);
-        while output.line(patience).await.is_ok() {}
+        while output.line(max_missed).await.is_ok() {}
         process.exit().await
     }
 }
@@ -102,14 +102,14 @@ impl Ssh {
 impl Output {
     /// Reads a line. Times out after `max_missed` heartbeat intervals without data. Each interval has its own timer, so suspending this
     /// process (Ctrl-Z) costs only one interval.
-    pub(super) async fn line(&mut self, patience: u64) -> Result<Vec<u8>, NoLine> {
+    pub(super) async fn line(&mut self, max_missed: u64) -> Result<Vec<u8>, ReadError> {
         let (mut line, mut missed) = (Vec::new(), 0);
         while !line.ends_with(b"\n") {
             let data = match timeout(HEARTBEAT, self.0.fill_buf()).await {
-                Ok(Ok([]) | Err(_)) => return Err(NoLine::Closed),
-                Ok(Ok(_)) if line.len() > MAX_LINE => return Err(NoLine::Invalid),
+                Ok(Ok([]) | Err(_)) => return Err(ReadError::Closed),
+                Ok(Ok(_)) if line.len() > MAX_LINE => return Err(ReadError::Invalid),
                 Ok(Ok(data)) => data,
-                Err(_) if missed + 1 >= patience => return Err(NoLine::Silent(patience)),
+                Err(_) if missed + 1 >= max_missed => return Err(ReadError::Timeout(max_missed)),
                 Err(_) => {
                     missed += 1;
                     continue;
@@ -126,7 +126,7 @@ impl Output {
 
 impl Process {
     async fn exit(mut self) -> Exit {
-        let deadline = Instant::now() + EXIT_PATIENCE;
+        let deadline = Instant::now() + EXIT_TIMEOUT;
         let code = loop {
             match self.child.try_wait() {
                 Ok(None) if Instant::now() < deadline => sleep(Duration::from_millis(2)).await,
@@ -157,13 +157,13 @@ impl Drop for Process {
     }
 }
 
-async fn keep_end(mut stderr: pipe::Receiver, end: Arc<Mutex<Vec<u8>>>) {
-    let mut chunk = [0; KEPT];
+async fn collect_stderr_tail(mut stderr: pipe::Receiver, end: Arc<Mutex<Vec<u8>>>) {
+    let mut chunk = [0; STDERR_TAIL_BYTES];
     while let Ok(length @ 1..) = stderr.read(&mut chunk).await {
         tracing::debug!("ssh: {}", chunk[..length].trim_ascii().escape_ascii());
         let mut end = end.lock().unwrap_or_else(PoisonError::into_inner);
         end.extend_from_slice(&chunk[..length]);
-        let excess = end.len().saturating_sub(KEPT);
+        let excess = end.len().saturating_sub(STDERR_TAIL_BYTES);
         end.drain(..excess);
     }
 }

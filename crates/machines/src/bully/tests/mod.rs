@@ -19,10 +19,10 @@ fn storm(seed: u64, nodes: u64, sticky: bool, rule: Rule) -> Result<(), TestCase
         match network.draw(8) {
             0 if network.machine(a).is_some() => network.crash(a),
             0 | 1 if network.machine(a).is_none() => network.start(a),
-            2 if a == b => (1..=nodes).for_each(|other| network.cut(a, other)),
-            2 => network.cut(a, b),
-            3 => drop(network.cuts.insert((Id(a), Id(b)))),
-            4 => network.cuts.clear(),
+            2 if a == b => (1..=nodes).for_each(|other| network.disconnect(a, other)),
+            2 => network.disconnect(a, b),
+            3 => drop(network.blocked_links.insert((Id(a), Id(b)))),
+            4 => network.blocked_links.clear(),
             5 => {
                 let until = network.tick + network.draw(5000);
                 network.nodes.get_mut(&Id(a)).unwrap().paused_until = until;
@@ -32,9 +32,9 @@ fn storm(seed: u64, nodes: u64, sticky: bool, rule: Rule) -> Result<(), TestCase
         }
         let pause = network.draw(1500);
         network.run(pause);
-        prop_assert_eq!(&network.broken, &None);
+        prop_assert_eq!(&network.violation, &None);
     }
-    network.cuts.clear();
+    network.blocked_links.clear();
     (network.loss, network.delay, network.disk) = (0, 5, 5);
     for id in 1..=nodes {
         network.nodes.get_mut(&Id(id)).unwrap().paused_until = 0;
@@ -43,7 +43,7 @@ fn storm(seed: u64, nodes: u64, sticky: bool, rule: Rule) -> Result<(), TestCase
         }
     }
     network.run(12_000);
-    prop_assert_eq!(&network.broken, &None);
+    prop_assert_eq!(&network.violation, &None);
     prop_assert_eq!(network.followed().len(), 1, "all follow one: {:?}", network.followed());
     prop_assert_eq!(network.leaders().len(), 1);
     let best = if rule == Rule::Highest { nodes } else { 1 };

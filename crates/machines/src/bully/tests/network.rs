@@ -12,10 +12,10 @@ use crate::protocol::{Input, Time};
 
 /// A simulated cluster whose nodes are numbered from 1.
 pub(crate) struct Network {
-    pub(crate) nodes: BTreeMap<Id, Node>,
+    pub(crate) nodes: BTreeMap<Id, TestNode>,
     pub(crate) tick: u64,
     /// Blocked links, as pairs of sender and receiver.
-    pub(crate) cuts: BTreeSet<(Id, Id)>,
+    pub(crate) blocked_links: BTreeSet<(Id, Id)>,
     /// Percentage of messages that are lost.
     pub(crate) loss: u64,
     /// Maximum delay of a message, in ticks.
@@ -23,15 +23,15 @@ pub(crate) struct Network {
     /// Maximum duration of a disk write, in ticks.
     pub(crate) disk: u64,
     /// All events that the nodes have emitted, in order.
-    pub(crate) told: Vec<(Id, Event)>,
-    flying: Vec<(u64, Id, Id, Message)>,
+    pub(crate) events: Vec<(Id, Event)>,
+    in_flight: Vec<(u64, Id, Id, Message)>,
     rng: ChaCha8Rng,
     newest_token: Term,
     /// First safety violation: two commands ran at once, or a command started with a stale fencing token.
-    pub(crate) broken: Option<String>,
+    pub(crate) violation: Option<String>,
 }
 
-pub(crate) struct Node {
+pub(crate) struct TestNode {
     config: Config,
     host: Option<Host<Bully>>,
     /// Clock speed, where 1000 is the correct speed.
@@ -40,16 +40,16 @@ pub(crate) struct Node {
     writing: Option<(u64, Vec<Promise>)>,
     inbox: Vec<(Id, Message)>,
     pub(crate) paused_until: u64,
-    command: Option<Running>,
+    command: Option<RunningCommand>,
     /// True if the command has exited and the state machine has not been notified yet. A paused node delays the notification.
-    is_over: bool,
+    has_unreported_exit: bool,
     /// Term for which this leader starts a command once its previous command has exited.
-    wants: Option<Term>,
+    pending_term: Option<Term>,
     /// Tick at which the guard stops the command, unless the lease is renewed.
-    guard: Option<u64>,
+    guard_deadline: Option<u64>,
 }
 
-struct Running {
+struct RunningCommand {
     token: Term,
     ends: Option<u64>,
 }
@@ -62,7 +62,7 @@ impl Network {
             let mut config = Config::new(id, ids.iter().copied().filter(|peer| *peer != id));
             configure(&mut config);
             let rate = 970 + rng.next_u64() % 61;
-            let node = Node {
+            let node = TestNode {
                 config,
                 host: None,
                 rate,
@@ -71,9 +71,9 @@ impl Network {
                 inbox: Vec::new(),
                 paused_until: 0,
                 command: None,
-                is_over: false,
-                wants: None,
-                guard: None,
+                has_unreported_exit: false,
+                pending_term: None,
+                guard_deadline: None,
             };
             (id, node)
         };
@@ -81,15 +81,15 @@ impl Network {
         Self {
             nodes,
             tick: 0,
-            cuts: BTreeSet::new(),
+            blocked_links: BTreeSet::new(),
             loss: 0,
             delay: 5,
             disk: 5,
-            told: Vec::new(),
-            flying: Vec::new(),
+            events: Vec::new(),
+            in_flight: Vec::new(),
             rng,
             newest_token: Term(0),
-            broken: None,
+            violation: None,
         }
     }
 
@@ -114,7 +114,7 @@ impl Network {
 
     /// Returns all nodes that have the leader role.
     pub(crate) fn leaders(&self) -> Vec<u64> {
-        let leads = |node: &Node| node.host.as_ref().is_some_and(|host| host.machine().role() == RoleName::Leader);
+        let leads = |node: &TestNode| node.host.as_ref().is_some_and(|host| host.machine().role() == RoleName::Leader);
         self.nodes.iter().filter(|(_, node)| leads(node)).map(|(id, _)| id.0).collect()
     }
 
@@ -138,7 +138,7 @@ impl Network {
     pub(crate) fn crash(&mut self, id: u64) {
         let id = Id(id);
         let node = self.nodes.get_mut(&id).unwrap();
-        (node.host, node.writing, node.wants) = (None, None, None);
+        (node.host, node.writing, node.pending_term) = (None, None, None);
         self.end_command(id);
     }
 
@@ -147,8 +147,8 @@ impl Network {
     }
 
     /// Blocks messages between `a` and `b` in both directions.
-    pub(crate) fn cut(&mut self, a: u64, b: u64) {
-        self.cuts.extend([(Id(a), Id(b)), (Id(b), Id(a))]);
+    pub(crate) fn disconnect(&mut self, a: u64, b: u64) {
+        self.blocked_links.extend([(Id(a), Id(b)), (Id(b), Id(a))]);
     }
 
     pub(crate) fn run(&mut self, ticks: u64) {
@@ -160,7 +160,7 @@ impl Network {
     fn tick(&mut self) {
         self.tick += 1;
         let tick = self.tick;
-        let arrived: Vec<_> = self.flying.extract_if(.., |(due, ..)| *due <= tick).collect();
+        let arrived: Vec<_> = self.in_flight.extract_if(.., |(due, ..)| *due <= tick).collect();
         for (_, from, to, message) in arrived {
             self.nodes.get_mut(&to).unwrap().inbox.push((from, message));
         }
@@ -186,7 +186,7 @@ impl Network {
         }
         let running: Vec<_> = self.nodes.iter().filter(|(_, node)| node.command.is_some()).map(|(id, _)| id).collect();
         if running.len() > 1 {
-            self.broken.get_or_insert(format!("commands run on {running:?} at tick {tick}"));
+            self.violation.get_or_insert(format!("commands run on {running:?} at tick {tick}"));
         }
     }
 
@@ -203,19 +203,19 @@ impl Network {
         while let Some(output) = self.nodes.get_mut(&id).unwrap().host.as_mut().unwrap().next_output() {
             match output {
                 Output::Send { to, message } => {
-                    if !self.cuts.contains(&(id, to)) && self.draw(100) >= self.loss {
+                    if !self.blocked_links.contains(&(id, to)) && self.draw(100) >= self.loss {
                         let due = self.tick + 1 + self.draw(self.delay);
-                        self.flying.push((due, id, to, message));
+                        self.in_flight.push((due, id, to, message));
                     }
                 }
                 Output::Emit(event) => {
-                    self.told.push((id, event));
+                    self.events.push((id, event));
                     match event {
                         Event::Leader { leader, term, .. } if leader == id => {
-                            self.nodes.get_mut(&id).unwrap().wants = Some(term);
+                            self.nodes.get_mut(&id).unwrap().pending_term = Some(term);
                         }
                         Event::StepDown { .. } => {
-                            self.nodes.get_mut(&id).unwrap().wants = None;
+                            self.nodes.get_mut(&id).unwrap().pending_term = None;
                             self.end_command(id);
                         }
                         Event::Leader { .. }
@@ -233,12 +233,12 @@ impl Network {
             node.writing = Some((due, records));
         }
         let ends = host.machine().leads_until().map(|end| end.since_epoch().as_micros() as u64 / node.rate);
-        node.guard = ends.or(node.guard);
-        if let Some(token) = node.wants.filter(|_| node.command.is_none()) {
-            (node.wants, node.guard) = (None, ends);
-            node.command = Some(Running { token, ends: None });
+        node.guard_deadline = ends.or(node.guard_deadline);
+        if let Some(token) = node.pending_term.filter(|_| node.command.is_none()) {
+            (node.pending_term, node.guard_deadline) = (None, ends);
+            node.command = Some(RunningCommand { token, ends: None });
             if token <= self.newest_token {
-                self.broken.get_or_insert(format!("{id} began with token {token:?} after {:?}", self.newest_token));
+                self.violation.get_or_insert(format!("{id} began with token {token:?} after {:?}", self.newest_token));
             }
             self.newest_token = token;
         }
@@ -253,17 +253,17 @@ impl Network {
 
     fn tick_command(&mut self, id: Id) {
         let (tick, node) = (self.tick, self.nodes.get_mut(&id).unwrap());
-        if node.guard.is_some_and(|guard| guard <= tick) {
+        if node.guard_deadline.is_some_and(|guard| guard <= tick) {
             self.end_command(id);
         }
         let node = self.nodes.get_mut(&id).unwrap();
         if node.command.as_ref().is_some_and(|command| command.ends.is_some_and(|ends| ends <= tick)) {
-            (node.command, node.is_over) = (None, true);
+            (node.command, node.has_unreported_exit) = (None, true);
         }
-        if node.paused_until <= tick && std::mem::take(&mut node.is_over) {
+        if node.paused_until <= tick && std::mem::take(&mut node.has_unreported_exit) {
             // The guard may stop the command of a paused leader that still has a majority when it resumes. That leader must step down.
             let leads = node.host.as_ref().is_some_and(|host| host.machine().role() == RoleName::Leader);
-            if leads && node.wants.is_none() {
+            if leads && node.pending_term.is_none() {
                 self.step(id, Input::Requested(Command::Lose { rest: Duration::ZERO }));
             }
             self.step(id, Input::Requested(Command::Ended));
@@ -272,7 +272,7 @@ impl Network {
 
     /// Returns the node id and the fencing token of each running command.
     pub(crate) fn commands(&self) -> Vec<(u64, u64)> {
-        let token = |node: &Node| node.command.as_ref().map(|command| command.token.0);
+        let token = |node: &TestNode| node.command.as_ref().map(|command| command.token.0);
         self.nodes.iter().filter_map(|(id, node)| Some((id.0, token(node)?))).collect()
     }
 }

@@ -34,11 +34,11 @@ fn step(node: &mut Bully, ms: u64, input: Input<Bully>) -> Vec<Effect<Bully>> {
     out.drain().collect()
 }
 
-fn hear(node: &mut Bully, ms: u64, from: u64, term: u64, body: Body) -> Vec<Effect<Bully>> {
+fn receive(node: &mut Bully, ms: u64, from: u64, term: u64, body: Body) -> Vec<Effect<Bully>> {
     step(node, ms, Input::Received { from: Id(from), message: Message { term: Term(term), body } })
 }
 
-fn silence(node: &mut Bully, ms: u64) -> Vec<Effect<Bully>> {
+fn fire_timeout(node: &mut Bully, ms: u64) -> Vec<Effect<Bully>> {
     step(node, ms, Input::Elapsed(Timer::Silence))
 }
 
@@ -55,7 +55,7 @@ fn sent(effects: &[Effect<Bully>]) -> Vec<(u64, Body)> {
     effects.iter().filter_map(send).collect()
 }
 
-fn told(effects: &[Effect<Bully>]) -> Vec<Event> {
+fn events(effects: &[Effect<Bully>]) -> Vec<Event> {
     let event = |effect: &Effect<Bully>| {
         let Effect::Emit(event) = effect else { return None };
         (!matches!(event, Event::PeerUp { .. })).then_some(*event)
@@ -67,40 +67,40 @@ fn told(effects: &[Effect<Bully>]) -> Vec<Event> {
 fn highest_node_becomes_leader_after_initial_wait() {
     // The paper's procedures Recovery and Election. No peer has a higher id, so the node sends no `Election`.
     let mut node = node(3, 3, classic);
-    let effects = silence(&mut node, 500);
+    let effects = fire_timeout(&mut node, 500);
     let expected = Body::Coordinator { sent: at(500), reason: Reason::Start };
     assert_eq!(sent(&effects), [(1, expected), (2, expected)]);
     let leader = Event::Leader { leader: Id(3), term: Term(1), reason: Reason::Start };
-    assert_eq!(told(&effects), [Event::Election { reason: Reason::Start }, leader]);
+    assert_eq!(events(&effects), [Event::Election { reason: Reason::Start }, leader]);
 }
 
 #[test]
 fn node_becomes_leader_if_no_higher_node_responds() {
     // The paper's procedure Election. A peer that does not respond in time counts as down (assumption 8).
     let mut node = node(2, 4, classic);
-    assert_eq!(sent(&silence(&mut node, 500)), [(3, Body::Election), (4, Body::Election)]);
+    assert_eq!(sent(&fire_timeout(&mut node, 500)), [(3, Body::Election), (4, Body::Election)]);
     assert_eq!(node.role(), RoleName::Candidate);
-    silence(&mut node, 2000);
+    fire_timeout(&mut node, 2000);
     assert_eq!((node.role(), node.leader()), (RoleName::Leader, Some(Id(2))));
 }
 
 #[test]
 fn election_restarts_if_no_coordinator_follows_answer() {
     let mut node = node(1, 3, classic);
-    silence(&mut node, 500);
-    assert_eq!(told(&hear(&mut node, 510, 2, 0, Body::Answer)), []);
+    fire_timeout(&mut node, 500);
+    assert_eq!(events(&receive(&mut node, 510, 2, 0, Body::Answer)), []);
     assert_eq!(node.role(), RoleName::Follower);
-    hear(&mut node, 2400, 2, 0, Body::Alive);
-    assert_eq!(told(&silence(&mut node, 2500)), [Event::Election { reason: Reason::NoCoordinator }]);
+    receive(&mut node, 2400, 2, 0, Body::Alive);
+    assert_eq!(events(&fire_timeout(&mut node, 2500)), [Event::Election { reason: Reason::NoCoordinator }]);
 }
 
 #[test]
 fn higher_node_answers_election_and_starts_its_own() {
     let mut node = node(2, 3, classic);
-    hear(&mut node, 400, 3, 1, coordinator(400));
-    let effects = hear(&mut node, 600, 1, 0, Body::Election);
+    receive(&mut node, 400, 3, 1, coordinator(400));
+    let effects = receive(&mut node, 600, 1, 0, Body::Election);
     assert_eq!(sent(&effects), [(1, Body::Answer), (3, Body::Election)]);
-    assert_eq!(told(&effects), [Event::Election { reason: Reason::WorseIdAsked }]);
+    assert_eq!(events(&effects), [Event::Election { reason: Reason::WorseIdAsked }]);
 }
 
 #[test]
@@ -119,14 +119,14 @@ fn lower_nodes_trigger_at_most_one_election_per_timeout() {
     // Without this limit, each `Election` would trigger further elections, and with 25 nodes they would never stop.
     for configure in [classic, quorum] {
         let mut node = node(2, 4, configure);
-        silence(&mut node, 600);
-        hear(&mut node, 610, 3, 0, Body::Answer);
-        assert_eq!(sent(&hear(&mut node, 620, 1, 0, Body::Election)), [(1, Body::Answer)]);
-        silence(&mut node, 2000);
+        fire_timeout(&mut node, 600);
+        receive(&mut node, 610, 3, 0, Body::Answer);
+        assert_eq!(sent(&receive(&mut node, 620, 1, 0, Body::Election)), [(1, Body::Answer)]);
+        fire_timeout(&mut node, 2000);
         assert_eq!(node.role(), RoleName::Candidate, "the better one has not become leader in time");
-        hear(&mut node, 2010, 3, 0, Body::Answer);
-        assert_eq!(sent(&hear(&mut node, 3499, 1, 0, Body::Election)), [(1, Body::Answer)]);
-        assert!(sent(&hear(&mut node, 3500, 1, 0, Body::Election)).len() > 1, "it stands again");
+        receive(&mut node, 2010, 3, 0, Body::Answer);
+        assert_eq!(sent(&receive(&mut node, 3499, 1, 0, Body::Election)), [(1, Body::Answer)]);
+        assert!(sent(&receive(&mut node, 3500, 1, 0, Body::Election)).len() > 1, "it stands again");
     }
 }
 
@@ -148,7 +148,7 @@ fn returning_higher_node_takes_over_unless_sticky() {
         let after = network.machine(leader).unwrap().term();
         assert!(if sticky { after == before } else { after > before }, "{before:?}, {after:?}");
         let took_over = (Id(2), Event::StepDown { term: before, reason: Reason::BetterIdStarted });
-        assert_eq!(network.told.contains(&took_over), !sticky);
+        assert_eq!(network.events.contains(&took_over), !sticky);
     }
 }
 
@@ -156,13 +156,13 @@ fn returning_higher_node_takes_over_unless_sticky() {
 fn classic_mode_has_two_leaders_until_partition_heals() {
     for sticky in [false, true] {
         let network = &mut Network::new(4, 5, |config| config.sticky = sticky);
-        [(1, 3), (1, 4), (2, 3), (2, 4)].into_iter().for_each(|(a, b)| network.cut(a, b));
+        [(1, 3), (1, 4), (2, 3), (2, 4)].into_iter().for_each(|(a, b)| network.disconnect(a, b));
         (1..=4).for_each(|id| network.start(id));
         network.run(6000);
         assert_eq!(network.leaders(), [2, 4], "assumption 8 does not hold");
         let nodes = (1..=4).filter_map(|id| network.machine(id));
         assert!(invariants::one_leader_a_term(nodes).is_err());
-        network.cuts.clear();
+        network.blocked_links.clear();
         network.run(3000);
         assert_eq!(network.followed(), [Some(4)].into());
     }
@@ -174,7 +174,7 @@ fn partial_partition_causes_two_leaders_only_without_quorum() {
     for (is_quorum, leaders) in [(false, &[2, 3][..]), (true, &[3])] {
         let network = &mut Network::started(3, 2, |config| config.quorum = is_quorum);
         network.run(5000);
-        network.cut(2, 3);
+        network.disconnect(2, 3);
         let before = network.machine(3).unwrap().term();
         network.run(20_000);
         assert_eq!(network.leaders(), leaders);
@@ -185,17 +185,17 @@ fn partial_partition_causes_two_leaders_only_without_quorum() {
 #[test]
 fn classic_leader_raises_its_term_above_newer_peer_term() {
     let mut node = node(3, 3, classic);
-    silence(&mut node, 500);
-    let effects = hear(&mut node, 600, 1, 7, Body::Alive);
-    assert_eq!(told(&effects), [Event::Leader { leader: Id(3), term: Term(8), reason: Reason::HigherTerm }]);
-    hear(&mut node, 700, 2, 8, coordinator(700));
+    fire_timeout(&mut node, 500);
+    let effects = receive(&mut node, 600, 1, 7, Body::Alive);
+    assert_eq!(events(&effects), [Event::Leader { leader: Id(3), term: Term(8), reason: Reason::HigherTerm }]);
+    receive(&mut node, 700, 2, 8, coordinator(700));
     assert_eq!(node.term(), Term(9), "a worse leader had the same");
 }
 
 #[test]
 fn vote_is_persisted_before_it_is_sent() {
     let mut node = node(2, 3, quorum);
-    let effects = hear(&mut node, 600, 3, 1, Body::Claim { sent: at(42) });
+    let effects = receive(&mut node, 600, 3, 1, Body::Claim { sent: at(42) });
     let promise = Promise { term: Term(1), to: Id(3) };
     let persisted = effects.iter().position(|effect| matches!(effect, Effect::Persist(p) if *p == promise));
     let answered = effects.iter().position(
@@ -207,20 +207,26 @@ fn vote_is_persisted_before_it_is_sent() {
 #[test]
 fn node_votes_for_only_one_candidate_per_term() {
     let mut node = node(2, 4, quorum);
-    hear(&mut node, 600, 3, 1, Body::Claim { sent: at(1) });
-    assert_eq!(sent(&hear(&mut node, 9000, 4, 1, Body::Claim { sent: at(2) })), []);
-    assert_eq!(sent(&hear(&mut node, 9001, 3, 1, Body::Claim { sent: at(3) })), [(3, Body::Promise { sent: at(3) })]);
+    receive(&mut node, 600, 3, 1, Body::Claim { sent: at(1) });
+    assert_eq!(sent(&receive(&mut node, 9000, 4, 1, Body::Claim { sent: at(2) })), []);
+    assert_eq!(
+        sent(&receive(&mut node, 9001, 3, 1, Body::Claim { sent: at(3) })),
+        [(3, Body::Promise { sent: at(3) })]
+    );
 }
 
 #[test]
 fn follower_does_not_vote_until_election_timeout_expires() {
     let mut node = node(1, 3, quorum);
-    let effects = hear(&mut node, 600, 3, 1, coordinator(590));
+    let effects = receive(&mut node, 600, 3, 1, coordinator(590));
     assert_eq!(sent(&effects), [(3, Body::Following { sent: at(590) })]);
-    assert_eq!(sent(&hear(&mut node, 2249, 2, 2, Body::Election)), []);
-    assert_eq!(sent(&hear(&mut node, 2249, 2, 2, Body::Claim { sent: at(0) })), []);
-    assert_eq!(sent(&hear(&mut node, 2250, 2, 2, Body::Election)), [(2, Body::Willing)]);
-    assert_eq!(sent(&hear(&mut node, 2250, 2, 2, Body::Claim { sent: at(0) })), [(2, Body::Promise { sent: at(0) })]);
+    assert_eq!(sent(&receive(&mut node, 2249, 2, 2, Body::Election)), []);
+    assert_eq!(sent(&receive(&mut node, 2249, 2, 2, Body::Claim { sent: at(0) })), []);
+    assert_eq!(sent(&receive(&mut node, 2250, 2, 2, Body::Election)), [(2, Body::Willing)]);
+    assert_eq!(
+        sent(&receive(&mut node, 2250, 2, 2, Body::Claim { sent: at(0) })),
+        [(2, Body::Promise { sent: at(0) })]
+    );
 }
 
 #[test]
@@ -230,27 +236,30 @@ fn restarted_node_keeps_its_vote_and_waits_before_voting() {
     let mut node = Bully::recover(config, records).unwrap();
     assert_eq!((node.term(), node.promise()), (Term(4), Some(records[1])));
     step(&mut node, 0, Input::Started);
-    assert_eq!(sent(&hear(&mut node, 1649, 2, 5, Body::Claim { sent: at(0) })), [], "somebody may rely on it");
-    assert_eq!(sent(&hear(&mut node, 1650, 2, 4, Body::Claim { sent: at(0) })), [], "promised to another");
-    assert_eq!(sent(&hear(&mut node, 1650, 2, 5, Body::Claim { sent: at(0) })), [(2, Body::Promise { sent: at(0) })]);
+    assert_eq!(sent(&receive(&mut node, 1649, 2, 5, Body::Claim { sent: at(0) })), [], "somebody may rely on it");
+    assert_eq!(sent(&receive(&mut node, 1650, 2, 4, Body::Claim { sent: at(0) })), [], "promised to another");
+    assert_eq!(
+        sent(&receive(&mut node, 1650, 2, 5, Body::Claim { sent: at(0) })),
+        [(2, Body::Promise { sent: at(0) })]
+    );
 }
 
 #[test]
 fn node_ignores_leader_with_lower_term_than_its_vote() {
     // The vote for term 5 may still elect a new leader, so the node must not extend the lease of the old leader.
     let mut node = node(1, 3, quorum);
-    hear(&mut node, 600, 2, 5, Body::Claim { sent: at(0) });
-    assert_eq!(sent(&hear(&mut node, 700, 3, 4, coordinator(690))), []);
+    receive(&mut node, 600, 2, 5, Body::Claim { sent: at(0) });
+    assert_eq!(sent(&receive(&mut node, 700, 3, 4, coordinator(690))), []);
     assert_eq!(node.leader(), None);
 }
 
 /// Returns node 3 of three as the leader of term 1. It requested votes at 500 ms and received the vote of node 1 at 510 ms.
 fn leader() -> Bully {
     let mut node = node(3, 3, quorum);
-    silence(&mut node, 500);
-    assert_eq!(sent(&hear(&mut node, 500, 1, 0, Body::Willing)).len(), 2, "two of three are willing: it claims");
+    fire_timeout(&mut node, 500);
+    assert_eq!(sent(&receive(&mut node, 500, 1, 0, Body::Willing)).len(), 2, "two of three are willing: it claims");
     assert_eq!(node.role(), RoleName::Candidate, "what it promised itself is no majority");
-    hear(&mut node, 510, 1, 1, Body::Promise { sent: at(500) });
+    receive(&mut node, 510, 1, 1, Body::Promise { sent: at(500) });
     assert_eq!(node.role(), RoleName::Leader);
     node
 }
@@ -259,24 +268,24 @@ fn leader() -> Bully {
 fn leader_steps_down_when_its_lease_expires() {
     let mut node = leader();
     assert_eq!(node.leads_until(), Some(at(1500)), "counted from its question, not from the answer");
-    let effects = hear(&mut node, 1100, 2, 1, Body::Following { sent: at(1000) });
+    let effects = receive(&mut node, 1100, 2, 1, Body::Following { sent: at(1000) });
     let lease = Duration::from_millis(900);
     assert!(matches!(&effects[..], [.., Effect::SetTimer(Timer::Silence, length)] if *length == (lease..=lease)));
     assert_eq!(node.leads_until(), Some(at(2000)));
-    hear(&mut node, 1100, 1, 1, Body::Following { sent: at(600) });
+    receive(&mut node, 1100, 1, 1, Body::Following { sent: at(600) });
     assert_eq!(node.leads_until(), Some(at(2000)), "one of two others is enough");
-    let effects = silence(&mut node, 2000);
-    assert_eq!(told(&effects), [Event::StepDown { term: Term(1), reason: Reason::LostQuorum }]);
+    let effects = fire_timeout(&mut node, 2000);
+    assert_eq!(events(&effects), [Event::StepDown { term: Term(1), reason: Reason::LostQuorum }]);
     assert_eq!((node.role(), node.leader()), (RoleName::Leaving, None));
-    assert_eq!(sent(&hear(&mut node, 2000, 2, 2, Body::Claim { sent: at(0) })), [], "its command may still run");
+    assert_eq!(sent(&receive(&mut node, 2000, 2, 2, Body::Claim { sent: at(0) })), [], "its command may still run");
 }
 
 #[test]
 fn late_votes_do_not_elect_candidate() {
     let mut node = node(3, 3, quorum);
-    silence(&mut node, 500);
-    hear(&mut node, 510, 1, 0, Body::Willing);
-    hear(&mut node, 1510, 1, 1, Body::Promise { sent: at(510) });
+    fire_timeout(&mut node, 500);
+    receive(&mut node, 510, 1, 0, Body::Willing);
+    receive(&mut node, 1510, 1, 1, Body::Promise { sent: at(510) });
     assert_eq!(node.role(), RoleName::Candidate);
 }
 
@@ -287,13 +296,13 @@ fn node_with_lost_disk_votes_only_after_contact_with_all_peers() {
     config.quorum = true;
     let mut node = Bully::recover(config, []).unwrap().without_memory();
     step(&mut node, 0, Input::Started);
-    let claim = |node: &mut Bully, ms, term| sent(&hear(node, ms, 2, term, Body::Claim { sent: at(ms) }));
-    assert_eq!(claim(&mut node, 5000, 5), [], "it has not heard node 1");
-    assert_eq!(sent(&silence(&mut node, 6000)), [], "it does not stand either");
-    hear(&mut node, 7000, 1, 5, Body::Alive);
-    assert_eq!(claim(&mut node, 7100, 6), [], "node 1 may rely on its promise");
-    assert_eq!(claim(&mut node, 9000, 5), []);
-    assert_eq!(claim(&mut node, 9100, 7), [(2, Body::Promise { sent: at(9100) })]);
+    let request_vote = |node: &mut Bully, ms, term| sent(&receive(node, ms, 2, term, Body::Claim { sent: at(ms) }));
+    assert_eq!(request_vote(&mut node, 5000, 5), [], "it has not heard node 1");
+    assert_eq!(sent(&fire_timeout(&mut node, 6000)), [], "it does not stand either");
+    receive(&mut node, 7000, 1, 5, Body::Alive);
+    assert_eq!(request_vote(&mut node, 7100, 6), [], "node 1 may rely on its promise");
+    assert_eq!(request_vote(&mut node, 9000, 5), []);
+    assert_eq!(request_vote(&mut node, 9100, 7), [(2, Body::Promise { sent: at(9100) })]);
 }
 
 #[test]
@@ -302,16 +311,16 @@ fn leader_yields_less_often_to_higher_node_that_never_wins() {
     let (mut now, mut term) = (3000, 0);
     let mut waits = Vec::new();
     for _ in 0..4 {
-        silence(&mut node, now);
-        hear(&mut node, now, 1, term, Body::Willing);
+        fire_timeout(&mut node, now);
+        receive(&mut node, now, 1, term, Body::Willing);
         term += 1;
-        hear(&mut node, now + 10, 1, term, Body::Promise { sent: at(now) });
+        receive(&mut node, now + 10, 1, term, Body::Promise { sent: at(now) });
         assert_eq!(node.role(), RoleName::Leader);
         let led = now + 10;
         while node.role() == RoleName::Leader {
             now += 500;
-            hear(&mut node, now, 1, term, Body::Following { sent: at(now) });
-            hear(&mut node, now, 3, term, Body::Election);
+            receive(&mut node, now, 1, term, Body::Following { sent: at(now) });
+            receive(&mut node, now, 3, term, Body::Election);
         }
         waits.push((now - led) / 1000);
         step(&mut node, now + 100, Input::Requested(Command::Ended));
@@ -324,35 +333,35 @@ fn leader_yields_less_often_to_higher_node_that_never_wins() {
 fn resigned_leader_notifies_peers_and_delays_its_next_election() {
     let mut node = leader();
     let effects = step(&mut node, 600, Input::Requested(Command::Resign));
-    assert_eq!(told(&effects), [Event::StepDown { term: Term(1), reason: Reason::Resigned }]);
+    assert_eq!(events(&effects), [Event::StepDown { term: Term(1), reason: Reason::Resigned }]);
     assert_eq!(sent(&effects), []);
     let released = Body::Released { reason: Reason::Resigned };
     let effects = step(&mut node, 700, Input::Requested(Command::Ended));
     assert_eq!(sent(&effects), [(1, released), (2, released)]);
-    assert_eq!(sent(&hear(&mut node, 710, 2, 1, Body::Election)), [(2, Body::Willing)], "although it is better");
-    assert_eq!(sent(&silence(&mut node, 2100)), []);
-    assert_eq!(sent(&silence(&mut node, 2750)), [(1, Body::Election), (2, Body::Election)]);
+    assert_eq!(sent(&receive(&mut node, 710, 2, 1, Body::Election)), [(2, Body::Willing)], "although it is better");
+    assert_eq!(sent(&fire_timeout(&mut node, 2100)), []);
+    assert_eq!(sent(&fire_timeout(&mut node, 2750)), [(1, Body::Election), (2, Body::Election)]);
 }
 
 #[test]
 fn leader_with_lost_command_steps_down_for_requested_time() {
     for is_quorum in [false, true] {
         let mut node = node(3, 3, |config| config.quorum = is_quorum);
-        silence(&mut node, 500);
+        fire_timeout(&mut node, 500);
         for peer in [1, 2] {
-            hear(&mut node, 510, peer, 0, Body::Willing);
-            hear(&mut node, 520, peer, 1, Body::Promise { sent: at(510) });
+            receive(&mut node, 510, peer, 0, Body::Willing);
+            receive(&mut node, 520, peer, 1, Body::Promise { sent: at(510) });
         }
         assert_eq!(node.role(), RoleName::Leader, "quorum {is_quorum}");
         let lost = Command::Lose { rest: Duration::from_secs(30) };
         let effects = step(&mut node, 600, Input::Requested(lost));
-        assert_eq!(told(&effects), [Event::StepDown { term: Term(1), reason: Reason::CommandLost }]);
+        assert_eq!(events(&effects), [Event::StepDown { term: Term(1), reason: Reason::CommandLost }]);
         let released = Body::Released { reason: Reason::CommandLost };
         let effects = step(&mut node, 700, Input::Requested(Command::Ended));
         assert_eq!(sent(&effects), [(1, released), (2, released)]);
-        silence(&mut node, 30_500);
+        fire_timeout(&mut node, 30_500);
         assert_eq!(node.role(), RoleName::Follower);
-        silence(&mut node, 30_700);
+        fire_timeout(&mut node, 30_700);
         assert_ne!(node.role(), RoleName::Follower);
     }
 }
@@ -360,11 +369,11 @@ fn leader_with_lost_command_steps_down_for_requested_time() {
 #[test]
 fn follower_starts_election_at_once_when_leader_resigns() {
     let mut node = node(2, 3, quorum);
-    hear(&mut node, 600, 3, 1, coordinator(590));
-    hear(&mut node, 700, 1, 1, Body::Released { reason: Reason::Resigned });
+    receive(&mut node, 600, 3, 1, coordinator(590));
+    receive(&mut node, 700, 1, 1, Body::Released { reason: Reason::Resigned });
     assert_eq!(node.leader(), Some(Id(3)), "another one cannot say so");
-    let effects = hear(&mut node, 700, 3, 1, Body::Released { reason: Reason::Resigned });
-    assert_eq!(told(&effects), [Event::Election { reason: Reason::Resigned }]);
+    let effects = receive(&mut node, 700, 3, 1, Body::Released { reason: Reason::Resigned });
+    assert_eq!(events(&effects), [Event::Election { reason: Reason::Resigned }]);
 }
 
 #[test]
@@ -377,7 +386,7 @@ fn resigned_leader_is_replaced_and_returns_unless_sticky() {
         assert_eq!(network.followed(), [Some(2)].into(), "quorum {is_quorum}, sticky {sticky}");
         network.run(6000);
         assert_eq!(network.followed(), [Some(if sticky { 2 } else { 3 })].into());
-        assert_eq!(network.broken.as_ref().filter(|_| is_quorum), None);
+        assert_eq!(network.violation.as_ref().filter(|_| is_quorum), None);
     }
 }
 
@@ -388,11 +397,12 @@ fn partitioned_node_rejoins_without_changing_term_or_leader() {
     let leader = network.leaders()[0];
     let lonely = 1 + leader % 3;
     let before = network.machine(leader).unwrap().term();
-    (1..=3).filter(|id| *id != lonely).for_each(|id| network.cut(lonely, id));
+    (1..=3).filter(|id| *id != lonely).for_each(|id| network.disconnect(lonely, id));
     network.run(20_000);
-    let elections = network.told.iter().filter(|(id, event)| id.0 == lonely && matches!(event, Event::Election { .. }));
+    let elections =
+        network.events.iter().filter(|(id, event)| id.0 == lonely && matches!(event, Event::Election { .. }));
     assert!(elections.count() <= 2, "an election that comes to nothing is told once");
-    network.cuts.clear();
+    network.blocked_links.clear();
     network.run(2000);
     assert_eq!(network.followed(), [Some(leader)].into());
     assert_eq!(network.machine(leader).unwrap().term(), before);
@@ -432,7 +442,7 @@ fn peer_is_reported_down_after_crash_and_up_after_restart() {
     network.start(1);
     network.run(100);
     assert!(network.machine(3).unwrap().peers().all(|(_, alive)| alive));
-    let of_one: Vec<_> = network.told.iter().filter(|(id, _)| *id == Id(3)).map(|(_, event)| *event).collect();
+    let of_one: Vec<_> = network.events.iter().filter(|(id, _)| *id == Id(3)).map(|(_, event)| *event).collect();
     let position = |wanted| of_one.iter().rposition(|event| *event == wanted);
     let (down, up) = (position(Event::PeerDown { peer: Id(1) }), position(Event::PeerUp { peer: Id(1) }));
     assert!(down.is_some() && down < up);
@@ -454,14 +464,14 @@ fn invalid_messages_are_dropped_and_counted() {
         (1, 1, Body::Promise { sent: at(700) }),
     ];
     for (from, term, body) in bad {
-        assert!(hear(&mut node, 600, from, term, body).is_empty(), "{body:?}");
+        assert!(receive(&mut node, 600, from, term, body).is_empty(), "{body:?}");
     }
     assert_eq!(node.counters().bad_messages, bad.len() as u64);
     assert_eq!(node.leads_until(), before.leads_until());
     assert_eq!((node.role(), node.term()), (RoleName::Leader, Term(1)));
 
     let mut node = self::node(1, 3, classic);
-    hear(&mut node, 600, 2, 1, Body::Claim { sent: at(0) });
+    receive(&mut node, 600, 2, 1, Body::Claim { sent: at(0) });
     assert_eq!(node.counters().bad_messages, 1, "nobody claims a term in the classic mode");
 }
 
@@ -469,14 +479,14 @@ fn invalid_messages_are_dropped_and_counted() {
 fn duplicate_messages_have_no_effect() {
     let mut node = leader();
     let until = node.leads_until();
-    hear(&mut node, 1400, 1, 1, Body::Promise { sent: at(500) });
-    hear(&mut node, 1400, 1, 1, Body::Following { sent: at(400) });
-    hear(&mut node, 1400, 1, 1, Body::Willing);
+    receive(&mut node, 1400, 1, 1, Body::Promise { sent: at(500) });
+    receive(&mut node, 1400, 1, 1, Body::Following { sent: at(400) });
+    receive(&mut node, 1400, 1, 1, Body::Willing);
     assert_eq!(node.leads_until(), until);
     let mut node = self::node(1, 3, quorum);
-    hear(&mut node, 600, 3, 1, Body::Claim { sent: at(0) });
-    hear(&mut node, 610, 3, 1, coordinator(610));
-    assert_eq!(sent(&hear(&mut node, 620, 3, 1, Body::Claim { sent: at(0) })), []);
+    receive(&mut node, 600, 3, 1, Body::Claim { sent: at(0) });
+    receive(&mut node, 610, 3, 1, coordinator(610));
+    assert_eq!(sent(&receive(&mut node, 620, 3, 1, Body::Claim { sent: at(0) })), []);
     assert_eq!(node.leader(), Some(Id(3)));
 }
 

@@ -16,10 +16,10 @@ const MAX_STORED: usize = 1000;
 const MAX_READ: usize = 1005;
 
 /// Encoded size of a node in `nodes` (IPv4) and in `nodes6` (IPv6).
-const NODE: [usize; 2] = [26, 38];
+const NODE_BYTES: [usize; 2] = [26, 38];
 
 /// Encoded size of a peer in `values`, for IPv4 and for IPv6.
-const PEER: [usize; 2] = [8, 21];
+const PEER_BYTES: [usize; 2] = [8, 21];
 
 impl Family {
     /// Returns the largest UDP payload that is not fragmented. Assumes an MTU of 1,500 for IPv4 (Ethernet) and 1,280 for IPv6 (the
@@ -85,8 +85,8 @@ impl Message {
         let keeps_nodes = if reply.peers.is_empty() { 0 } else { 8 };
         for (family, least) in [(to.other(), 0), (to, keeps_nodes)] {
             let there = reply.nodes.iter().filter(|node| node.at.family() == family).count();
-            let removed = there.saturating_sub(least).min(over.div_ceil(NODE[family as usize]));
-            over = over.saturating_sub(removed * NODE[family as usize]);
+            let removed = there.saturating_sub(least).min(over.div_ceil(NODE_BYTES[family as usize]));
+            over = over.saturating_sub(removed * NODE_BYTES[family as usize]);
             let mut stay = there - removed;
             reply.nodes.retain(|node| {
                 let stays = node.at.family() != family || stay > 0;
@@ -97,7 +97,7 @@ impl Message {
         while over > 0
             && let Some(peer) = reply.peers.pop()
         {
-            over = over.saturating_sub(PEER[peer.family() as usize]);
+            over = over.saturating_sub(PEER_BYTES[peer.family() as usize]);
         }
         if over > 0 {
             reply.nodes.clear();
@@ -251,7 +251,7 @@ impl Reply {
         let v4 = self.nodes.iter().filter(|node| node.at.family() == Family::V4).count();
         if v4 > 0 {
             out.put(b"5:nodes");
-            put_length(out, v4 * NODE[0]);
+            put_length(out, v4 * NODE_BYTES[0]);
             for (id, at) in self.nodes.iter().filter_map(|node| Some((node.id, node.at.compact_v4()?))) {
                 out.put(&id.0);
                 out.put(at);
@@ -259,7 +259,7 @@ impl Reply {
         }
         if v4 < self.nodes.len() {
             out.put(b"6:nodes6");
-            put_length(out, (self.nodes.len() - v4) * NODE[1]);
+            put_length(out, (self.nodes.len() - v4) * NODE_BYTES[1]);
             for node in self.nodes.iter().filter(|node| node.at.family() == Family::V6) {
                 out.put(&node.id.0);
                 out.put(node.at.compact_v6());
@@ -383,7 +383,7 @@ impl<'a> Envelope<'a> {
     fn query(&self) -> Result<Query, Refusal> {
         let arguments = &self.arguments;
         let id = id(arguments.id, "id")?;
-        let method = match self.method.ok_or_else(|| missing("q"))? {
+        let method = match self.method.ok_or_else(|| bad_argument("q"))? {
             b"ping" => Method::Ping,
             b"find_node" => Method::FindNode { target: self::id(arguments.target, "target")? },
             b"get_peers" => Method::GetPeers { info_hash: self::id(arguments.info_hash, "info_hash")? },
@@ -433,33 +433,36 @@ impl<'a> Arguments<'a> {
     }
 
     fn port(&self) -> Result<u16, Refusal> {
-        self.port.and_then(|port| u16::try_from(port).ok()).filter(|port| *port != 0).ok_or_else(|| missing("port"))
+        self.port
+            .and_then(|port| u16::try_from(port).ok())
+            .filter(|port| *port != 0)
+            .ok_or_else(|| bad_argument("port"))
     }
 
     fn token(&self) -> Result<Bytes, Refusal> {
-        self.token.map(Bytes::copy_from_slice).ok_or_else(|| missing("token"))
+        self.token.map(Bytes::copy_from_slice).ok_or_else(|| bad_argument("token"))
     }
 
     fn put(&self) -> Result<Method, Refusal> {
-        let (token, item) = (self.token()?, self.stored()?);
+        let (token, item) = (self.token()?, self.validated_item()?);
         Ok(match (self.cas, self.ttl) {
-            (Some(None), _) => return Err(missing("cas")),
+            (Some(None), _) => return Err(bad_argument("cas")),
             (None, Some(seconds)) => Method::HandOver { token, item, seconds },
             (cas, _) => Method::Put { token, item, cas: cas.flatten() },
         })
     }
 
     /// Returns the item of a `put`. The checks are strict, because this node will serve the item to other nodes.
-    fn stored(&self) -> Result<Item, Refusal> {
-        let value = self.value.ok_or_else(|| missing("v"))?;
+    fn validated_item(&self) -> Result<Item, Refusal> {
+        let value = self.value.ok_or_else(|| bad_argument("v"))?;
         if value.len() > MAX_STORED {
             return Err(Refusal::new(Refusal::TOO_BIG, "v too big"));
         }
         if self.salt.is_some_and(|salt| salt.len() > MAX_SALT) {
             return Err(Refusal::new(Refusal::SALT_TOO_BIG, "salt too big"));
         }
-        check_canonical(value).map_err(|_| missing("v"))?;
-        self.item(value).ok_or_else(|| missing("k, sig or seq"))
+        check_canonical(value).map_err(|_| bad_argument("v"))?;
+        self.item(value).ok_or_else(|| bad_argument("k, sig or seq"))
     }
 
     /// Builds the item, or returns `None` if its signature fields are incomplete. The bytes are copied, because the item may be stored for
@@ -481,8 +484,8 @@ impl<'a> Arguments<'a> {
     fn reply(&mut self) -> Result<Reply, WireError> {
         self.salt = None; // the querying node uses its own salt
         let item = self.value.filter(|value| value.len() <= MAX_READ).and_then(|value| self.item(value));
-        let (v4, _) = self.nodes.as_chunks::<{ NODE[0] }>();
-        let (v6, _) = self.nodes6.as_chunks::<{ NODE[1] }>();
+        let (v4, _) = self.nodes.as_chunks::<{ NODE_BYTES[0] }>();
+        let (v6, _) = self.nodes6.as_chunks::<{ NODE_BYTES[1] }>();
         let mut nodes = Vec::with_capacity(v4.len() + v6.len());
         nodes.extend(v4.iter().map(|[id @ .., a, b, c, d, high, low]| Contact {
             id: Id(*id),
@@ -508,12 +511,12 @@ impl<'a> Arguments<'a> {
 }
 
 /// Returns the error for a missing or invalid argument. The text is short, because an error must not be longer than its query.
-fn missing(what: &str) -> Refusal {
+fn bad_argument(what: &str) -> Refusal {
     Refusal::new(Refusal::PROTOCOL, format!("bad {what}"))
 }
 
 fn id(bytes: Option<&[u8]>, what: &str) -> Result<Id, Refusal> {
-    bytes.and_then(|bytes| bytes.try_into().ok()).map(Id).ok_or_else(|| missing(what))
+    bytes.and_then(|bytes| bytes.try_into().ok()).map(Id).ok_or_else(|| bad_argument(what))
 }
 
 /// Decodes a list with one string for each peer. Also accepts the oldest format, which has all IPv4 peers in a single string.

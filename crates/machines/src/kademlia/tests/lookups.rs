@@ -1,6 +1,6 @@
 //! Tests of a single lookup against malicious nodes.
 
-use crate::kademlia::lookup::{Answer, List, Lookup, Next};
+use crate::kademlia::lookup::{Lookup, LookupQuery, LookupResponse, NodeListState};
 use crate::kademlia::{Contact, Endpoint, Id};
 
 const TARGET: Id = Id([0; 20]);
@@ -14,21 +14,25 @@ fn node(distance: u8, host: u8, port: u16) -> Contact {
 
 /// Runs a lookup to completion and returns the closest nodes. `responder` returns the node that responds to a query, or `None` for a
 /// timeout. Every response lists `nodes`.
-fn run(lookup: &mut Lookup, lives: impl Fn(Next) -> Option<Contact>, nodes: &[Contact]) -> Vec<Contact> {
+fn run(lookup: &mut Lookup, responder: impl Fn(LookupQuery) -> Option<Contact>, nodes: &[Contact]) -> Vec<Contact> {
     while !lookup.is_done() {
         let asked: Vec<_> = std::iter::from_fn(|| lookup.next()).collect();
         assert!(!asked.is_empty(), "it goes on: {lookup:?}");
         for next in asked {
-            match lives(next) {
-                Some(from) => lookup.on_answer(next, true, &Answer { from, nodes, stores: true, list: List::Complete }),
-                None => lookup.on_silence(next),
+            match responder(next) {
+                Some(from) => lookup.on_response(
+                    next,
+                    true,
+                    &LookupResponse { from, nodes, stores: true, list: NodeListState::Complete },
+                ),
+                None => lookup.on_timeout(next),
             }
         }
     }
-    lookup.answered(8).map(|(contact, _)| contact).collect()
+    lookup.responders(8).map(|(contact, _)| contact).collect()
 }
 
-fn as_named(next: Next) -> Option<Contact> {
+fn queried_contact(next: LookupQuery) -> Option<Contact> {
     next.id.map(|id| Contact { id, at: next.at })
 }
 
@@ -37,7 +41,7 @@ fn many_nodes_at_one_address_displace_only_one_honest_node() {
     let honest: Vec<_> = (1..=8).map(|host| node(100 + host, host, 1)).collect();
     let liars: Vec<_> = (1..=16).map(|port| node(port as u8, 99, port)).collect();
     let mut lookup = Lookup::new(TARGET, honest.clone(), &[], false);
-    let found = run(&mut lookup, as_named, &liars);
+    let found = run(&mut lookup, queried_contact, &liars);
     assert_eq!(found.iter().filter(|contact| honest.contains(contact)).count(), 7, "{found:?}");
 }
 
@@ -45,7 +49,7 @@ fn many_nodes_at_one_address_displace_only_one_honest_node() {
 fn node_listed_at_wrong_address_is_still_found() {
     let (honest, named) = (node(5, 1, 1), node(5, 2, 2));
     let mut lookup = Lookup::new(TARGET, vec![named, node(50, 3, 3)], &[], false);
-    let lives = |next: Next| as_named(next).filter(|contact| contact.at != named.at);
+    let lives = |next: LookupQuery| queried_contact(next).filter(|contact| contact.at != named.at);
     assert_eq!(run(&mut lookup, lives, &[honest]), [honest, node(50, 3, 3)]);
 }
 
@@ -53,7 +57,7 @@ fn node_listed_at_wrong_address_is_still_found() {
 fn response_with_stolen_id_does_not_displace_real_node() {
     let (honest, liar) = (node(5, 1, 1), node(60, 2, 2));
     let mut lookup = Lookup::new(TARGET, vec![honest, liar], &[], false);
-    let lives = |next: Next| Some(Contact { id: honest.id, at: next.at });
+    let lives = |next: LookupQuery| Some(Contact { id: honest.id, at: next.at });
     let found = run(&mut lookup, lives, &[]);
     assert!(found.contains(&honest), "{found:?}");
 }

@@ -1,6 +1,6 @@
 //! Tests of a single Kademlia machine and of small networks.
 
-mod lasting;
+mod availability;
 mod lookups;
 mod net;
 mod networks;

@@ -10,21 +10,21 @@ use crate::kademlia::{
 };
 use crate::protocol::{Input, Time};
 
-const WAY: Duration = Duration::from_millis(10);
+const LATENCY: Duration = Duration::from_millis(10);
 
 pub(super) struct Net {
     pub(super) now: Time,
     pub(super) hosts: BTreeMap<Endpoint, Host<Kademlia>>,
-    on_the_way: VecDeque<(Time, Endpoint, Endpoint, Message)>,
+    in_flight: VecDeque<(Time, Endpoint, Endpoint, Message)>,
     /// Nodes that neither send nor receive messages.
-    pub(super) silent: BTreeSet<Endpoint>,
+    pub(super) offline: BTreeSet<Endpoint>,
     /// Nodes whose messages take 250 ms to arrive.
     pub(super) slow: BTreeSet<Endpoint>,
     /// Modifies each reply before it is sent. The first argument is the sender.
     pub(super) tamper: fn(Endpoint, &mut Reply),
     /// The node whose next outgoing message is dropped.
     pub(super) loses_next: Option<Endpoint>,
-    pub(super) told: Vec<(Endpoint, Event)>,
+    pub(super) events: Vec<(Endpoint, Event)>,
     pub(super) sent: Vec<(Endpoint, Endpoint, Message)>,
     requests: u64,
 }
@@ -40,23 +40,23 @@ pub(super) fn config(number: u8) -> Config {
 
 impl Net {
     /// Starts `nodes` nodes that bootstrap from node 1, and runs the network for one minute.
-    pub(super) fn of(nodes: u8) -> Self {
+    pub(super) fn with_nodes(nodes: u8) -> Self {
         let mut net = Self {
             now: Time::ZERO,
             hosts: BTreeMap::new(),
-            on_the_way: VecDeque::new(),
-            silent: BTreeSet::new(),
+            in_flight: VecDeque::new(),
+            offline: BTreeSet::new(),
             slow: BTreeSet::new(),
             tamper: |_, _| {},
             loses_next: None,
-            told: Vec::new(),
+            events: Vec::new(),
             sent: Vec::new(),
             requests: 0,
         };
         for number in 1..=nodes {
             net.start(at(number), config(number));
             if number > 1 {
-                net.ask(at(number), Command::Bootstrap(vec![at(1)]));
+                net.command(at(number), Command::Bootstrap(vec![at(1)]));
             }
         }
         net.run(Duration::from_secs(60));
@@ -73,16 +73,16 @@ impl Net {
         self.hosts[&at].machine()
     }
 
-    pub(super) fn ask(&mut self, at: Endpoint, command: Command) {
+    pub(super) fn command(&mut self, at: Endpoint, command: Command) {
         self.step(at, Input::Requested(command));
     }
 
     pub(super) fn step(&mut self, at: Endpoint, input: Input<Kademlia>) {
         self.hosts.get_mut(&at).expect("a node").step(self.now, input);
-        self.carry_out(at);
+        self.process_outputs(at);
     }
 
-    fn carry_out(&mut self, at: Endpoint) {
+    fn process_outputs(&mut self, at: Endpoint) {
         while let Some(output) = self.hosts.get_mut(&at).and_then(Host::next_output) {
             match output {
                 Output::Send { .. } if self.loses_next.take_if(|node| *node == at).is_some() => {}
@@ -91,30 +91,30 @@ impl Net {
                         (self.tamper)(at, reply);
                     }
                     self.sent.push((at, to, message.clone()));
-                    let arrival = self.now + if self.slow.contains(&at) { 25 * WAY } else { WAY };
-                    let place = self.on_the_way.partition_point(|(other, ..)| *other <= arrival);
-                    self.on_the_way.insert(place, (arrival, at, to, message));
+                    let arrival = self.now + if self.slow.contains(&at) { 25 * LATENCY } else { LATENCY };
+                    let place = self.in_flight.partition_point(|(other, ..)| *other <= arrival);
+                    self.in_flight.insert(place, (arrival, at, to, message));
                 }
-                Output::Emit(event) => self.told.push((at, event)),
+                Output::Emit(event) => self.events.push((at, event)),
             }
         }
     }
 
     /// Fires the next timer or delivers the next message. Returns false if nothing is due by `end`.
     fn advance(&mut self, end: Time) -> bool {
-        let timer = self.hosts.iter().filter(|(at, _)| !self.silent.contains(at));
+        let timer = self.hosts.iter().filter(|(at, _)| !self.offline.contains(at));
         let timer = timer.filter_map(|(at, host)| Some((host.next_deadline()?, *at))).min();
-        let arrival = self.on_the_way.front().map(|(arrival, ..)| *arrival);
+        let arrival = self.in_flight.front().map(|(arrival, ..)| *arrival);
         match (timer, arrival) {
             (Some((ring, at)), _) if ring <= end && arrival.is_none_or(|arrival| ring < arrival) => {
                 self.now = self.now.max(ring);
                 self.hosts.get_mut(&at).expect("a node").fire_due(self.now);
-                self.carry_out(at);
+                self.process_outputs(at);
             }
             (_, Some(arrival)) if arrival <= end => {
                 self.now = arrival;
-                let (_, from, to, message) = self.on_the_way.pop_front().expect("it is the first");
-                if self.hosts.contains_key(&to) && !self.silent.contains(&to) && !self.silent.contains(&from) {
+                let (_, from, to, message) = self.in_flight.pop_front().expect("it is the first");
+                if self.hosts.contains_key(&to) && !self.offline.contains(&to) && !self.offline.contains(&from) {
                     self.step(to, Input::Received { from, message });
                 }
             }
@@ -138,12 +138,12 @@ impl Net {
         end: impl Fn(&Event) -> Option<T>,
     ) -> T {
         self.requests += 1;
-        self.ask(at, command(RequestId(self.requests)));
+        self.command(at, command(RequestId(self.requests)));
         let late = self.now + Duration::from_secs(60);
         loop {
-            let answer = self.told.iter().find_map(|(who, event)| if *who == at { end(event) } else { None });
+            let answer = self.events.iter().find_map(|(who, event)| if *who == at { end(event) } else { None });
             if let Some(answer) = answer {
-                self.told.retain(|(who, event)| *who != at || end(event).is_none());
+                self.events.retain(|(who, event)| *who != at || end(event).is_none());
                 return answer;
             }
             assert!(self.advance(late), "it ends in time");

@@ -13,7 +13,7 @@ fn key() -> SigningKey {
 
 #[test]
 fn all_nodes_know_each_other_in_small_network() {
-    let net = Net::of(8);
+    let net = Net::with_nodes(8);
     for number in 1..=8 {
         assert_eq!(net.node(at(number)).contacts().count(), 7, "node {number}");
     }
@@ -21,7 +21,7 @@ fn all_nodes_know_each_other_in_small_network() {
 
 #[test]
 fn search_finds_eight_closest_nodes() {
-    let mut net = Net::of(60);
+    let mut net = Net::with_nodes(60);
     for target in 0..20_u8 {
         let target = Id([target.wrapping_mul(77); 20]);
         let mut all: Vec<_> = (1..=60).map(|number| net.contact(number)).filter(|node| node.at != at(9)).collect();
@@ -34,7 +34,7 @@ fn search_finds_eight_closest_nodes() {
 
 #[test]
 fn item_is_found_while_one_holder_is_online() {
-    let mut net = Net::of(40);
+    let mut net = Net::with_nodes(40);
     let item = Item::mutable(&key(), "name".into(), 1, "5:value".into());
     let stored = net.put(at(3), &item);
     assert_eq!((stored.copies, stored.silent, stored.refused.len()), (8, 0, 0));
@@ -43,7 +43,7 @@ fn item_is_found_while_one_holder_is_online() {
     assert_eq!(holders.len(), 8);
     assert_eq!(net.get(at(5), &item).copies, 8);
     let last = holders.pop().unwrap();
-    net.silent.extend(holders.iter().map(|number| at(*number)));
+    net.offline.extend(holders.iter().map(|number| at(*number)));
     let asker = (1..=40).find(|number| !holders.contains(number) && *number != last).unwrap();
     let found = net.get(at(asker), &item);
     assert_eq!((found.item, found.copies), (Some(item), 1));
@@ -51,7 +51,7 @@ fn item_is_found_while_one_holder_is_online() {
 
 #[test]
 fn newer_version_is_found_and_older_version_is_rejected() {
-    let mut net = Net::of(20);
+    let mut net = Net::with_nodes(20);
     let version = |seq: i64, value: &'static str| Item::mutable(&key(), "".into(), seq, value.into());
     net.put(at(1), &version(5, "1:a"));
     assert_eq!(net.put(at(2), &version(5, "1:a")).copies, 8, "the same again renews it");
@@ -70,7 +70,7 @@ fn newer_version_is_found_and_older_version_is_rejected() {
 
 #[test]
 fn peers_of_a_torrent_are_found() {
-    let mut net = Net::of(20);
+    let mut net = Net::with_nodes(20);
     let info_hash = Id([9; 20]);
     for (number, port) in [(2, None), (3, Some(8000))] {
         let places = net.search(at(number), Search::Peers(info_hash)).places;
@@ -83,9 +83,9 @@ fn peers_of_a_torrent_are_found() {
 
 #[test]
 fn read_only_node_is_not_added_to_routing_tables() {
-    let mut net = Net::of(5);
+    let mut net = Net::with_nodes(5);
     net.start(at(9), Config { read_only: true, ..config(9) });
-    net.ask(at(9), Command::Bootstrap(vec![at(1)]));
+    net.command(at(9), Command::Bootstrap(vec![at(1)]));
     let item = Item::immutable("5:hello".into());
     assert_eq!(net.put(at(9), &item).copies, 5);
     assert_eq!(net.get(at(2), &item).item, Some(item));
@@ -95,7 +95,7 @@ fn read_only_node_is_not_added_to_routing_tables() {
 
 #[test]
 fn item_expires_unless_renewed() {
-    let mut net = Net::of(3);
+    let mut net = Net::with_nodes(3);
     let item = Item::immutable("5:hello".into());
     assert_eq!(net.put(at(1), &item).copies, 3, "the node itself is one of the closest");
     net.run(Duration::from_secs(2 * 60 * 60 - 120));
@@ -106,34 +106,34 @@ fn item_expires_unless_renewed() {
 
 #[test]
 fn offline_node_is_evicted_and_added_again_on_return() {
-    let mut net = Net::of(10);
-    net.silent.extend([at(2), at(3)]);
+    let mut net = Net::with_nodes(10);
+    net.offline.extend([at(2), at(3)]);
     net.run(Duration::from_secs(40 * 60));
     let knows = |net: &Net, number: u8| net.node(at(5)).contacts().any(|node| node.at == at(number));
     assert!(!knows(&net, 2) && !knows(&net, 3) && knows(&net, 4));
-    net.silent.clear();
+    net.offline.clear();
     net.run(Duration::from_secs(40 * 60));
     assert!(knows(&net, 2) && knows(&net, 3));
 }
 
 #[test]
 fn dead_bootstrap_address_does_not_block_join() {
-    let mut net = Net::of(3);
+    let mut net = Net::with_nodes(3);
     net.start(at(9), config(9));
-    net.ask(at(9), Command::Bootstrap(vec![at(200)])); // no node has this address
+    net.command(at(9), Command::Bootstrap(vec![at(200)])); // no node has this address
     net.run(Duration::from_millis(50));
-    net.ask(at(9), Command::Bootstrap(vec![at(200), at(1)]));
+    net.command(at(9), Command::Bootstrap(vec![at(200), at(1)]));
     net.run(Duration::from_secs(5));
     assert_eq!(net.node(at(9)).contacts().count(), 3);
 }
 
 #[test]
 fn queries_of_earlier_join_do_not_affect_next_join() {
-    let mut net = Net::of(12);
-    net.silent.insert(at(4));
+    let mut net = Net::with_nodes(12);
+    net.offline.insert(at(4));
     net.start(at(99), config(99));
     for _ in 0..40 {
-        net.ask(at(99), Command::Bootstrap(vec![at(1), at(4)]));
+        net.command(at(99), Command::Bootstrap(vec![at(1), at(4)]));
         net.run(Duration::from_millis(130));
     }
     assert_eq!(net.node(at(99)).contacts().count(), 11);
@@ -141,10 +141,10 @@ fn queries_of_earlier_join_do_not_affect_next_join() {
 
 #[test]
 fn timed_out_node_is_listed_again_after_it_sends_query() {
-    let mut net = Net::of(3);
-    net.silent.insert(at(2));
+    let mut net = Net::with_nodes(3);
+    net.offline.insert(at(2));
     net.run(Duration::from_secs(16 * 60)); // long enough for a ping to node 2 to time out
-    net.silent.clear();
+    net.offline.clear();
     net.search(at(2), Search::Nodes(Id([1; 20])));
     net.run(Duration::from_secs(5));
     let closest = net.search(at(3), Search::Nodes(net.contact(2).id)).closest;
@@ -153,7 +153,7 @@ fn timed_out_node_is_listed_again_after_it_sends_query() {
 
 #[test]
 fn restart_with_new_id_replaces_old_routing_entry() {
-    let mut net = Net::of(4);
+    let mut net = Net::with_nodes(4);
     for seed in 50..60 {
         net.start(at(2), Config { contacts: vec![at(1)], ..config(seed) });
         net.run(Duration::from_secs(90));

@@ -9,7 +9,7 @@ use crate::kademlia::{
     Body, Contact, Endpoint, Id, Item, Kademlia, Message, Method, Query, Refusal, Reply, Search, Store, Want,
 };
 use crate::protocol::Input;
-use crate::protocol::testing::{Bench, Did};
+use crate::protocol::testing::{Bench, StepEffects};
 use crate::wire::Wire;
 
 fn node() -> Bench<Kademlia> {
@@ -21,12 +21,12 @@ fn query(method: Method) -> Message {
     Message { transaction: "aa".into(), client: None, you_are: None, size: 100, body: Body::Query(query) }
 }
 
-fn ask(node: &mut Bench<Kademlia>, from: Endpoint, method: Method) -> Option<Body> {
+fn send_query(node: &mut Bench<Kademlia>, from: Endpoint, method: Method) -> Option<Body> {
     let did = node.step(Input::Received { from, message: query(method) });
-    answer(&did, from)
+    response(&did, from)
 }
 
-fn answer(did: &Did<Kademlia>, to: Endpoint) -> Option<Body> {
+fn response(did: &StepEffects<Kademlia>, to: Endpoint) -> Option<Body> {
     did.sent.iter().find(|(peer, _)| *peer == to).map(|(_, message)| message.body.clone())
 }
 
@@ -35,7 +35,8 @@ fn code(body: Option<Body>) -> Option<i64> {
 }
 
 fn token(node: &mut Bench<Kademlia>, from: Endpoint, target: Id) -> Bytes {
-    let Some(Body::Reply(Reply { token: Some(token), .. })) = ask(node, from, Method::Get { target, seq: None }) else {
+    let Some(Body::Reply(Reply { token: Some(token), .. })) = send_query(node, from, Method::Get { target, seq: None })
+    else {
         panic!("a get is answered with a token")
     };
     token
@@ -48,18 +49,18 @@ fn token_is_valid_for_one_address_and_target_for_10_minutes() {
     let token = token(&mut node, at(2), item.target());
     let put = |node: &mut Bench<Kademlia>, from, item: &Item| {
         let (token, item) = (token.clone(), item.clone());
-        code(ask(node, from, Method::Put { token, item, cas: None }))
+        code(send_query(node, from, Method::Put { token, item, cas: None }))
     };
     assert_eq!(put(&mut node, at(3), &item), Some(Refusal::PROTOCOL), "another address");
     assert_eq!(put(&mut node, at(2), &Item::immutable("1:b".into())), Some(Refusal::PROTOCOL), "another name");
     assert_eq!(put(&mut node, at(2).with_port(9), &item), None, "a port may change");
     for minutes in [5, 4] {
-        node.pass(Duration::from_secs(minutes * 60));
+        node.advance_time(Duration::from_secs(minutes * 60));
         node.fire(crate::kademlia::Timer::Upkeep);
         assert_eq!(put(&mut node, at(2), &item), None);
     }
     for _ in 0..2 {
-        node.pass(Duration::from_secs(5 * 60));
+        node.advance_time(Duration::from_secs(5 * 60));
         node.fire(crate::kademlia::Timer::Upkeep);
     }
     assert_eq!(put(&mut node, at(2), &item), Some(Refusal::PROTOCOL), "it is old");
@@ -72,7 +73,10 @@ fn put_with_invalid_signature_is_rejected() {
     let mut item = Item::mutable(&key, "".into(), 1, "1:a".into());
     item.value = "1:b".into();
     let token = token(&mut node, at(2), item.target());
-    assert_eq!(code(ask(&mut node, at(2), Method::Put { token, item, cas: None })), Some(Refusal::BAD_SIGNATURE));
+    assert_eq!(
+        code(send_query(&mut node, at(2), Method::Put { token, item, cas: None })),
+        Some(Refusal::BAD_SIGNATURE)
+    );
 }
 
 #[test]
@@ -109,13 +113,14 @@ fn query_sender_is_pinged_before_entering_routing_table() {
 fn responses_are_rate_limited_per_public_address() {
     let mut node = node();
     let stranger = |host| Endpoint::new([203, 0, 113, host].into(), 1000);
-    let mut answers = |host| (0..3000).filter(|_| ask(&mut node, stranger(host), Method::Ping).is_some()).count();
+    let mut answers =
+        |host| (0..3000).filter(|_| send_query(&mut node, stranger(host), Method::Ping).is_some()).count();
     let first = answers(1);
     assert!(first > 50 && first < 3000, "{first}");
     assert_eq!(answers(1), 0);
     assert_eq!(answers(2), first, "others have theirs");
-    node.pass(Duration::from_secs(1));
-    assert!(ask(&mut node, stranger(1), Method::Ping).is_some());
+    node.advance_time(Duration::from_secs(1));
+    assert!(send_query(&mut node, stranger(1), Method::Ping).is_some());
 }
 
 #[test]
@@ -123,7 +128,8 @@ fn repeated_put_with_a_wrong_cas_is_rejected() {
     let mut node = node();
     let item = Item::mutable(&ed25519_dalek::SigningKey::from_bytes(&[7; 32]), "".into(), 5, "1:a".into());
     let token = token(&mut node, at(2), item.target());
-    let mut put = |cas| code(ask(&mut node, at(2), Method::Put { token: token.clone(), item: item.clone(), cas }));
+    let mut put =
+        |cas| code(send_query(&mut node, at(2), Method::Put { token: token.clone(), item: item.clone(), cas }));
     assert_eq!([None, Some(4), Some(5)].map(&mut put), [None, Some(Refusal::CAS_MISMATCH), None]);
 }
 
@@ -141,14 +147,14 @@ fn error_is_never_longer_than_its_query() {
         let message = Message::decode(query.clone().into()).unwrap();
         assert_eq!(query.contains("cas"), message.body == Body::Bad(Refusal::new(Refusal::PROTOCOL, "bad cas")));
         let did = node.step(Input::Received { from: at(2), message });
-        assert_eq!(code(answer(&did, at(2))), expected, "{query}");
+        assert_eq!(code(response(&did, at(2))), expected, "{query}");
         assert!(did.sent.first().is_none_or(|(_, error)| error.encoded_len() <= query.len()), "{query}");
     }
 }
 
 #[test]
 fn only_an_item_makes_a_datagram_exceed_1024_bytes() {
-    let mut net = Net::of(30);
+    let mut net = Net::with_nodes(30);
     let key = ed25519_dalek::SigningKey::from_bytes(&[7; 32]);
     for length in (0..=995).step_by(71) {
         let item = Item::mutable(&key, "".into(), length as i64, crate::dht::string(&vec![0; length]));

@@ -4,26 +4,26 @@ use super::*;
 
 #[test]
 fn long_log_is_applied_in_batches_while_reads_wait() {
-    let mut node = Node::with_log(1, &[1; 10_000]);
+    let mut node = TestNode::with_log(1, &[1; 10_000]);
     let did = node.append(3, 1, (1, 10_000), &[], 10_000);
     assert_eq!((did.committed().len(), node.machine.commit_index()), (4096, Index(10_000)));
     assert!(did.timers.contains_key(&Timer::Apply));
     node.step(Input::Requested(Command::Read { ticket: Ticket(1) }));
     node.fire(Timer::Flush);
-    let early = node.hear(3, 1, Body::ReadIndexIs { question: 0, index: Index(10_000) });
-    assert!(early.told.is_empty(), "4096 of 10000 are applied: {:?}", early.told);
+    let early = node.receive(3, 1, Body::ReadIndexIs { question: 0, index: Index(10_000) });
+    assert!(early.events.is_empty(), "4096 of 10000 are applied: {:?}", early.events);
     assert_eq!(node.fire(Timer::Apply).committed().len(), 4096);
     let did = node.fire(Timer::Apply);
     assert_eq!((did.committed().last(), did.timers.len()), (Some(&Index(10_000)), 0));
-    assert!(matches!(did.told.last(), Some(Event::ReadReady { .. })));
+    assert!(matches!(did.events.last(), Some(Event::ReadReady { .. })));
 }
 
 /// The commit index is persisted, so that a restarted node can serve its committed data even without a majority.
 #[test]
 fn restarted_node_applies_committed_entries_without_majority() {
-    let mut node = Node::with_log(1, &[1]);
+    let mut node = TestNode::with_log(1, &[1]);
     node.machine.config.note_commit = Duration::from_millis(1);
-    let mut records = vec![hard(1, None), Record::Append(entries(1, &[1]))];
+    let mut records = vec![hard_state_record(1, None), Record::Append(entries(1, &[1]))];
     let did = node.append(2, 1, (1, 1), &[1, 1], 2);
     assert!(did.timers.contains_key(&Timer::Note));
     assert!(matches!(did.persisted[..], [Record::Append(_)]), "it is not known before the append: {did:?}");
@@ -40,15 +40,15 @@ fn restarted_node_applies_committed_entries_without_majority() {
     assert!(node.fire(Timer::Note).persisted.is_empty(), "once is enough");
 
     let config = node.machine.config.clone();
-    let mut restarted = Node { machine: Raft::recover(config, records).unwrap(), now: Time::ZERO };
-    let told = restarted.step(Input::Started).told;
+    let mut restarted = TestNode { machine: Raft::recover(config, records).unwrap(), now: Time::ZERO };
+    let told = restarted.step(Input::Started).events;
     assert!(matches!(&told[..], [Event::Committed(entries)] if entries.len() == 3), "{told:?}");
     assert_eq!((restarted.machine.commit_index(), restarted.machine.log().last().index), (Index(3), Index(4)));
 }
 
 #[test]
 fn commit_index_is_persisted_again_after_snapshot() {
-    let mut node = Node::with_log(1, &[1]);
+    let mut node = TestNode::with_log(1, &[1]);
     node.machine.config.note_commit = Duration::from_millis(1);
     node.append(2, 1, (1, 1), &[1, 1], 3);
     node.fire(Timer::Note);

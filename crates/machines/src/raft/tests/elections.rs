@@ -5,44 +5,48 @@ use super::*;
 /// Raft, Figure 2, RequestVote RPC 2: "if votedFor is null or candidateId".
 #[test]
 fn node_votes_for_only_one_candidate_per_term() {
-    let mut node = Node::with_log(1, &[1]);
-    assert_eq!(node.hear(2, 2, request(Ballot::Vote, (1, 1))).votes(), [(n(2), true)]);
-    assert_eq!(node.hear(3, 2, request(Ballot::Vote, (1, 1))).votes(), [(n(3), false)]);
-    assert_eq!(node.hear(2, 2, request(Ballot::Vote, (1, 1))).votes(), [(n(2), true)]);
-    assert_eq!(node.hear(3, 3, request(Ballot::Vote, (1, 1))).votes(), [(n(3), true)], "a new term, a new vote");
+    let mut node = TestNode::with_log(1, &[1]);
+    assert_eq!(node.receive(2, 2, vote_request(Ballot::Vote, (1, 1))).votes(), [(n(2), true)]);
+    assert_eq!(node.receive(3, 2, vote_request(Ballot::Vote, (1, 1))).votes(), [(n(3), false)]);
+    assert_eq!(node.receive(2, 2, vote_request(Ballot::Vote, (1, 1))).votes(), [(n(2), true)]);
+    assert_eq!(
+        node.receive(3, 3, vote_request(Ballot::Vote, (1, 1))).votes(),
+        [(n(3), true)],
+        "a new term, a new vote"
+    );
 }
 
 /// Raft, Figure 2, "Updated on stable storage before responding to RPCs".
 #[test]
 fn vote_is_persisted_before_it_is_sent() {
-    let mut node = Node::with_log(1, &[1]);
-    let did = node.hear(2, 2, request(Ballot::Vote, (1, 1)));
-    assert_eq!(did.persisted.last(), Some(&hard(2, Some(2))));
+    let mut node = TestNode::with_log(1, &[1]);
+    let did = node.receive(2, 2, vote_request(Ballot::Vote, (1, 1)));
+    assert_eq!(did.persisted.last(), Some(&hard_state_record(2, Some(2))));
     assert_eq!(did.order[..3], ["persist", "persist", "send"], "the term, the vote, the answer");
 }
 
 /// Otherwise a restarted node could vote twice in the same term.
 #[test]
 fn vote_survives_restart() {
-    let mut node = Node::with(3, vec![hard(2, None), hard(2, Some(2))]);
-    assert_eq!(node.hear(3, 2, request(Ballot::Vote, (9, 9))).votes(), [(n(3), false)]);
-    assert_eq!(node.hear(2, 2, request(Ballot::Vote, (9, 9))).votes(), [(n(2), true)]);
+    let mut node = TestNode::with(3, vec![hard_state_record(2, None), hard_state_record(2, Some(2))]);
+    assert_eq!(node.receive(3, 2, vote_request(Ballot::Vote, (9, 9))).votes(), [(n(3), false)]);
+    assert_eq!(node.receive(2, 2, vote_request(Ballot::Vote, (9, 9))).votes(), [(n(2), true)]);
 }
 
 /// Raft §5.4.1: the log with the later last term is more up to date. If the last terms are equal, the longer log is.
 #[test]
 fn candidate_with_outdated_log_gets_no_vote() {
     for (last, granted) in [((1, 9), false), ((2, 2), false), ((2, 3), true), ((2, 4), true), ((3, 1), true)] {
-        let mut node = Node::with_log(3, &[1, 2, 2]);
-        assert_eq!(node.hear(2, 4, request(Ballot::Vote, last)).votes(), [(n(2), granted)], "{last:?}");
+        let mut node = TestNode::with_log(3, &[1, 2, 2]);
+        assert_eq!(node.receive(2, 4, vote_request(Ballot::Vote, last)).votes(), [(n(2), granted)], "{last:?}");
     }
 }
 
 /// Raft, Figure 2, RequestVote RPC 1.
 #[test]
 fn stale_vote_request_is_rejected_with_current_term() {
-    let mut node = Node::with_log(5, &[1]);
-    let did = node.hear(2, 4, request(Ballot::Vote, (1, 1)));
+    let mut node = TestNode::with_log(5, &[1]);
+    let did = node.receive(2, 4, vote_request(Ballot::Vote, (1, 1)));
     assert_eq!(did.votes(), [(n(2), false)]);
     assert_eq!(did.sent[0].1.term, Term(5));
 }
@@ -50,9 +54,9 @@ fn stale_vote_request_is_rejected_with_current_term() {
 /// If stepping down cleared the vote, the node could vote for a second leader in the same term.
 #[test]
 fn candidate_keeps_vote_when_stepping_down_in_same_term() {
-    let mut node = Node::with_log(1, &[1]);
+    let mut node = TestNode::with_log(1, &[1]);
     node.fire(Timer::Election);
-    node.hear(2, 2, Body::Vote { ballot: Ballot::PreVote, granted: true });
+    node.receive(2, 2, Body::Vote { ballot: Ballot::PreVote, granted: true });
     assert_eq!(node.machine.role(), RoleName::Candidate);
     node.append(3, 2, (1, 1), &[2], 0);
     assert_eq!((node.machine.role(), node.machine.leader()), (RoleName::Follower, Some(n(3))));
@@ -62,9 +66,9 @@ fn candidate_keeps_vote_when_stepping_down_in_same_term() {
 /// Thesis §9.6: a node that cannot win does not raise its term.
 #[test]
 fn partitioned_node_does_not_raise_its_term() {
-    let mut node = Node::with_log(4, &[1]);
+    let mut node = TestNode::with_log(4, &[1]);
     for _ in 0..100 {
-        node.pass(Duration::from_secs(1));
+        node.advance_time(Duration::from_secs(1));
         node.fire(Timer::Election);
     }
     assert_eq!(node.machine.term(), Term(4));
@@ -75,61 +79,65 @@ fn partitioned_node_does_not_raise_its_term() {
 #[test]
 fn node_with_active_leader_ignores_vote_requests() {
     for ballot in [Ballot::PreVote, Ballot::Vote] {
-        let mut node = Node::with_log(2, &[1]);
+        let mut node = TestNode::with_log(2, &[1]);
         node.append(3, 2, (1, 1), &[], 0);
-        node.pass(Duration::from_millis(149));
-        assert!(node.hear(2, 9, request(ballot, (9, 9))).sent.is_empty(), "{ballot:?}");
+        node.advance_time(Duration::from_millis(149));
+        assert!(node.receive(2, 9, vote_request(ballot, (9, 9))).sent.is_empty(), "{ballot:?}");
         assert_eq!(node.machine.term(), Term(2));
-        node.pass(Duration::from_millis(1));
-        assert_eq!(node.hear(2, 9, request(ballot, (9, 9))).votes(), [(n(2), true)], "{ballot:?}");
+        node.advance_time(Duration::from_millis(1));
+        assert_eq!(node.receive(2, 9, vote_request(ballot, (9, 9))).votes(), [(n(2), true)], "{ballot:?}");
     }
 }
 
 /// Thesis §9.6: granting a pre-vote does not change the term, the vote or the election timer.
 #[test]
 fn granting_a_pre_vote_changes_nothing() {
-    let mut node = Node::with_log(2, &[1]);
-    let did = node.hear(2, 3, request(Ballot::PreVote, (1, 1)));
+    let mut node = TestNode::with_log(2, &[1]);
+    let did = node.receive(2, 3, vote_request(Ballot::PreVote, (1, 1)));
     assert_eq!(did.votes(), [(n(2), true)]);
     assert_eq!((did.persisted.len(), did.timers.len()), (0, 0));
     assert_eq!(node.machine.hard_state(), HardState { current_term: Term(2), voted_for: None });
-    assert_eq!(node.hear(3, 3, request(Ballot::PreVote, (1, 1))).votes(), [(n(3), true)], "to everybody who asks");
+    assert_eq!(
+        node.receive(3, 3, vote_request(Ballot::PreVote, (1, 1))).votes(),
+        [(n(3), true)],
+        "to everybody who asks"
+    );
 }
 
 #[test]
 fn duplicate_or_stale_vote_is_not_counted() {
-    let mut node = Node::with(5, vec![]);
+    let mut node = TestNode::with(5, vec![]);
     node.fire(Timer::Election);
     for _ in 0..3 {
-        node.hear(2, 1, Body::Vote { ballot: Ballot::PreVote, granted: true });
+        node.receive(2, 1, Body::Vote { ballot: Ballot::PreVote, granted: true });
     }
     assert_eq!(
         node.machine.role(),
         RoleName::PreCandidate,
         "one peer is no majority of five, however often it answers"
     );
-    node.hear(3, 1, Body::Vote { ballot: Ballot::PreVote, granted: true });
+    node.receive(3, 1, Body::Vote { ballot: Ballot::PreVote, granted: true });
     assert_eq!(node.machine.role(), RoleName::Candidate);
     node.fire(Timer::Election);
-    node.hear(2, 2, Body::Vote { ballot: Ballot::PreVote, granted: true });
-    node.hear(3, 2, Body::Vote { ballot: Ballot::PreVote, granted: true });
-    node.hear(4, 1, Body::Vote { ballot: Ballot::Vote, granted: true });
-    node.hear(5, 1, Body::Vote { ballot: Ballot::Vote, granted: true });
+    node.receive(2, 2, Body::Vote { ballot: Ballot::PreVote, granted: true });
+    node.receive(3, 2, Body::Vote { ballot: Ballot::PreVote, granted: true });
+    node.receive(4, 1, Body::Vote { ballot: Ballot::Vote, granted: true });
+    node.receive(5, 1, Body::Vote { ballot: Ballot::Vote, granted: true });
     assert_eq!((node.machine.role(), node.machine.term()), (RoleName::Candidate, Term(2)), "votes of term 1 are void");
 }
 
 /// Thesis §6.2.
 #[test]
 fn leader_without_quorum_steps_down_within_election_timeout() {
-    let mut node = Node::leader(2, &[1]);
+    let mut node = TestNode::leader(2, &[1]);
     for _ in 0..3 {
-        node.pass(Duration::from_millis(50));
+        node.advance_time(Duration::from_millis(50));
         node.fire(Timer::Heartbeat);
     }
     assert_eq!(node.machine.role(), RoleName::Follower, "after 150 ms");
-    let mut node = Node::leader(2, &[1]);
+    let mut node = TestNode::leader(2, &[1]);
     for _ in 0..10 {
-        node.pass(Duration::from_millis(50));
+        node.advance_time(Duration::from_millis(50));
         node.matched(3, 2, 1);
         node.fire(Timer::Heartbeat);
     }
@@ -139,17 +147,17 @@ fn leader_without_quorum_steps_down_within_election_timeout() {
 /// Raft, Figure 2, all servers: "If RPC request or response contains term T > currentTerm".
 #[test]
 fn leader_steps_down_on_response_with_newer_term() {
-    let mut node = Node::leader(2, &[1]);
-    let did = node.hear(2, 3, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(1)) });
+    let mut node = TestNode::leader(2, &[1]);
+    let did = node.receive(2, 3, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(1)) });
     assert_eq!((node.machine.role(), node.machine.term()), (RoleName::Follower, Term(3)));
-    assert_eq!(did.persisted, [hard(3, None)]);
+    assert_eq!(did.persisted, [hard_state_record(3, None)]);
     assert!(did.timers.contains_key(&Timer::Election), "a deposed leader waits for another one");
 }
 
 #[test]
 fn sole_voter_elects_itself_and_commits_after_persisting() {
     let config = Config::new(n(1), 0, [n(1)]);
-    let mut node = Node { machine: Raft::recover(config, []).unwrap(), now: Time::ZERO };
+    let mut node = TestNode { machine: Raft::recover(config, []).unwrap(), now: Time::ZERO };
     let did = node.step(Input::Started);
     assert_eq!(node.machine.role(), RoleName::Leader);
     assert_eq!(did.order[..3], ["persist", "persist", "emit"], "term, entry, and only then the commit");

@@ -53,7 +53,7 @@ proptest! {
         messages in proptest::collection::vec((2usize..4, small(), body()), 1..60),
         fire in proptest::collection::vec(0usize..9, 60),
     ) {
-        let mut node = Node::with_log(2, &[1, 1, 2]);
+        let mut node = TestNode::with_log(2, &[1, 1, 2]);
         node.machine.config.retained_bytes = 20;
         let mut committed: Vec<Entry> = Vec::new();
         for ((from, term, body), fire) in messages.into_iter().zip(fire) {
@@ -70,8 +70,8 @@ proptest! {
                 }
                 _ => {}
             }
-            node.pass(Duration::from_millis(100));
-            node.hear(from, term, body);
+            node.advance_time(Duration::from_millis(100));
+            node.receive(from, term, body);
             let log = node.machine.log();
             let kept = committed.iter().filter(|entry| entry.position.index > log.base().index);
             prop_assert!(kept.clone().all(|entry| log.get(entry.position.index) == Some(entry)));
@@ -83,7 +83,7 @@ proptest! {
 /// If the node adopted and persisted the maximum term, no further election would ever be possible.
 #[test]
 fn message_with_implausibly_high_term_is_dropped() {
-    let mut node = Node::with_log(3, &[1]);
-    let did = node.hear(2, u64::MAX, Body::Vote { ballot: Ballot::Vote, granted: false });
+    let mut node = TestNode::with_log(3, &[1]);
+    let did = node.receive(2, u64::MAX, Body::Vote { ballot: Ballot::Vote, granted: false });
     assert_eq!((node.machine.term(), did.persisted.len(), node.machine.counters().bad_messages), (Term(3), 0, 1));
 }

@@ -2,23 +2,23 @@
 
 use super::*;
 
-impl Node {
-    fn change(&mut self, change: Change) -> Did {
+impl TestNode {
+    fn change(&mut self, change: Change) -> StepEffects {
         self.step(Input::Requested(Command::Change { ticket: Ticket(9), change }))
     }
 
-    fn add(&mut self, node: usize) -> Did {
+    fn add(&mut self, node: usize) -> StepEffects {
         self.change(Change::Add { node: n(node), addr: format!("host:{node}") })
     }
 
-    fn remove(&mut self, node: usize) -> Did {
+    fn remove(&mut self, node: usize) -> StepEffects {
         self.change(Change::Remove { node: n(node) })
     }
 }
 
-impl Did {
+impl StepEffects {
     fn refusals(&self) -> Vec<Refusal> {
-        self.told
+        self.events
             .iter()
             .filter_map(|event| if let Event::Refused { why, .. } = event { Some(*why) } else { None })
             .collect()
@@ -26,8 +26,8 @@ impl Did {
 }
 
 /// Returns the leader of a three-node cluster after its first entry is committed.
-fn settled() -> Node {
-    let mut node = Node::leader(1, &[]);
+fn established_leader() -> TestNode {
+    let mut node = TestNode::leader(1, &[]);
     node.matched(2, 1, 1);
     node
 }
@@ -39,7 +39,7 @@ fn members(raft: &Raft) -> Vec<(NodeId, bool)> {
 /// Thesis §4.1, with the fix for the bug that was found in 2015.
 #[test]
 fn new_leader_rejects_membership_change_until_first_commit() {
-    let mut node = Node::leader(1, &[]);
+    let mut node = TestNode::leader(1, &[]);
     assert_eq!(node.add(4).refusals(), [Refusal::NotReady]);
     node.matched(2, 1, 1);
     assert!(node.add(4).refusals().is_empty());
@@ -51,10 +51,10 @@ fn new_leader_rejects_membership_change_until_first_commit() {
 /// A new member that never starts must not raise the quorum.
 #[test]
 fn new_member_is_learner_until_it_has_caught_up() {
-    let mut node = settled();
+    let mut node = established_leader();
     let did = node.add(4);
     assert_eq!(members(&node.machine), [(n(1), true), (n(2), true), (n(3), true), (n(4), false)]);
-    assert!(did.told.iter().any(|event| matches!(event, Event::ConfigurationChanged(_))));
+    assert!(did.events.iter().any(|event| matches!(event, Event::ConfigurationChanged(_))));
     assert!(did.appends().iter().any(|(to, _)| *to == n(4)), "it gets the log at once");
     node.matched(2, 1, 2);
     assert_eq!(node.machine.commit_index(), Index(2), "two of three are a majority, as before");
@@ -69,10 +69,10 @@ fn new_member_is_learner_until_it_has_caught_up() {
 
 #[test]
 fn learner_is_not_promoted_after_slow_catch_up_round() {
-    let mut node = settled();
+    let mut node = established_leader();
     node.add(4);
     node.matched(2, 1, 2);
-    node.pass(Duration::from_secs(1));
+    node.advance_time(Duration::from_secs(1));
     node.matched(4, 1, 2);
     assert_eq!(members(&node.machine)[3], (n(4), false), "that took too long: another round");
     node.matched(4, 1, 2);
@@ -83,17 +83,17 @@ fn learner_is_not_promoted_after_slow_catch_up_round() {
 fn non_voter_never_starts_election() {
     let mut config = Config::new(n(ME), 0, []);
     config.initial = Configuration::default();
-    let mut node = Node { machine: Raft::recover(config, []).unwrap(), now: Time::ZERO };
+    let mut node = TestNode { machine: Raft::recover(config, []).unwrap(), now: Time::ZERO };
     node.step(Input::Started);
     assert!(node.fire(Timer::Election).sent.is_empty());
     let learner: Configuration =
         [(n(2), Member { voter: true, addr: String::new() }), (n(ME), Member::default())].into_iter().collect();
     let entry = Entry { position: at(1, 1), payload: Payload::Configuration(learner) };
     let append = Append { prev: Position::ORIGIN, entries: vec![entry], commit: Index(0), round: Round(0) };
-    assert_eq!(node.hear(2, 1, Body::Append(append)).outcomes(), [AppendOutcome::Matched(Index(1))]);
+    assert_eq!(node.receive(2, 1, Body::Append(append)).outcomes(), [AppendOutcome::Matched(Index(1))]);
     assert!(node.fire(Timer::Election).sent.is_empty(), "it only learns");
     assert_eq!(
-        node.hear(3, 2, request(Ballot::Vote, (9, 9))).votes(),
+        node.receive(3, 2, vote_request(Ballot::Vote, (9, 9))).votes(),
         [(n(3), true)],
         "and grants votes (thesis §4.1)"
     );
@@ -101,18 +101,18 @@ fn non_voter_never_starts_election() {
 
 #[test]
 fn membership_reverts_when_its_entry_is_overwritten() {
-    let mut node = settled();
+    let mut node = established_leader();
     node.add(4);
     assert_eq!(members(&node.machine).len(), 4);
     let did = node.append(3, 2, (1, 1), &[2], 1);
     assert_eq!(members(&node.machine).len(), 3);
-    assert!(did.told.iter().any(|event| matches!(event, Event::ConfigurationChanged(_))));
+    assert!(did.events.iter().any(|event| matches!(event, Event::ConfigurationChanged(_))));
 }
 
 /// Thesis §4.2.2: the leader keeps replicating until its removal is committed, but does not count itself towards the majority.
 #[test]
 fn removed_leader_hands_over_after_removal_is_committed() {
-    let mut node = settled();
+    let mut node = established_leader();
     node.matched(3, 1, 1);
     node.remove(ME);
     assert_eq!(node.machine.role(), RoleName::Leader);
@@ -131,16 +131,16 @@ fn removed_leader_hands_over_after_removal_is_committed() {
 /// The node that is being removed has the longer log, so the only other voter cannot win an election (simulation seed 90).
 #[test]
 fn removed_voter_campaigns_until_removal_is_committed() {
-    let mut node = Node::with(2, vec![]);
+    let mut node = TestNode::with(2, vec![]);
     node.append(2, 1, (0, 0), &[1], 1);
     let alone = Configuration::of_voters([n(2)]);
     let entry = Entry { position: at(1, 2), payload: Payload::Configuration(alone) };
     let append = Append { prev: at(1, 1), entries: vec![entry], commit: Index(1), round: Round(0) };
-    node.hear(2, 1, Body::Append(append));
+    node.receive(2, 1, Body::Append(append));
     node.fire(Timer::Election);
-    node.hear(2, 2, Body::Vote { ballot: Ballot::PreVote, granted: true });
+    node.receive(2, 2, Body::Vote { ballot: Ballot::PreVote, granted: true });
     assert_eq!(node.machine.role(), RoleName::Candidate, "its own vote does not count, the other's does");
-    node.hear(2, 2, Body::Vote { ballot: Ballot::Vote, granted: true });
+    node.receive(2, 2, Body::Vote { ballot: Ballot::Vote, granted: true });
     assert_eq!(node.machine.role(), RoleName::Leader);
     let did = node.matched(2, 2, 3);
     assert_eq!((node.machine.commit_index(), node.machine.role()), (Index(3), RoleName::Follower));
@@ -150,8 +150,8 @@ fn removed_voter_campaigns_until_removal_is_committed() {
 
 #[test]
 fn membership_survives_restart_and_snapshot() {
-    let mut node = settled();
-    let mut records = vec![hard(1, Some(ME)), Record::Append(entries(1, &[1]))];
+    let mut node = established_leader();
+    let mut records = vec![hard_state_record(1, Some(ME)), Record::Append(entries(1, &[1]))];
     node.machine.config.retained_bytes = 0;
     records.extend(node.add(4).persisted);
     node.matched(2, 1, 2);
@@ -167,10 +167,10 @@ fn membership_survives_restart_and_snapshot() {
 
 #[test]
 fn redundant_change_or_change_on_follower_is_rejected() {
-    let mut node = settled();
+    let mut node = established_leader();
     assert_eq!(node.remove(7).refusals(), [Refusal::NotAMember]);
     assert!(node.add(4).refusals().is_empty());
     node.matched(2, 1, 2);
     assert_eq!(node.add(4).refusals(), [Refusal::AlreadyAMember]);
-    assert_eq!(Node::with(3, vec![]).add(4).refusals(), [Refusal::NotLeader]);
+    assert_eq!(TestNode::with(3, vec![]).add(4).refusals(), [Refusal::NotLeader]);
 }

@@ -7,10 +7,10 @@ mod configuration;
 mod elections;
 mod hostile_peers;
 mod members;
-mod patience;
 mod reads;
 mod replication;
 mod snapshots;
+mod timeouts;
 mod transfer;
 
 use std::ops::RangeInclusive;
@@ -23,11 +23,11 @@ use crate::protocol::testing::{self, Bench};
 
 const ME: usize = 1;
 
-type Node = Bench<Raft>;
+type TestNode = Bench<Raft>;
 
-type Did = testing::Did<Raft>;
+type StepEffects = testing::StepEffects<Raft>;
 
-impl Node {
+impl TestNode {
     /// Starts node 1 of a cluster of `members` nodes from `records`.
     fn with(members: usize, records: Vec<Record>) -> Self {
         let config = Config::new(n(ME), 0, (1..=members).map(n));
@@ -36,7 +36,7 @@ impl Node {
 
     /// Starts a follower in `term`, in a cluster of three. Its log has one entry for each element of `terms`.
     fn with_log(term: u64, terms: &[u64]) -> Self {
-        Self::with(3, vec![hard(term, None), Record::Append(entries(1, terms))])
+        Self::with(3, vec![hard_state_record(term, None), Record::Append(entries(1, terms))])
     }
 
     /// Returns the leader of `term` in a cluster of three. Its log has one entry for each element of `terms`, plus the leader's no-op.
@@ -47,28 +47,28 @@ impl Node {
         node
     }
 
-    fn elect(&mut self) -> Did {
+    fn elect(&mut self) -> StepEffects {
         self.fire(Timer::Election);
         let term = self.machine.term().next().0;
-        self.hear(2, term, Body::Vote { ballot: Ballot::PreVote, granted: true });
-        self.hear(2, term, Body::Vote { ballot: Ballot::Vote, granted: true })
+        self.receive(2, term, Body::Vote { ballot: Ballot::PreVote, granted: true });
+        self.receive(2, term, Body::Vote { ballot: Ballot::Vote, granted: true })
     }
 
-    fn hear(&mut self, from: usize, term: u64, body: Body) -> Did {
+    fn receive(&mut self, from: usize, term: u64, body: Body) -> StepEffects {
         self.step(Input::Received { from: n(from), message: Message { term: Term(term), body } })
     }
 
-    fn append(&mut self, from: usize, term: u64, prev: (u64, u64), terms: &[u64], commit: u64) -> Did {
+    fn append(&mut self, from: usize, term: u64, prev: (u64, u64), terms: &[u64], commit: u64) -> StepEffects {
         let entries = entries(prev.1 + 1, terms);
         let append = Append { prev: at(prev.0, prev.1), entries, commit: Index(commit), round: Round(0) };
-        self.hear(from, term, Body::Append(append))
+        self.receive(from, term, Body::Append(append))
     }
 
-    fn matched(&mut self, from: usize, term: u64, index: u64) -> Did {
-        self.hear(from, term, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(index)) })
+    fn matched(&mut self, from: usize, term: u64, index: u64) -> StepEffects {
+        self.receive(from, term, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(index)) })
     }
 
-    fn propose(&mut self, text: &'static str) -> Did {
+    fn propose(&mut self, text: &'static str) -> StepEffects {
         let command = Command::Propose { ticket: Ticket(7), command: Bytes::from_static(text.as_bytes()) };
         self.step(Input::Requested(command))
     }
@@ -78,7 +78,7 @@ impl Node {
     }
 }
 
-impl Did {
+impl StepEffects {
     fn votes(&self) -> Vec<(NodeId, bool)> {
         let vote = |(to, message): &(NodeId, Message)| match message.body {
             Body::Vote { granted, .. } => Some((*to, granted)),
@@ -108,12 +108,12 @@ impl Did {
             Event::Committed(entries) => entries.iter().map(|entry| entry.position.index).collect(),
             _ => Vec::new(),
         };
-        self.told.iter().flat_map(committed).collect()
+        self.events.iter().flat_map(committed).collect()
     }
 
     fn dropped(&self) -> usize {
         let dropped = |event: &Event| if let Event::Dropped { tickets } = event { tickets.len() } else { 0 };
-        self.told.iter().map(dropped).sum()
+        self.events.iter().map(dropped).sum()
     }
 }
 
@@ -130,10 +130,10 @@ fn entries(first: u64, terms: &[u64]) -> Vec<Entry> {
     positions.map(|position| Entry { position, payload: Payload::Noop }).collect()
 }
 
-fn hard(term: u64, vote: Option<usize>) -> Record {
+fn hard_state_record(term: u64, vote: Option<usize>) -> Record {
     Record::HardState(HardState { current_term: Term(term), voted_for: vote.map(n) })
 }
 
-fn request(ballot: Ballot, last: (u64, u64)) -> Body {
+fn vote_request(ballot: Ballot, last: (u64, u64)) -> Body {
     Body::RequestVote { ballot, last: at(last.0, last.1), transfer: false }
 }

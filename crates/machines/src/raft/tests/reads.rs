@@ -2,71 +2,74 @@
 
 use super::*;
 
-fn read(node: &mut Node, ticket: u64) -> Did {
+fn read(node: &mut TestNode, ticket: u64) -> StepEffects {
     node.step(Input::Requested(Command::Read { ticket: Ticket(ticket) }))
 }
 
-fn ready(did: &Did) -> Vec<u64> {
+fn ready_tickets(did: &StepEffects) -> Vec<u64> {
     let tickets = |event: &Event| match event {
         Event::ReadReady { tickets } => tickets.iter().map(|ticket| ticket.0).collect(),
         _ => Vec::new(),
     };
-    did.told.iter().flat_map(tickets).collect()
+    did.events.iter().flat_map(tickets).collect()
 }
 
-fn answered(node: &mut Node, from: usize, term: u64, round: u64, index: u64) -> Did {
+fn acknowledge_round(node: &mut TestNode, from: usize, term: u64, round: u64, index: u64) -> StepEffects {
     let outcome = AppendOutcome::Matched(Index(index));
-    node.hear(from, term, Body::Appended { round: Round(round), outcome })
+    node.receive(from, term, Body::Appended { round: Round(round), outcome })
 }
 
 /// Thesis §6.4, steps 2 to 4. One round serves all pending reads.
 #[test]
 fn leader_serves_reads_after_majority_acknowledges_round() {
-    let mut node = Node::leader(2, &[1]);
+    let mut node = TestNode::leader(2, &[1]);
     node.matched(2, 2, 2);
     read(&mut node, 1);
     read(&mut node, 2);
     let did = node.fire(Timer::Flush);
     assert_eq!(did.appends().len(), 2, "one append a follower for both reads");
-    assert!(ready(&did).is_empty(), "not before anybody has answered");
-    assert!(ready(&answered(&mut node, 2, 2, 0, 2)).is_empty(), "an answer to an earlier round proves nothing");
-    assert_eq!(ready(&answered(&mut node, 2, 2, 1, 2)), [1, 2]);
+    assert!(ready_tickets(&did).is_empty(), "not before anybody has answered");
+    assert!(
+        ready_tickets(&acknowledge_round(&mut node, 2, 2, 0, 2)).is_empty(),
+        "an answer to an earlier round proves nothing"
+    );
+    assert_eq!(ready_tickets(&acknowledge_round(&mut node, 2, 2, 1, 2)), [1, 2]);
 }
 
 /// Thesis §6.4, step 1, and Raft §8: a new leader's commit index may be out of date until its first commit.
 #[test]
 fn new_leader_delays_reads_until_its_first_commit() {
-    let mut node = Node::leader(2, &[1]);
+    let mut node = TestNode::leader(2, &[1]);
     read(&mut node, 1);
     assert!(node.fire(Timer::Flush).appends().is_empty());
     let did = node.matched(2, 2, 2);
     assert!(did.timers.contains_key(&Timer::Flush), "now they go out");
     node.fire(Timer::Flush);
-    assert_eq!(ready(&answered(&mut node, 3, 2, 1, 1)), [1]);
+    assert_eq!(ready_tickets(&acknowledge_round(&mut node, 3, 2, 1, 1)), [1]);
 }
 
 /// Thesis §6.4: the follower requests a read index from the leader, and waits until it has applied that index.
 #[test]
 fn follower_serves_read_after_reaching_read_index() {
-    let mut node = Node::with_log(2, &[1, 2, 2]);
+    let mut node = TestNode::with_log(2, &[1, 2, 2]);
     node.append(3, 2, (2, 3), &[], 1);
     read(&mut node, 1);
     let did = node.fire(Timer::Flush);
     assert_eq!(did.sent, [(n(3), Message { term: Term(2), body: Body::ReadIndex { question: 0 } })]);
-    assert!(ready(&node.hear(3, 2, Body::ReadIndexIs { question: 0, index: Index(3) })).is_empty());
-    assert!(ready(&node.append(3, 2, (2, 3), &[], 2)).is_empty());
-    assert_eq!(ready(&node.append(3, 2, (2, 3), &[], 3)), [1]);
+    assert!(ready_tickets(&node.receive(3, 2, Body::ReadIndexIs { question: 0, index: Index(3) })).is_empty());
+    assert!(ready_tickets(&node.append(3, 2, (2, 3), &[], 2)).is_empty());
+    assert_eq!(ready_tickets(&node.append(3, 2, (2, 3), &[], 3)), [1]);
 }
 
 #[test]
 fn read_is_dropped_if_leader_is_unknown_or_changes() {
-    let mut node = Node::with_log(2, &[1]);
+    let mut node = TestNode::with_log(2, &[1]);
     assert_eq!(read(&mut node, 1).dropped(), 1);
     node.append(3, 2, (1, 1), &[], 0);
     read(&mut node, 2);
     node.fire(Timer::Flush);
     assert_eq!(node.append(2, 3, (1, 1), &[], 0).dropped(), 1, "asked of the old leader");
-    let mut leader = Node::leader(2, &[1]);
+    let mut leader = TestNode::leader(2, &[1]);
     read(&mut leader, 3);
     assert_eq!(leader.append(3, 3, (1, 1), &[], 0).dropped(), 1);
 }
@@ -75,7 +78,7 @@ fn read_is_dropped_if_leader_is_unknown_or_changes() {
 /// seed 11924).
 #[test]
 fn late_read_index_response_does_not_serve_newer_read() {
-    let mut node = Node::with_log(2, &[1]);
+    let mut node = TestNode::with_log(2, &[1]);
     node.append(3, 2, (1, 1), &[], 1);
     read(&mut node, 1);
     node.fire(Timer::Flush);
@@ -83,17 +86,17 @@ fn late_read_index_response_does_not_serve_newer_read() {
     node.append(3, 2, (1, 1), &[], 1);
     read(&mut node, 2);
     node.fire(Timer::Flush);
-    assert!(ready(&node.hear(3, 2, Body::ReadIndexIs { question: 0, index: Index(1) })).is_empty());
-    assert_eq!(ready(&node.hear(3, 2, Body::ReadIndexIs { question: 1, index: Index(1) })), [2]);
+    assert!(ready_tickets(&node.receive(3, 2, Body::ReadIndexIs { question: 0, index: Index(1) })).is_empty());
+    assert_eq!(ready_tickets(&node.receive(3, 2, Body::ReadIndexIs { question: 1, index: Index(1) })), [2]);
 }
 
 #[test]
 fn lost_read_index_request_is_retried() {
-    let mut node = Node::with_log(2, &[1]);
+    let mut node = TestNode::with_log(2, &[1]);
     node.append(3, 2, (1, 1), &[], 0);
     read(&mut node, 1);
     node.fire(Timer::Flush);
-    node.pass(Duration::from_millis(200));
+    node.advance_time(Duration::from_millis(200));
     assert!(node.append(3, 2, (1, 1), &[], 0).timers.contains_key(&Timer::Flush));
     let did = node.fire(Timer::Flush);
     assert_eq!(did.sent, [(n(3), Message { term: Term(2), body: Body::ReadIndex { question: 1 } })]);

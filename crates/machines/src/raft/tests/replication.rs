@@ -5,7 +5,7 @@ use super::*;
 /// Raft, Figure 2, AppendEntries RPC 1.
 #[test]
 fn stale_append_is_rejected_with_current_term() {
-    let mut node = Node::with_log(5, &[1]);
+    let mut node = TestNode::with_log(5, &[1]);
     let did = node.append(2, 4, (1, 1), &[4], 1);
     assert_eq!((did.sent[0].1.term, node.log_terms()), (Term(5), vec![1]));
     assert_eq!(node.machine.leader(), None);
@@ -14,7 +14,7 @@ fn stale_append_is_rejected_with_current_term() {
 /// Raft, Figure 2, AppendEntries RPC 2, and the fast back-off of §5.3.
 #[test]
 fn mismatched_append_is_rejected_with_retry_hint() {
-    let mut node = Node::with_log(5, &[1, 1, 4, 4]);
+    let mut node = TestNode::with_log(5, &[1, 1, 4, 4]);
     let missing = node.append(2, 5, (5, 9), &[5], 0).outcomes();
     assert_eq!(missing, [AppendOutcome::Conflict { prev: at(5, 9), first: Index(5), term: None }]);
     let differs = node.append(2, 5, (5, 4), &[5], 0).outcomes();
@@ -25,7 +25,7 @@ fn mismatched_append_is_rejected_with_retry_hint() {
 /// Raft, Figure 2, AppendEntries RPC 3 and 4.
 #[test]
 fn conflicting_suffix_is_replaced_and_persisted_before_reply() {
-    let mut node = Node::with_log(3, &[1, 2, 2]);
+    let mut node = TestNode::with_log(3, &[1, 2, 2]);
     let did = node.append(2, 3, (1, 1), &[3, 3], 0);
     assert_eq!(node.log_terms(), [1, 3, 3]);
     assert_eq!(did.persisted, [Record::Append(entries(2, &[3, 3]))]);
@@ -35,7 +35,7 @@ fn conflicting_suffix_is_replaced_and_persisted_before_reply() {
 /// Raft, Figure 2, AppendEntries RPC 3: truncate only "if an existing entry conflicts".
 #[test]
 fn delayed_append_does_not_truncate_log() {
-    let mut node = Node::with_log(3, &[1]);
+    let mut node = TestNode::with_log(3, &[1]);
     node.append(2, 3, (1, 1), &[3, 3, 3], 0);
     let did = node.append(2, 3, (1, 1), &[3], 0);
     assert_eq!(did.outcomes(), [AppendOutcome::Matched(Index(2))], "it vouches for what it carried, no more");
@@ -45,7 +45,7 @@ fn delayed_append_does_not_truncate_log() {
 /// Raft, Figure 2, AppendEntries RPC 5: "min(leaderCommit, index of last new entry)".
 #[test]
 fn follower_does_not_commit_beyond_end_of_append() {
-    let mut node = Node::with_log(3, &[1, 2, 2]);
+    let mut node = TestNode::with_log(3, &[1, 2, 2]);
     let did = node.append(2, 3, (1, 1), &[], 3);
     assert_eq!(did.committed(), [Index(1)], "2 and 3 may differ from the leader's");
     assert_eq!(node.append(2, 3, (1, 1), &[3], 3).committed(), [Index(2)]);
@@ -54,7 +54,7 @@ fn follower_does_not_commit_beyond_end_of_append() {
 /// Thesis §10.2.1: the leader and the followers write to their disks in parallel.
 #[test]
 fn leader_sends_batch_before_persisting_it() {
-    let mut node = Node::leader(2, &[1]);
+    let mut node = TestNode::leader(2, &[1]);
     node.matched(2, 2, 2);
     node.matched(3, 2, 2);
     node.propose("a");
@@ -67,7 +67,7 @@ fn leader_sends_batch_before_persisting_it() {
 /// Raft §5.4.2 and Figure 8: a majority of replicas is not enough to commit an entry of an old term.
 #[test]
 fn old_term_entry_commits_only_with_current_term_entry() {
-    let mut node = Node::leader(4, &[1, 2]); // The leader's no-op of term 4 is at index 3.
+    let mut node = TestNode::leader(4, &[1, 2]); // The leader's no-op of term 4 is at index 3.
     assert!(node.matched(2, 4, 2).committed().is_empty(), "2 is on a majority, but of term 2");
     assert_eq!(node.machine.commit_index(), Index(0));
     assert_eq!(node.matched(2, 4, 3).committed(), [Index(1), Index(2), Index(3)]);
@@ -76,31 +76,31 @@ fn old_term_entry_commits_only_with_current_term_entry() {
 /// Raft §5.3: after a conflict, the leader skips a whole term instead of one entry.
 #[test]
 fn leader_backs_off_by_whole_term() {
-    let mut node = Node::leader(8, &[1, 1, 4, 4, 5, 5, 6, 6]);
+    let mut node = TestNode::leader(8, &[1, 1, 4, 4, 5, 5, 6, 6]);
     let refusal = |prev, first, term: Option<u64>| Body::Appended {
         round: Round(0),
         outcome: AppendOutcome::Conflict { prev, first: Index(first), term: term.map(Term) },
     };
     // The follower's log has terms 1 1 4 4 4 4 4 4. It reports the conflicting term 4, which starts at index 3.
-    let did = node.hear(2, 8, refusal(at(6, 8), 3, Some(4)));
+    let did = node.receive(2, 8, refusal(at(6, 8), 3, Some(4)));
     assert_eq!(did.appends()[0].1.prev, at(4, 4), "the leader's own last entry of term 4");
     // The follower's log has terms 1 1 2 2 2 2 3 3. The leader has no entry of term 3.
-    let did = node.hear(3, 8, refusal(at(6, 8), 7, Some(3)));
+    let did = node.receive(3, 8, refusal(at(6, 8), 7, Some(3)));
     assert_eq!(did.appends()[0].1.prev, at(5, 6));
 }
 
 #[test]
 fn leader_finds_end_of_short_follower_log_in_one_round_trip() {
-    let mut node = Node::leader(2, &[1; 100]);
+    let mut node = TestNode::leader(2, &[1; 100]);
     let outcome = AppendOutcome::Conflict { prev: at(1, 100), first: Index(3), term: None };
-    let did = node.hear(2, 2, Body::Appended { round: Round(0), outcome });
+    let did = node.receive(2, 2, Body::Appended { round: Round(0), outcome });
     let (to, append) = &did.appends()[0];
     assert_eq!((*to, append.prev, append.entries.len()), (n(2), at(1, 2), 99));
 }
 
 #[test]
 fn appends_are_pipelined_up_to_window_limit() {
-    let mut node = Node::leader(2, &[1]);
+    let mut node = TestNode::leader(2, &[1]);
     node.matched(2, 2, 2);
     for _ in 0..100 {
         node.propose("x");
@@ -115,7 +115,7 @@ fn appends_are_pipelined_up_to_window_limit() {
 
 #[test]
 fn lost_probe_is_repeated_at_next_heartbeat() {
-    let mut node = Node::leader(2, &[1]);
+    let mut node = TestNode::leader(2, &[1]);
     let did = node.fire(Timer::Heartbeat);
     assert_eq!(
         did.appends().iter().map(|(to, append)| (*to, append.prev)).collect::<Vec<_>>(),
@@ -127,7 +127,7 @@ fn lost_probe_is_repeated_at_next_heartbeat() {
 
 #[test]
 fn deposed_leader_reports_queued_proposals_as_dropped() {
-    let mut node = Node::leader(2, &[1]);
+    let mut node = TestNode::leader(2, &[1]);
     node.propose("x");
     let did = node.append(3, 3, (1, 1), &[3], 0);
     assert_eq!((did.dropped(), node.log_terms()), (1, vec![1, 3]));
@@ -136,7 +136,7 @@ fn deposed_leader_reports_queued_proposals_as_dropped() {
 
 #[test]
 fn invalid_messages_are_dropped_and_counted() {
-    let mut node = Node::with_log(3, &[1, 1, 1]);
+    let mut node = TestNode::with_log(3, &[1, 1, 1]);
     node.append(2, 3, (1, 1), &[1, 1], 3);
     assert_eq!(node.machine.commit_index(), Index(3));
     let take_back = node.append(2, 3, (1, 1), &[3], 3);
@@ -150,7 +150,7 @@ fn invalid_messages_are_dropped_and_counted() {
         (node.machine.counters().bad_messages, node.log_terms(), node.machine.term()),
         (4, vec![1, 1, 1], Term(3))
     );
-    let mut leader = Node::leader(4, &[1]);
+    let mut leader = TestNode::leader(4, &[1]);
     leader.matched(2, 4, 99);
     leader.append(3, 4, (1, 1), &[4], 0);
     assert_eq!((leader.machine.counters().bad_messages, leader.machine.role()), (2, RoleName::Leader));
@@ -159,16 +159,20 @@ fn invalid_messages_are_dropped_and_counted() {
 /// Thesis §3.8: recovery rebuilds the log by replaying the records in order.
 #[test]
 fn later_append_record_overwrites_earlier_entries_in_recovery() {
-    let records =
-        vec![hard(1, Some(1)), Record::Append(entries(1, &[1, 1, 1])), hard(3, None), Record::Append(entries(2, &[3]))];
-    let node = Node::with(3, records);
+    let records = vec![
+        hard_state_record(1, Some(1)),
+        Record::Append(entries(1, &[1, 1, 1])),
+        hard_state_record(3, None),
+        Record::Append(entries(2, &[3])),
+    ];
+    let node = TestNode::with(3, records);
     assert_eq!((node.log_terms(), node.machine.term(), node.machine.commit_index()), (vec![1, 3], Term(3), Index(0)));
 }
 
 /// Like Nagle's algorithm (RFC 896): proposals wait until the previous batch is committed, and are then sent together.
 #[test]
 fn proposals_are_batched_while_earlier_entries_are_uncommitted() {
-    let mut node = Node::leader(2, &[1]);
+    let mut node = TestNode::leader(2, &[1]);
     node.machine.config.batch_delay = Duration::from_millis(1);
     for follower in [2, 3] {
         node.matched(follower, 2, 2);
@@ -186,7 +190,7 @@ fn proposals_are_batched_while_earlier_entries_are_uncommitted() {
 
 #[test]
 fn proposals_wait_no_longer_than_batch_delay() {
-    let mut node = Node::leader(2, &[1]);
+    let mut node = TestNode::leader(2, &[1]);
     node.machine.config.batch_delay = Duration::from_millis(1);
     for follower in [2, 3] {
         node.matched(follower, 2, 2);
@@ -195,6 +199,6 @@ fn proposals_wait_no_longer_than_batch_delay() {
     node.fire(Timer::Flush);
     node.propose("second");
     assert!(node.fire(Timer::Flush).timers.contains_key(&Timer::Flush), "it looks again");
-    node.pass(Duration::from_millis(1));
+    node.advance_time(Duration::from_millis(1));
     assert_eq!(node.fire(Timer::Flush).appends().len(), 2, "although the first is not committed");
 }

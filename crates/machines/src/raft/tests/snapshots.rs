@@ -3,14 +3,14 @@
 use super::*;
 
 /// Returns a follower that has applied `through` entries of term 1.
-fn applied(through: u64) -> Node {
-    let mut node = Node::with(3, vec![hard(1, None)]);
+fn follower_with_applied(through: u64) -> TestNode {
+    let mut node = TestNode::with(3, vec![hard_state_record(1, None)]);
     node.append(2, 1, (0, 0), &vec![1; through as usize], through);
     assert_eq!(node.machine.last_applied(), Index(through));
     node
 }
 
-impl Node {
+impl TestNode {
     fn snapshot(&mut self) -> Vec<Record> {
         let mut records = self.step(Input::Requested(Command::BeginSnapshot)).persisted;
         records.extend(self.step(Input::Requested(Command::SnapshotChunk(Bytes::from_static(b"all")))).persisted);
@@ -18,16 +18,16 @@ impl Node {
         records
     }
 
-    fn install(&mut self, term: u64, last: Position, number: u64, done: bool) -> Did {
+    fn install(&mut self, term: u64, last: Position, number: u64, done: bool) -> StepEffects {
         let data = Bytes::from(format!("part {number}"));
         let configuration = Configuration::of_voters((1..=3).map(n));
         let part = InstallSnapshot { last, configuration, number, data, done };
-        self.hear(2, term, Body::InstallSnapshot(part))
+        self.receive(2, term, Body::InstallSnapshot(part))
     }
 }
 
-impl Did {
-    fn wanted_next(&self) -> Vec<u64> {
+impl StepEffects {
+    fn next_chunk_numbers(&self) -> Vec<u64> {
         let next = |(_, message): &(NodeId, Message)| match message.body {
             Body::Installing { next, .. } => Some(next),
             _ => None,
@@ -37,18 +37,18 @@ impl Did {
 
     fn chunks_wanted(&self) -> Vec<u64> {
         let wanted = |event: &Event| if let Event::ChunkWanted { number, .. } = event { Some(*number) } else { None };
-        self.told.iter().filter_map(wanted).collect()
+        self.events.iter().filter_map(wanted).collect()
     }
 }
 
-fn small(mut node: Node) -> Node {
+fn without_retained_entries(mut node: TestNode) -> TestNode {
     node.machine.config.retained_bytes = 0;
     node
 }
 
 #[test]
 fn snapshot_replaces_only_applied_entries() {
-    let mut node = small(applied(3));
+    let mut node = without_retained_entries(follower_with_applied(3));
     node.append(2, 1, (1, 3), &[1], 3);
     let records = node.snapshot();
     assert!(matches!(&records[0], Record::SnapshotBegin(Checkpoint { last, .. }) if *last == at(1, 3)));
@@ -58,7 +58,7 @@ fn snapshot_replaces_only_applied_entries() {
 
 #[test]
 fn long_log_is_compacted_in_batches() {
-    let mut node = small(applied(4000));
+    let mut node = without_retained_entries(follower_with_applied(4000));
     node.append(2, 1, (1, 4000), &vec![1; 1000], 5000);
     node.machine.config.apply_batch = 2000;
     node.snapshot();
@@ -71,7 +71,7 @@ fn long_log_is_compacted_in_batches() {
 
 #[test]
 fn compaction_retains_latest_entries_for_lagging_followers() {
-    let mut node = applied(5);
+    let mut node = follower_with_applied(5);
     node.machine.config.retained_bytes = 2 * entries(1, &[1])[0].size();
     node.snapshot();
     assert_eq!((node.machine.log().first_index(), node.machine.snapshot()), (Index(4), at(1, 5)));
@@ -80,14 +80,14 @@ fn compaction_retains_latest_entries_for_lagging_followers() {
 /// Records reach the disk in order, so a crash leaves a prefix of the records. Recovery must work from every prefix.
 #[test]
 fn crash_at_any_point_during_snapshot_loses_no_entries() {
-    let mut node = small(Node::with(3, vec![]));
-    let mut records = vec![hard(1, None)];
+    let mut node = without_retained_entries(TestNode::with(3, vec![]));
+    let mut records = vec![hard_state_record(1, None)];
     records.extend(node.append(2, 1, (0, 0), &[1, 1, 1, 1], 3).persisted);
     let before = records.len();
     records.extend(node.step(Input::Requested(Command::BeginSnapshot)).persisted);
     records.extend(node.append(2, 1, (1, 4), &[1], 4).persisted);
     records.extend(node.step(Input::Requested(Command::SnapshotChunk(Bytes::from_static(b"one")))).persisted);
-    records.extend(node.hear(3, 2, Body::Vote { ballot: Ballot::Vote, granted: false }).persisted);
+    records.extend(node.receive(3, 2, Body::Vote { ballot: Ballot::Vote, granted: false }).persisted);
     records.extend(node.step(Input::Requested(Command::SnapshotChunk(Bytes::from_static(b"two")))).persisted);
     records.extend(node.step(Input::Requested(Command::EndSnapshot)).persisted);
     let config = || Config::new(n(ME), 0, (1..=3).map(n));
@@ -129,9 +129,9 @@ fn recovery_ignores_incomplete_snapshot() {
 
 #[test]
 fn follower_persists_snapshot_chunks_before_acknowledging() {
-    let mut node = Node::with(3, vec![]);
-    assert_eq!(node.install(1, at(1, 9), 0, false).wanted_next(), [1]);
-    assert_eq!(node.install(1, at(1, 9), 1, false).wanted_next(), [2]);
+    let mut node = TestNode::with(3, vec![]);
+    assert_eq!(node.install(1, at(1, 9), 0, false).next_chunk_numbers(), [1]);
+    assert_eq!(node.install(1, at(1, 9), 1, false).next_chunk_numbers(), [2]);
     let did = node.install(1, at(1, 9), 2, true);
     assert_eq!(
         did.order[..5],
@@ -139,7 +139,7 @@ fn follower_persists_snapshot_chunks_before_acknowledging() {
         "its end is durable before anybody is told"
     );
     assert_eq!(did.outcomes(), [AppendOutcome::Matched(Index(9))]);
-    assert!(matches!(did.told[1], Event::Restored { last } if last == at(1, 9)));
+    assert!(matches!(did.events[1], Event::Restored { last } if last == at(1, 9)));
     assert_eq!((node.machine.log().base(), node.machine.last_applied()), (at(1, 9), Index(9)));
     node.append(2, 1, (1, 9), &[1], 10);
     assert_eq!(node.machine.commit_index(), Index(10), "the log goes on from there");
@@ -147,21 +147,21 @@ fn follower_persists_snapshot_chunks_before_acknowledging() {
 
 #[test]
 fn duplicate_or_reordered_chunks_are_harmless() {
-    let mut node = Node::with(3, vec![]);
-    assert_eq!(node.install(1, at(1, 9), 1, true).wanted_next(), [0]);
+    let mut node = TestNode::with(3, vec![]);
+    assert_eq!(node.install(1, at(1, 9), 1, true).next_chunk_numbers(), [0]);
     assert_eq!(node.machine.last_applied(), Index(0));
     node.install(1, at(1, 9), 0, false);
-    assert_eq!(node.install(1, at(1, 9), 0, false).wanted_next(), [1], "the first part twice");
+    assert_eq!(node.install(1, at(1, 9), 0, false).next_chunk_numbers(), [1], "the first part twice");
     node.install(1, at(1, 9), 1, false);
     let again = node.install(1, at(1, 9), 1, false);
-    assert_eq!((again.wanted_next(), again.persisted.len()), (vec![2], 0));
-    assert_eq!(node.install(1, at(1, 8), 2, true).wanted_next(), [0], "a part of another snapshot");
-    assert_eq!(node.install(1, at(1, 9), 0, false).wanted_next(), [1], "it begins anew");
+    assert_eq!((again.next_chunk_numbers(), again.persisted.len()), (vec![2], 0));
+    assert_eq!(node.install(1, at(1, 8), 2, true).next_chunk_numbers(), [0], "a part of another snapshot");
+    assert_eq!(node.install(1, at(1, 9), 0, false).next_chunk_numbers(), [1], "it begins anew");
 }
 
 #[test]
 fn snapshot_of_already_committed_entries_is_not_installed() {
-    let mut node = applied(5);
+    let mut node = follower_with_applied(5);
     let did = node.install(1, at(1, 4), 0, true);
     assert_eq!((did.persisted.len(), did.outcomes()), (0, vec![AppendOutcome::Matched(Index(4))]));
     assert_eq!(node.machine.log().last(), at(1, 5));
@@ -170,18 +170,18 @@ fn snapshot_of_already_committed_entries_is_not_installed() {
 /// Figure 13, InstallSnapshot RPC 6: entries that follow the snapshot are kept.
 #[test]
 fn install_keeps_later_entries_only_if_log_matches() {
-    let mut node = Node::with_log(1, &[1, 1, 1]);
+    let mut node = TestNode::with_log(1, &[1, 1, 1]);
     let did = node.install(1, at(1, 2), 0, true);
     assert_eq!(did.persisted[1], Record::SnapshotTail(entries(3, &[1])));
     assert_eq!((node.machine.log().base(), node.machine.log().last()), (at(1, 2), at(1, 3)));
-    let mut other = Node::with_log(2, &[1, 1, 1]);
+    let mut other = TestNode::with_log(2, &[1, 1, 1]);
     other.install(2, at(2, 2), 0, true);
     assert_eq!((other.machine.log().base(), other.machine.log().last()), (at(2, 2), at(2, 2)), "another log goes");
 }
 
 #[test]
 fn leader_sends_snapshot_if_follower_needs_compacted_entries() {
-    let mut node = small(Node::leader(2, &[1, 1]));
+    let mut node = without_retained_entries(TestNode::leader(2, &[1, 1]));
     node.matched(2, 2, 3);
     node.snapshot();
     assert_eq!(node.machine.log().first_index(), Index(4));
@@ -189,61 +189,61 @@ fn leader_sends_snapshot_if_follower_needs_compacted_entries() {
         round: Round(0),
         outcome: AppendOutcome::Conflict { prev: at(1, 2), first: Index(1), term: None },
     };
-    let did = node.hear(3, 2, refused);
+    let did = node.receive(3, 2, refused);
     assert_eq!(did.chunks_wanted(), [0]);
     let offer = |number, done| Command::OfferChunk { to: n(3), number, data: Bytes::from_static(b"x"), done };
     let did = node.step(Input::Requested(offer(0, false)));
     assert!(matches!(&did.sent[0].1.body, Body::InstallSnapshot(part) if part.last == at(2, 3) && part.number == 0));
     // The leader resends a lost chunk, and restarts at chunk 0 if the follower has lost all chunks.
     for _ in 0..4 {
-        node.pass(Duration::from_millis(50));
+        node.advance_time(Duration::from_millis(50));
         node.matched(2, 2, 3);
-        node.hear(3, 2, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(0)) });
+        node.receive(3, 2, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(0)) });
         let did = node.fire(Timer::Heartbeat);
         let again = did.sent.iter().any(|(_, message)| matches!(message.body, Body::InstallSnapshot(_)));
         assert_eq!(again, node.now.since_epoch() == Duration::from_millis(150), "at {:?}", node.now);
     }
     let wants = |next| Body::Installing { last: at(2, 3), next };
-    assert_eq!(node.hear(3, 2, wants(1)).chunks_wanted(), [1]);
+    assert_eq!(node.receive(3, 2, wants(1)).chunks_wanted(), [1]);
     node.step(Input::Requested(offer(1, false)));
-    assert!(node.hear(3, 2, wants(1)).chunks_wanted().is_empty(), "a late answer");
-    assert_eq!(node.hear(3, 2, wants(0)).chunks_wanted(), [0], "the follower has restarted");
+    assert!(node.receive(3, 2, wants(1)).chunks_wanted().is_empty(), "a late answer");
+    assert_eq!(node.receive(3, 2, wants(0)).chunks_wanted(), [0], "the follower has restarted");
     node.step(Input::Requested(offer(0, true)));
     node.propose("y");
     node.fire(Timer::Flush);
     let did = node.matched(3, 2, 3);
-    assert!(did.told.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3))));
+    assert!(did.events.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3))));
     assert_eq!(did.appends()[0].1.prev, at(2, 3), "and then the entries that follow it");
 }
 
 /// A follower that cannot decode the snapshot acknowledges heartbeats but no chunks. It must not block the leader's log compaction.
 #[test]
 fn unacknowledged_install_times_out_and_restarts() {
-    let mut node = small(Node::leader(2, &[1, 1]));
+    let mut node = without_retained_entries(TestNode::leader(2, &[1, 1]));
     node.matched(2, 2, 3);
     node.snapshot();
     let lacking = || Body::Appended {
         round: Round(0),
         outcome: AppendOutcome::Conflict { prev: at(1, 2), first: Index(1), term: None },
     };
-    assert_eq!(node.hear(3, 2, lacking()).chunks_wanted(), [0]);
+    assert_eq!(node.receive(3, 2, lacking()).chunks_wanted(), [0]);
     let offer = Command::OfferChunk { to: n(3), number: 0, data: Bytes::from_static(b"x"), done: false };
     node.step(Input::Requested(offer));
     for heartbeat in 1..=200 {
-        node.pass(Duration::from_millis(50));
+        node.advance_time(Duration::from_millis(50));
         node.matched(2, 2, 3);
-        node.hear(3, 2, lacking());
+        node.receive(3, 2, lacking());
         let did = node.fire(Timer::Heartbeat);
-        let given_up = did.told.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3)));
+        let given_up = did.events.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3)));
         assert_eq!(given_up, heartbeat == 200, "after {:?}", node.now);
     }
-    assert_eq!(node.hear(3, 2, lacking()).chunks_wanted(), [0]);
+    assert_eq!(node.receive(3, 2, lacking()).chunks_wanted(), [0]);
 }
 
 /// Snapshots of a large state are rare, so without this limit the log could use as much memory as the state itself.
 #[test]
 fn log_over_memory_limit_is_trimmed_unless_follower_needs_it() {
-    let mut node = Node::with(3, vec![hard(1, None)]);
+    let mut node = TestNode::with(3, vec![hard_state_record(1, None)]);
     node.machine.config.memory_bytes = entries(1, &[1, 1]).iter().map(Entry::size).sum();
     node.append(2, 1, (0, 0), &[1; 10], 7);
     assert_eq!(node.machine.log().first_index(), Index(8), "what is not applied stays");
@@ -252,7 +252,7 @@ fn log_over_memory_limit_is_trimmed_unless_follower_needs_it() {
     assert_eq!(node.machine.snapshot(), Position::ORIGIN);
     assert_eq!(node.snapshot().len(), 3, "begin, part and end: nothing has been lost for a snapshot");
 
-    let mut node = Node::leader(2, &[1, 1]);
+    let mut node = TestNode::leader(2, &[1, 1]);
     node.machine.config.memory_bytes = 0;
     node.matched(3, 2, 0);
     node.matched(2, 2, 3);
@@ -267,7 +267,7 @@ fn log_over_memory_limit_is_trimmed_unless_follower_needs_it() {
 /// Based on the etcd-io/raft transcript `slow_follower_after_compaction`. Heartbeat responses do not free the window in this case.
 #[test]
 fn follower_with_full_window_gets_snapshot_after_compaction() {
-    let mut node = small(Node::leader(2, &[1]));
+    let mut node = without_retained_entries(TestNode::leader(2, &[1]));
     node.machine.config.window.appends = 2;
     node.matched(2, 2, 2);
     node.matched(3, 2, 2);
@@ -285,28 +285,28 @@ fn follower_with_full_window_gets_snapshot_after_compaction() {
 
 #[test]
 fn unreachable_follower_gets_no_snapshot() {
-    let mut node = small(Node::leader(2, &[1, 1]));
+    let mut node = without_retained_entries(TestNode::leader(2, &[1, 1]));
     node.matched(2, 2, 3);
     node.snapshot();
     let refused = Body::Appended {
         round: Round(0),
         outcome: AppendOutcome::Conflict { prev: at(1, 2), first: Index(1), term: None },
     };
-    assert_eq!(node.hear(3, 2, refused).chunks_wanted(), [0]);
-    node.pass(Duration::from_millis(150));
+    assert_eq!(node.receive(3, 2, refused).chunks_wanted(), [0]);
+    node.advance_time(Duration::from_millis(150));
     node.matched(2, 2, 3);
     let did = node.fire(Timer::Heartbeat);
-    assert!(did.told.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3))));
+    assert!(did.events.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3))));
     node.propose("x");
     assert!(node.fire(Timer::Flush).chunks_wanted().is_empty());
     // The follower becomes reachable again and acknowledges a heartbeat.
-    let did = node.hear(3, 2, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(0)) });
+    let did = node.receive(3, 2, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(0)) });
     assert_eq!(did.chunks_wanted(), [0]);
 }
 
 #[test]
 fn append_overlapping_snapshot_is_accepted() {
-    let mut node = small(applied(3));
+    let mut node = without_retained_entries(follower_with_applied(3));
     node.snapshot();
     let did = node.append(2, 1, (1, 1), &[1, 1, 1], 4);
     assert_eq!(did.outcomes(), [AppendOutcome::Matched(Index(4))]);

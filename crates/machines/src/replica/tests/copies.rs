@@ -2,32 +2,32 @@
 
 use bytes::Bytes;
 
-use super::node::{Node, at, config, entries, epoch, leader, parts, sent_to, told};
+use super::node::{TestNode, at, config, entries, epoch, events, leader, sent_to, state_chunks};
 use crate::protocol::Time;
-use crate::protocol::testing::Did;
+use crate::protocol::testing::StepEffects;
 use crate::replica::{Body, Event, Offset, Position, Replica, Timer};
 
-fn chunk_numbers(did: &Did<Replica>) -> Vec<u64> {
+fn chunk_numbers(did: &StepEffects<Replica>) -> Vec<u64> {
     let number = |body| if let Body::Chunk(chunk) = body { Some(chunk.number) } else { None };
     sent_to(did, 2).into_iter().filter_map(number).collect()
 }
 
 /// Makes the leader start a full copy for node 2.
-fn begin_copy(leader: &mut Node) -> Did<Replica> {
+fn begin_copy(leader: &mut TestNode) -> StepEffects<Replica> {
     let Some((epoch, _)) = leader.machine().log().histories().last().copied() else { panic!("it leads") };
     let (base, last) = (Offset(0), Offset(0));
-    leader.hear(2, 1, Body::Histories { epoch, sent: Time::ZERO, histories: Vec::new(), base, last, whole: true })
+    leader.receive(2, 1, Body::Histories { epoch, sent: Time::ZERO, histories: Vec::new(), base, last, whole: true })
 }
 
 #[test]
 fn full_copy_interleaved_with_appends_survives_restart() {
-    let mut follower = Node::new(config(2));
+    let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
-    follower.chunk(at(1, 5), 5, 0, parts("copied", "yes").remove(0), false);
+    follower.chunk(at(1, 5), 5, 0, state_chunks("copied", "yes").remove(0), false);
     follower.append(1, at(1, 2), entries(1, 3..=3, "a"), 3);
     let did = follower.rest_of_copy(at(1, 5), 5, "copied", "yes");
-    assert_eq!(told(&did, |event| if let Event::Resync { done, .. } = event { Some(*done) } else { None }), [true]);
-    let follower = Node::restarted(config(2), follower.records);
+    assert_eq!(events(&did, |event| if let Event::Resync { done, .. } = event { Some(*done) } else { None }), [true]);
+    let follower = TestNode::restarted(config(2), follower.records);
     assert_eq!(follower.machine().log().last(), at(1, 5));
     assert_eq!(follower.value("copied").as_deref(), Some("yes"));
 }
@@ -39,7 +39,7 @@ fn leader_ends_full_copy_when_follower_has_caught_up() {
     assert_eq!(chunk_numbers(&begin_copy(&mut leader)), [0]);
     let matched = leader.machine().applied();
     leader.appended(2, matched.0);
-    leader.bench.pass(leader.machine().config().resend * 2);
+    leader.bench.advance_time(leader.machine().config().resend * 2);
     let did = leader.fire(Timer::Resend);
     assert_eq!(chunk_numbers(&did), [0; 0], "nothing is left to send: {did:?}");
 }
@@ -49,7 +49,7 @@ fn returning_follower_gets_new_full_copy() {
     let mut leader = leader(config(1));
     leader.write(1, "a", "1".into());
     begin_copy(&mut leader);
-    leader.bench.pass(leader.machine().config().timeout() * 2);
+    leader.bench.advance_time(leader.machine().config().timeout() * 2);
     leader.fire(Timer::Heartbeat);
     assert!(leader.machine().peers().all(|(_, alive)| !alive));
     leader.fire(Timer::Resend);
@@ -58,8 +58,8 @@ fn returning_follower_gets_new_full_copy() {
 
 #[test]
 fn chunk_of_another_copy_is_not_accepted() {
-    let mut follower = Node::new(config(2));
-    follower.chunk(at(1, 5), 5, 0, parts("a", "5").remove(0), false);
+    let mut follower = TestNode::new(config(2));
+    follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
     let did = follower.chunk(at(1, 6), 6, 1, Bytes::new(), true);
     assert_eq!(
         sent_to(&did, 1),
@@ -67,30 +67,30 @@ fn chunk_of_another_copy_is_not_accepted() {
         "it has none of that copy"
     );
     assert!(follower.machine().is_resyncing());
-    follower.chunk(at(1, 6), 6, 0, parts("a", "6").remove(0), false);
-    let did = follower.chunk(at(1, 5), 5, 0, parts("a", "5").remove(0), false);
+    follower.chunk(at(1, 6), 6, 0, state_chunks("a", "6").remove(0), false);
+    let did = follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
     assert!(sent_to(&did, 1).is_empty(), "the older copy does not take its place: {did:?}");
 }
 
 #[test]
 fn stale_chunk_does_not_roll_back_state() {
-    let mut follower = Node::new(config(2));
-    follower.chunk(at(1, 5), 5, 0, parts("a", "5").remove(0), false);
+    let mut follower = TestNode::new(config(2));
+    follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
     follower.rest_of_copy(at(1, 5), 5, "a", "5");
     follower.append(1, at(1, 5), entries(1, 6..=7, "a"), 7);
-    let did = follower.chunk(at(1, 3), 3, 0, parts("a", "3").remove(0), false);
+    let did = follower.chunk(at(1, 3), 3, 0, state_chunks("a", "3").remove(0), false);
     assert_eq!(sent_to(&did, 1), [Body::Appended { epoch: epoch(1), sent: Time::ZERO, matched: Offset(3) }]);
-    assert!(did.told.is_empty() && did.persisted.is_empty(), "{did:?}");
+    assert!(did.events.is_empty() && did.persisted.is_empty(), "{did:?}");
     assert_eq!(follower.value("a").as_deref(), Some("7"));
 }
 
 #[test]
 fn full_copy_keeps_later_entries_that_leader_also_has() {
-    let mut follower = Node::new(config(2));
+    let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=7, "a"), 7);
-    follower.bench.machine.differs = true; // simulates a failed hash comparison
-    let mut did = follower.chunk(at(1, 5), 7, 0, parts("a", "5").remove(0), false);
-    assert!(told(&did, |event| if let Event::Rejected(rejected) = event { Some(rejected) } else { None }).is_empty());
+    follower.bench.machine.has_hash_mismatch = true; // simulates a failed hash comparison
+    let mut did = follower.chunk(at(1, 5), 7, 0, state_chunks("a", "5").remove(0), false);
+    assert!(events(&did, |event| if let Event::Rejected(rejected) = event { Some(rejected) } else { None }).is_empty());
     did = follower.rest_of_copy(at(1, 5), 7, "a", "5");
     assert!(!follower.machine().differs() && !did.persisted.is_empty());
     assert_eq!((follower.machine().log().last(), follower.value("a").as_deref()), (at(1, 7), Some("7")));
@@ -104,15 +104,15 @@ fn leader_skips_chunks_that_follower_already_has() {
     }
     assert_eq!(chunk_numbers(&begin_copy(&mut leader)), [0]);
     let at = leader.machine().log().position(leader.machine().applied()).unwrap();
-    let did = leader.hear(2, 1, Body::ChunkTaken { sent: Time::ZERO, at, next: 2 });
+    let did = leader.receive(2, 1, Body::ChunkTaken { sent: Time::ZERO, at, next: 2 });
     assert_eq!(chunk_numbers(&did), [2]);
 }
 
 #[test]
 fn follower_drops_full_copy_after_catching_up_by_appends() {
-    let mut follower = Node::new(config(2));
+    let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
-    follower.chunk(at(1, 5), 5, 0, parts("a", "5").remove(0), false);
+    follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
     assert!(follower.machine().is_resyncing());
     follower.append(1, at(1, 2), entries(1, 3..=6, "a"), 6);
     assert!(!follower.machine().is_resyncing(), "it has come by itself");
@@ -120,8 +120,8 @@ fn follower_drops_full_copy_after_catching_up_by_appends() {
 
 #[test]
 fn follower_restarts_full_copy_after_missing_chunk() {
-    let mut follower = Node::new(config(2));
-    follower.chunk(at(1, 5), 5, 0, parts("a", "5").remove(0), false);
+    let mut follower = TestNode::new(config(2));
+    follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
     let did = follower.chunk(at(1, 5), 5, 2, Bytes::new(), true);
     assert_eq!(
         sent_to(&did, 1),
@@ -145,15 +145,15 @@ fn duplicate_rejections_cause_only_one_resend() {
         last: Offset(3),
         whole: false,
     };
-    let appends = |did: &Did<Replica>| sent_to(did, 2).len();
-    assert_eq!(appends(&leader.hear(2, 1, less())), 1);
-    assert_eq!(appends(&leader.hear(2, 1, less())), 0, "it is being answered");
+    let appends = |did: &StepEffects<Replica>| sent_to(did, 2).len();
+    assert_eq!(appends(&leader.receive(2, 1, less())), 1);
+    assert_eq!(appends(&leader.receive(2, 1, less())), 0, "it is being answered");
     leader.appended(2, 20);
-    assert_eq!(appends(&leader.hear(2, 1, less())), 1, "it may have lost them");
+    assert_eq!(appends(&leader.receive(2, 1, less())), 1, "it may have lost them");
     leader.appended(2, 20);
-    assert_eq!(appends(&leader.hear(2, 1, less())), 0, "it was said before");
-    leader.bench.pass(leader.machine().config().resend);
-    assert_eq!(appends(&leader.hear(2, 1, less())), 1, "it is said again");
+    assert_eq!(appends(&leader.receive(2, 1, less())), 0, "it was said before");
+    leader.bench.advance_time(leader.machine().config().resend);
+    assert_eq!(appends(&leader.receive(2, 1, less())), 1, "it is said again");
     let did = leader.appended(2, 2);
     assert_eq!(appends(&did), 0, "an answer of long ago answers no question");
 }

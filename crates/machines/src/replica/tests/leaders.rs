@@ -7,7 +7,7 @@ use crate::protocol::Time;
 use crate::replica::{Append, Event, Replication, RequestError, RoleName, StateHash, Term, Timer};
 
 /// Returns the number of entries that were sent to node `to`.
-fn entries_to(did: &Did<Replica>, to: usize) -> usize {
+fn entries_to(did: &StepEffects<Replica>, to: usize) -> usize {
     let appends = did.sent.iter().filter(|(peer, _)| *peer == id(to)).filter_map(|(_, message)| match &message.body {
         Body::Append(Append { entries, .. }) => Some(entries.len()),
         _ => None,
@@ -15,12 +15,12 @@ fn entries_to(did: &Did<Replica>, to: usize) -> usize {
     appends.sum()
 }
 
-fn chunks_to(did: &Did<Replica>, to: usize) -> usize {
+fn chunks_to(did: &StepEffects<Replica>, to: usize) -> usize {
     did.sent.iter().filter(|(peer, message)| *peer == id(to) && matches!(message.body, Body::Chunk(_))).count()
 }
 
 /// Returns a leader that has compacted entries that its follower still lacks.
-fn with_a_short_log() -> Bench<Replica> {
+fn leader_with_compacted_log() -> Bench<Replica> {
     let mut bench = leader(Config { backlog: 8000, ..config(2) });
     appended(&mut bench, 2, 1);
     for number in 0..60 {
@@ -35,7 +35,7 @@ fn with_a_short_log() -> Bench<Replica> {
 
 #[test]
 fn full_copy_is_abandoned_on_timeout_and_restarted_on_return() {
-    let mut bench = with_a_short_log();
+    let mut bench = leader_with_compacted_log();
     let epoch = epoch(&bench);
     let knows = |whole| Body::Histories {
         epoch,
@@ -45,22 +45,22 @@ fn full_copy_is_abandoned_on_timeout_and_restarted_on_return() {
         last: Offset(1),
         whole,
     };
-    let asked = bench.step(says(2, 1, knows(false)));
+    let asked = bench.step(message_from(2, 1, knows(false)));
     assert_eq!(chunks_to(&asked, 2), 1);
     assert_eq!(bench.machine.state().open_views(), 1);
 
-    bench.pass(Duration::from_secs(60));
+    bench.advance_time(Duration::from_secs(60));
     bench.fire(Timer::Heartbeat);
     assert_eq!(bench.machine.state().open_views(), 0, "nothing is kept for one that is gone");
 
-    bench.step(says(2, 1, Body::Alive { last: Position { epoch, offset: Offset(1) }, leader: None }));
-    let asked = bench.step(says(2, 1, knows(false)));
+    bench.step(message_from(2, 1, Body::Alive { last: Position { epoch, offset: Offset(1) }, leader: None }));
+    let asked = bench.step(message_from(2, 1, knows(false)));
     assert_eq!(chunks_to(&asked, 2), 1, "it is back");
 }
 
 #[test]
 fn follower_lag_in_bytes_is_known_after_compaction() {
-    let bench = with_a_short_log();
+    let bench = leader_with_compacted_log();
     let follower = bench.machine.followers(bench.now)[0];
     assert_eq!(follower.entries, bench.machine.log().last().offset.0 - 1);
     let begin = 32;
@@ -75,14 +75,14 @@ fn resends_to_slow_follower_back_off() {
     let resend = bench.machine.config().resend;
     let mut sent = 0;
     for _ in 0..16 {
-        bench.pass(resend);
-        bench.step(says(2, 1, Body::Alive { last: Position::ORIGIN, leader: Some(id(1)) })); // keeps the follower from timing out
+        bench.advance_time(resend);
+        bench.step(message_from(2, 1, Body::Alive { last: Position::ORIGIN, leader: Some(id(1)) })); // keeps the follower from timing out
         sent += entries_to(&bench.fire(Timer::Resend), 2);
     }
     assert!((2..=6).contains(&sent), "{sent} times in four seconds");
     appended(&mut bench, 2, 2);
     put(&mut bench, 2, "key", "again");
-    bench.pass(resend);
+    bench.advance_time(resend);
     assert_eq!(entries_to(&bench.fire(Timer::Resend), 2), 1, "once it answers, it is believed to be quick");
 }
 
@@ -92,7 +92,7 @@ fn candidate_retries_early_if_election_timeout_is_a_range() {
     let (timeout, fixed) = (vote.election_timeout.clone(), vote.timeout()..=vote.timeout());
     let spread = *timeout.end() - *timeout.start();
     let mut bench = Bench::start(Replica::recover(vote.clone(), []).unwrap());
-    bench.pass(*timeout.end());
+    bench.advance_time(*timeout.end());
     let stands = bench.fire(Timer::Election);
     assert_eq!(stands.timers[&Timer::Election], spread..=2 * spread);
     let stands = Bench::start(Replica::recover(Config { election_timeout: fixed.clone(), ..vote }, []).unwrap())
@@ -108,7 +108,7 @@ fn write_is_acknowledged_after_required_copies_are_durable() {
         appended(&mut bench, follower, 1);
     }
     let asked = put(&mut bench, 1, "key", "value");
-    assert!(asked.told.is_empty() && asked.persisted.iter().any(|record| matches!(record, Record::Append(_))));
+    assert!(asked.events.is_empty() && asked.persisted.iter().any(|record| matches!(record, Record::Append(_))));
     let answered = appended(&mut bench, 3, 2);
     assert_eq!(answered.order, ["emit"]);
     let mut bench = leader(config(1));
@@ -125,11 +125,11 @@ fn leader_has_voted_for_itself() {
 #[test]
 fn empty_leader_steps_down_when_peer_with_data_returns() {
     let mut empty = Bench::start(Replica::recover(config(3), []).unwrap());
-    empty.pass(*empty.machine.config().election_timeout.end());
+    empty.advance_time(*empty.machine.config().election_timeout.end());
     empty.fire(Timer::Election);
     assert_eq!(empty.machine.role(), RoleName::Leader, "it heard nobody");
     let theirs = Position { epoch: Epoch { term: Term(1), history: 3 }, offset: Offset(4) };
-    empty.step(says(2, 1, Body::Alive { last: theirs, leader: None }));
+    empty.step(message_from(2, 1, Body::Alive { last: theirs, leader: None }));
     assert_eq!((empty.machine.role(), empty.machine.leader()), (RoleName::Follower, None));
     empty.fire(Timer::Election);
     assert_eq!(empty.machine.role(), RoleName::Follower, "2 has more");
@@ -148,7 +148,7 @@ fn leader_steps_down_if_majority_agrees_on_another_hash() {
         }
         let before = bench.machine.log().last();
         for (follower, hash) in [2, 3].into_iter().zip(theirs) {
-            bench.step(says(follower, 1, Body::Hashed { at, hash: StateHash([hash; 32]) }));
+            bench.step(message_from(follower, 1, Body::Hashed { at, hash: StateHash([hash; 32]) }));
         }
         (bench.machine.role(), bench.machine.differs(), bench.machine.log().last() != before)
     };
@@ -159,8 +159,8 @@ fn leader_steps_down_if_majority_agrees_on_another_hash() {
 #[test]
 fn node_with_wrong_state_reports_empty_log() {
     let mut bench = Bench::start(Replica::recover(config(2), []).unwrap());
-    bench.machine.differs = true;
-    bench.pass(Duration::from_secs(2));
+    bench.machine.has_hash_mismatch = true;
+    bench.advance_time(Duration::from_secs(2));
     let said = bench.fire(Timer::Heartbeat).sent;
     assert!(matches!(said[0].1.body, Body::Alive { last: Position::ORIGIN, .. }));
 }
@@ -175,22 +175,22 @@ fn transfer_pauses_writes_once_successor_is_almost_caught_up() {
         put(&mut bench, 100 + number, "key", "value");
     }
     bench.step(step_down(Some(id(2))));
-    assert_eq!(put(&mut bench, 1, "key", "value").told.len(), 1, "2 is far behind");
+    assert_eq!(put(&mut bench, 1, "key", "value").events.len(), 1, "2 is far behind");
     appended(&mut bench, 2, 500);
-    assert!(put(&mut bench, 2, "key", "value").told.is_empty(), "it would never have everything");
-    let again = bench.step(step_down(None)).told;
+    assert!(put(&mut bench, 2, "key", "value").events.is_empty(), "it would never have everything");
+    let again = bench.step(step_down(None)).events;
     assert!(matches!(&again[..], [Event::Answered { answer: Err(RequestError::HandingOver), .. }]), "{again:?}");
     let all = bench.machine.log().last().offset.0;
     let asked = appended(&mut bench, 2, all);
-    let asks = |did: &Did<Replica>| did.sent.iter().any(|(_, message)| message.body == Body::TakeOver);
+    let asks = |did: &StepEffects<Replica>| did.sent.iter().any(|(_, message)| message.body == Body::TakeOver);
     assert!(asks(&asked));
-    bench.pass(Duration::from_secs(2));
+    bench.advance_time(Duration::from_secs(2));
     assert!(asks(&bench.fire(Timer::Heartbeat)), "it may have been lost");
 
     let mut bench = leader(config(2));
-    bench.pass(Duration::from_secs(60));
+    bench.advance_time(Duration::from_secs(60));
     bench.fire(Timer::Heartbeat);
-    let dead = bench.step(step_down(Some(id(2)))).told;
+    let dead = bench.step(step_down(Some(id(2)))).events;
     assert!(matches!(&dead[..], [Event::Answered { answer: Err(RequestError::Unheard(_)), .. }]), "{dead:?}");
 }
 
@@ -202,7 +202,7 @@ fn stopping_leader_asks_only_one_successor() {
     let last = bench.machine.log().last().offset.0;
     let ask = Ask::StepDown { to: None };
     bench.step(Input::Requested(Command::Ask { id: RequestId(9), ask, timeout: Duration::from_secs(60) }));
-    let asked = |did: Did<Replica>| -> Vec<_> {
+    let asked = |did: StepEffects<Replica>| -> Vec<_> {
         did.sent.iter().filter(|(_, message)| message.body == Body::TakeOver).map(|(to, _)| *to).collect()
     };
     assert_eq!(asked(appended(&mut bench, 3, last)), [id(3)]);
@@ -229,11 +229,11 @@ fn backlog_limit_counts_memory_overhead_of_small_entries() {
 
 #[test]
 fn log_is_kept_until_follower_catches_up_after_full_copy() {
-    let mut bench = with_a_short_log();
+    let mut bench = leader_with_compacted_log();
     let (epoch, backlog) = (epoch(&bench), bench.machine.config().backlog);
     let (histories, first) = (vec![(epoch, Offset(1))], Offset(1));
     let asks = Body::Histories { epoch, sent: bench.now, histories, base: Offset(0), last: first, whole: false };
-    let mut did = bench.step(says(2, 1, asks));
+    let mut did = bench.step(message_from(2, 1, asks));
     let base = bench.machine.applied();
     let mut number = 100;
     let mut write = |bench: &mut Bench<Replica>| {
@@ -249,12 +249,16 @@ fn log_is_kept_until_follower_catches_up_after_full_copy() {
     while let Some(Body::Chunk(chunk)) = did.sent.pop().map(|(_, message)| message.body)
         && !chunk.done
     {
-        did = bench.step(says(2, 1, Body::ChunkTaken { sent: bench.now, at: chunk.base.at, next: chunk.number + 1 }));
+        did = bench.step(message_from(
+            2,
+            1,
+            Body::ChunkTaken { sent: bench.now, at: chunk.base.at, next: chunk.number + 1 },
+        ));
     }
     did = appended(&mut bench, 2, base.0);
     assert!(entries_to(&did, 2) > 0, "what was written meanwhile is there: {did:?}");
     write(&mut bench);
-    bench.pass(bench.machine.config().resend);
+    bench.advance_time(bench.machine.config().resend);
     did = bench.fire(Timer::Resend);
     assert_eq!((entries_to(&did, 2) > 0, chunks_to(&did, 2)), (true, 0), "it is slow, and all is there still: {did:?}");
     let last = bench.machine.log().last().offset.0;
@@ -274,21 +278,25 @@ fn full_copy_continues_while_writes_wait_for_the_follower() {
     let (epoch, first) = (epoch(&bench), Offset(1));
     let histories = vec![(epoch, first)];
     let body = Body::Histories { epoch, sent: bench.now, histories, base: Offset(0), last: first, whole: true };
-    assert_eq!(chunks_to(&bench.step(says(2, 1, body)), 2), 1);
+    assert_eq!(chunks_to(&bench.step(message_from(2, 1, body)), 2), 1);
     put(&mut bench, 300, "key", "x");
     bench.fire(Timer::Snapshot);
     let at = bench.machine.log().base_at(bench.machine.applied()).at;
-    let next = bench.step(says(2, 1, Body::ChunkTaken { sent: bench.now, at, next: 1 }));
+    let next = bench.step(message_from(2, 1, Body::ChunkTaken { sent: bench.now, at, next: 1 }));
     assert_eq!(chunks_to(&next, 2), 1, "the next part");
 }
 
 #[test]
 fn full_copy_is_abandoned_if_log_grows_too_large() {
-    let mut bench = with_a_short_log();
+    let mut bench = leader_with_compacted_log();
     let (epoch, first) = (epoch(&bench), Offset(1));
     let asks = |bench: &Bench<Replica>| {
         let histories = vec![(epoch, first)];
-        says(2, 1, Body::Histories { epoch, sent: bench.now, histories, base: Offset(0), last: first, whole: false })
+        message_from(
+            2,
+            1,
+            Body::Histories { epoch, sent: bench.now, histories, base: Offset(0), last: first, whole: false },
+        )
     };
     let asked = asks(&bench);
     assert_eq!(chunks_to(&bench.step(asked), 2), 1);

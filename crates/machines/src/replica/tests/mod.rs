@@ -3,9 +3,9 @@
 #![expect(clippy::wildcard_enum_match_arm, reason = "a test looks for one thing among many")]
 
 mod copies;
-mod cuts;
 mod leaders;
 mod node;
+mod rollback;
 mod rules;
 
 use bytes::Bytes;
@@ -17,7 +17,7 @@ use super::{Config, Promise, Record};
 use crate::kv::command::{Operation, SessionRequest};
 use crate::node_id::NodeId;
 use crate::protocol::Input;
-use crate::protocol::testing::{Bench, Did};
+use crate::protocol::testing::{Bench, StepEffects};
 
 fn id(number: usize) -> NodeId {
     NodeId::numbered(number)
@@ -28,7 +28,7 @@ fn config(nodes: usize) -> Config {
     Config::new(id(1), 7, (2..=nodes).map(id))
 }
 
-fn says(from: usize, term: u64, body: Body) -> Input<Replica> {
+fn message_from(from: usize, term: u64, body: Body) -> Input<Replica> {
     Input::Received { from: id(from), message: Message { term: super::Term(term), body } }
 }
 
@@ -56,7 +56,7 @@ fn epoch(bench: &Bench<Replica>) -> Epoch {
 }
 
 /// Sends a write request to the leader, and flushes the write to the log.
-fn put(bench: &mut Bench<Replica>, number: u64, key: &str, value: &str) -> Did<Replica> {
+fn put(bench: &mut Bench<Replica>, number: u64, key: &str, value: &str) -> StepEffects<Replica> {
     let (key, value) = (Bytes::from(key.to_owned()), Bytes::from(value.to_owned()));
     let request = SessionRequest::once(Operation::Set { key, value, condition: None }).encode();
     let ask = Ask::Write { request, term: None };
@@ -69,8 +69,8 @@ fn put(bench: &mut Bench<Replica>, number: u64, key: &str, value: &str) -> Did<R
 }
 
 /// Delivers an acknowledgement of all entries up to `offset` from the follower `from`.
-fn appended(bench: &mut Bench<Replica>, from: usize, offset: u64) -> Did<Replica> {
+fn appended(bench: &mut Bench<Replica>, from: usize, offset: u64) -> StepEffects<Replica> {
     let epoch = epoch(bench);
     let sent = bench.now;
-    bench.step(says(from, epoch.term.0, Body::Appended { epoch, sent, matched: Offset(offset) }))
+    bench.step(message_from(from, epoch.term.0, Body::Appended { epoch, sent, matched: Offset(offset) }))
 }

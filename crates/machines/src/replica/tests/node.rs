@@ -9,7 +9,7 @@ use super::super::{
 use crate::kv::command::{EncodedRequest, Operation, SessionRequest};
 use crate::kv::state::State;
 use crate::node_id::NodeId;
-use crate::protocol::testing::{Bench, Did};
+use crate::protocol::testing::{Bench, StepEffects};
 use crate::protocol::{Input, Time};
 
 pub(super) fn n(number: usize) -> NodeId {
@@ -43,12 +43,12 @@ pub(super) fn config(id: usize) -> Config {
 }
 
 /// A replica under test, with all records that it has persisted.
-pub(super) struct Node {
+pub(super) struct TestNode {
     pub(super) bench: Bench<Replica>,
     pub(super) records: Vec<Record>,
 }
 
-impl Node {
+impl TestNode {
     pub(super) fn new(config: Config) -> Self {
         Self::restarted(config, Vec::new())
     }
@@ -58,63 +58,76 @@ impl Node {
         Self { bench: Bench::start(machine), records }
     }
 
-    pub(super) fn step(&mut self, input: Input<Replica>) -> Did<Replica> {
+    pub(super) fn step(&mut self, input: Input<Replica>) -> StepEffects<Replica> {
         let did = self.bench.step(input);
         self.records.extend(did.persisted.iter().cloned());
         did
     }
 
-    pub(super) fn hear(&mut self, from: usize, term: u64, body: Body) -> Did<Replica> {
+    pub(super) fn receive(&mut self, from: usize, term: u64, body: Body) -> StepEffects<Replica> {
         self.step(Input::Received { from: n(from), message: Message { term: Term(term), body } })
     }
 
-    pub(super) fn fire(&mut self, timer: Timer) -> Did<Replica> {
+    pub(super) fn fire(&mut self, timer: Timer) -> StepEffects<Replica> {
         self.step(Input::Elapsed(timer))
     }
 
-    pub(super) fn ask(&mut self, id: u64, ask: Ask) -> Did<Replica> {
+    pub(super) fn ask(&mut self, id: u64, ask: Ask) -> StepEffects<Replica> {
         let timeout = std::time::Duration::from_secs(5);
         self.step(Input::Requested(Command::Ask { id: RequestId(id), ask, timeout }))
     }
 
-    pub(super) fn write(&mut self, id: u64, key: &'static str, value: Bytes) -> Did<Replica> {
+    pub(super) fn write(&mut self, id: u64, key: &'static str, value: Bytes) -> StepEffects<Replica> {
         self.ask(id, Ask::Write { request: request(key, value), term: None });
         self.fire(Timer::Flush)
     }
 
     /// Delivers an append from the leader `from`. The append has the epoch of its last entry.
-    pub(super) fn append(&mut self, from: usize, prev: Position, entries: Vec<Entry>, commit: u64) -> Did<Replica> {
+    pub(super) fn append(
+        &mut self,
+        from: usize,
+        prev: Position,
+        entries: Vec<Entry>,
+        commit: u64,
+    ) -> StepEffects<Replica> {
         let last = entries.last().map_or(prev, |entry| entry.position);
-        self.append_of(from, last.epoch, prev, entries, commit)
+        self.append_in_epoch(from, last.epoch, prev, entries, commit)
     }
 
-    pub(super) fn append_of(
+    pub(super) fn append_in_epoch(
         &mut self,
         from: usize,
         epoch: Epoch,
         prev: Position,
         entries: Vec<Entry>,
         commit: u64,
-    ) -> Did<Replica> {
+    ) -> StepEffects<Replica> {
         let last = entries.last().map_or(prev, |entry| entry.position).offset;
         let sent = self.bench.now;
         let append = Append { epoch, sent, prev, entries, commit: Offset(commit), last, bytes: 0 };
-        self.hear(from, epoch.term.0, Body::Append(append))
+        self.receive(from, epoch.term.0, Body::Append(append))
     }
 
     /// Delivers an up-to-date acknowledgement of all entries up to `matched` from the follower `from`.
-    pub(super) fn appended(&mut self, from: usize, matched: u64) -> Did<Replica> {
+    pub(super) fn appended(&mut self, from: usize, matched: u64) -> StepEffects<Replica> {
         self.appended_late(from, matched, self.bench.now)
     }
 
     /// Like `appended`, but acknowledges a message that the leader sent at the time `sent`.
-    pub(super) fn appended_late(&mut self, from: usize, matched: u64, sent: Time) -> Did<Replica> {
+    pub(super) fn appended_late(&mut self, from: usize, matched: u64, sent: Time) -> StepEffects<Replica> {
         let Some((epoch, _)) = self.machine().log().histories().last().copied() else { panic!("it leads") };
-        self.hear(from, epoch.term.0, Body::Appended { epoch, sent, matched: Offset(matched) })
+        self.receive(from, epoch.term.0, Body::Appended { epoch, sent, matched: Offset(matched) })
     }
 
     /// Delivers one chunk of a full copy from node 1, which leads term 1 and whose log ends at `last`.
-    pub(super) fn chunk(&mut self, base: Position, last: u64, number: u64, data: Bytes, done: bool) -> Did<Replica> {
+    pub(super) fn chunk(
+        &mut self,
+        base: Position,
+        last: u64,
+        number: u64,
+        data: Bytes,
+        done: bool,
+    ) -> StepEffects<Replica> {
         let base = Base { at: base, bytes: 0, histories: vec![(epoch(1), Offset(1))], ..Base::default() };
         let chunk = Chunk {
             epoch: epoch(1),
@@ -126,7 +139,7 @@ impl Node {
             data,
             done,
         };
-        self.hear(1, 1, Body::Chunk(chunk))
+        self.receive(1, 1, Body::Chunk(chunk))
     }
 
     /// Delivers all chunks except the first of a full copy in which `key` has `value`.
@@ -136,9 +149,9 @@ impl Node {
         last: u64,
         key: &'static str,
         value: &'static str,
-    ) -> Did<Replica> {
-        let mut did = Did::default();
-        for (number, data) in parts(key, value).into_iter().chain([Bytes::new()]).enumerate().skip(1) {
+    ) -> StepEffects<Replica> {
+        let mut did = StepEffects::default();
+        for (number, data) in state_chunks(key, value).into_iter().chain([Bytes::new()]).enumerate().skip(1) {
             let done = data.is_empty();
             did = self.chunk(base, last, number as u64, data, done);
         }
@@ -156,7 +169,7 @@ impl Node {
 }
 
 /// Returns the chunks of a state in which `key` has `value`.
-pub(super) fn parts(key: &'static str, value: &'static str) -> Vec<Bytes> {
+pub(super) fn state_chunks(key: &'static str, value: &'static str) -> Vec<Bytes> {
     let mut state = State::default();
     let request = SessionRequest::decode(request(key, value.into()).into_bytes()).unwrap();
     state.apply(request);
@@ -165,28 +178,28 @@ pub(super) fn parts(key: &'static str, value: &'static str) -> Vec<Bytes> {
 }
 
 /// Returns node 1 as the leader of three nodes.
-pub(super) fn leader(config: Config) -> Node {
-    let mut node = Node::new(config);
+pub(super) fn leader(config: Config) -> TestNode {
+    let mut node = TestNode::new(config);
     for other in [2, 3] {
-        node.hear(other, 0, Body::Alive { last: Position::ORIGIN, leader: None });
+        node.receive(other, 0, Body::Alive { last: Position::ORIGIN, leader: None });
     }
     if node.machine().leader().is_none() {
         // With `Rule::Vote`, the node first needs a pre-vote grant and a vote.
-        node.hear(2, 0, Body::Willing);
-        node.hear(2, 1, Body::Promise);
+        node.receive(2, 0, Body::Willing);
+        node.receive(2, 1, Body::Promise);
     }
     assert_eq!(node.machine().leader(), Some(n(1)));
     node
 }
 
-pub(super) fn told<'a, T>(did: &'a Did<Replica>, which: impl Fn(&'a Event) -> Option<T>) -> Vec<T> {
-    did.told.iter().filter_map(which).collect()
+pub(super) fn events<'a, T>(did: &'a StepEffects<Replica>, which: impl Fn(&'a Event) -> Option<T>) -> Vec<T> {
+    did.events.iter().filter_map(which).collect()
 }
 
-pub(super) fn answers(did: &Did<Replica>) -> Vec<Result<Answer, RequestError>> {
-    told(did, |event| if let Event::Answered { answer, .. } = event { Some(answer.clone()) } else { None })
+pub(super) fn answers(did: &StepEffects<Replica>) -> Vec<Result<Answer, RequestError>> {
+    events(did, |event| if let Event::Answered { answer, .. } = event { Some(answer.clone()) } else { None })
 }
 
-pub(super) fn sent_to(did: &Did<Replica>, to: usize) -> Vec<Body> {
+pub(super) fn sent_to(did: &StepEffects<Replica>, to: usize) -> Vec<Body> {
     did.sent.iter().filter(|(peer, _)| *peer == n(to)).map(|(_, message)| message.body.clone()).collect()
 }

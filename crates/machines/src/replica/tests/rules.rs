@@ -1,6 +1,6 @@
 //! One test for each rule of the replication protocol.
 
-use super::node::{Node, answers, at, config, entries, leader, n, parts, request, sent_to};
+use super::node::{TestNode, answers, at, config, entries, leader, n, request, sent_to, state_chunks};
 use crate::kv::command::{Operation, SessionRequest};
 use crate::protocol::testing::Bench;
 use crate::replica::{
@@ -14,28 +14,35 @@ fn votes() -> Config {
 
 #[test]
 fn node_votes_once_per_term_even_after_restart() {
-    let mut node = Node::new(Config { id: n(2), peers: [n(1), n(3)].into(), ..votes() });
-    let claim = || Body::Claim { last: Position::ORIGIN, transfer: false };
-    assert_eq!(sent_to(&node.hear(1, 1, claim()), 1).last(), Some(&Body::Promise));
-    assert!(!sent_to(&node.hear(3, 1, claim()), 3).contains(&Body::Promise));
-    let mut node = Node::restarted(Config { id: n(2), peers: [n(1), n(3)].into(), ..votes() }, node.records);
-    assert!(!sent_to(&node.hear(3, 1, claim()), 3).contains(&Body::Promise), "promised to another one before");
-    assert_eq!(sent_to(&node.hear(1, 1, claim()), 1).last(), Some(&Body::Promise), "the first answer may be lost");
+    let mut node = TestNode::new(Config { id: n(2), peers: [n(1), n(3)].into(), ..votes() });
+    let vote_request = || Body::Claim { last: Position::ORIGIN, transfer: false };
+    assert_eq!(sent_to(&node.receive(1, 1, vote_request()), 1).last(), Some(&Body::Promise));
+    assert!(!sent_to(&node.receive(3, 1, vote_request()), 3).contains(&Body::Promise));
+    let mut node = TestNode::restarted(Config { id: n(2), peers: [n(1), n(3)].into(), ..votes() }, node.records);
+    assert!(
+        !sent_to(&node.receive(3, 1, vote_request()), 3).contains(&Body::Promise),
+        "promised to another one before"
+    );
+    assert_eq!(
+        sent_to(&node.receive(1, 1, vote_request()), 1).last(),
+        Some(&Body::Promise),
+        "the first answer may be lost"
+    );
 }
 
 #[test]
 fn vote_is_denied_to_candidate_with_shorter_log() {
-    let mut node = Node::new(Config { id: n(2), peers: [n(1), n(3)].into(), ..votes() });
+    let mut node = TestNode::new(Config { id: n(2), peers: [n(1), n(3)].into(), ..votes() });
     node.append(1, Position::ORIGIN, entries(1, 1..=3, "a"), 3);
-    node.bench.pass(node.machine().config().timeout() * 2);
-    let claim = |last| Body::Claim { last, transfer: false };
-    assert!(!sent_to(&node.hear(3, 2, claim(at(1, 2))), 3).contains(&Body::Promise));
-    assert!(sent_to(&node.hear(3, 2, claim(at(1, 3))), 3).contains(&Body::Promise));
+    node.bench.advance_time(node.machine().config().timeout() * 2);
+    let vote_request = |last| Body::Claim { last, transfer: false };
+    assert!(!sent_to(&node.receive(3, 2, vote_request(at(1, 2))), 3).contains(&Body::Promise));
+    assert!(sent_to(&node.receive(3, 2, vote_request(at(1, 3))), 3).contains(&Body::Promise));
 }
 
 #[test]
 fn follower_rejects_leader_with_stale_term() {
-    let mut node = Node::new(config(2));
+    let mut node = TestNode::new(config(2));
     node.append(3, Position::ORIGIN, entries(2, 1..=2, "a"), 2);
     let did = node.append(1, Position::ORIGIN, entries(1, 1..=2, "b"), 2);
     assert_eq!((node.machine().leader(), did.persisted.len()), (Some(n(3)), 0));
@@ -45,21 +52,21 @@ fn follower_rejects_leader_with_stale_term() {
 fn preferred_leader_ignores_other_leader_of_same_term() {
     let mut node = leader(config(1));
     let term = node.machine().term();
-    node.append_of(2, Epoch { term, history: 77 }, Position::ORIGIN, Vec::new(), 0);
+    node.append_in_epoch(2, Epoch { term, history: 77 }, Position::ORIGIN, Vec::new(), 0);
     assert_eq!(node.machine().role(), RoleName::Leader, "1 comes before 2");
 }
 
 #[test]
 fn paused_leader_without_majority_rejects_write() {
     let mut node = leader(votes());
-    node.bench.pass(node.machine().config().timeout() * 2);
+    node.bench.advance_time(node.machine().config().timeout() * 2);
     let did = node.ask(1, Ask::Write { request: request("a", "late".into()), term: None });
     assert!(matches!(answers(&did)[..], [Err(RequestError::NotLeader { .. })]), "{did:?}");
 }
 
 #[test]
 fn read_that_waited_for_an_offset_reports_current_lag() {
-    let mut node = Node::new(config(2));
+    let mut node = TestNode::new(config(2));
     node.ask(1, Ask::Read { key: "a".into(), after: Some(Offset(2)) });
     let did = node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     let lag = Some(std::time::Duration::ZERO);
@@ -68,11 +75,11 @@ fn read_that_waited_for_an_offset_reports_current_lag() {
 
 #[test]
 fn node_behind_a_live_peer_does_not_become_leader() {
-    let mut node = Node::new(config(1));
-    node.hear(2, 1, Body::Alive { last: at(1, 3), leader: None });
+    let mut node = TestNode::new(config(1));
+    node.receive(2, 1, Body::Alive { last: at(1, 3), leader: None });
     node.fire(Timer::Election);
     assert_eq!(node.machine().role(), RoleName::Follower);
-    node.bench.pass(node.machine().config().timeout() * 2);
+    node.bench.advance_time(node.machine().config().timeout() * 2);
     node.fire(Timer::Election);
     assert_eq!(node.machine().role(), RoleName::Leader, "nobody is heard any more");
 }
@@ -89,7 +96,7 @@ fn stale_acks_after_pause_do_not_confirm_leadership() {
         node.appended(other, 1);
     }
     assert!(node.machine().leads(node.bench.now));
-    node.bench.pass(node.machine().config().timeout());
+    node.bench.advance_time(node.machine().config().timeout());
     for other in [2, 3] {
         node.appended_late(other, 1, asked); // these responses waited in the socket while the leader was paused
     }
@@ -100,9 +107,9 @@ fn stale_acks_after_pause_do_not_confirm_leadership() {
 
 #[test]
 fn follower_echoes_send_time_of_leader() {
-    let mut node = Node::new(config(2));
+    let mut node = TestNode::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
-    node.bench.pass(node.machine().config().heartbeat);
+    node.bench.advance_time(node.machine().config().heartbeat);
     let sent = node.bench.now;
     let said = |did| {
         sent_to(&did, 1)
@@ -117,9 +124,9 @@ fn follower_echoes_send_time_of_leader() {
 fn timed_out_write_is_invisible_until_it_has_enough_copies() {
     let mut node = leader(votes());
     node.write(1, "a", "unseen".into());
-    node.bench.pass(std::time::Duration::from_secs(6));
+    node.bench.advance_time(std::time::Duration::from_secs(6));
     for other in [2, 3] {
-        node.hear(other, 1, Body::Alive { last: Position::ORIGIN, leader: Some(n(1)) });
+        node.receive(other, 1, Body::Alive { last: Position::ORIGIN, leader: Some(n(1)) });
         node.appended(other, 0);
     }
     let did = node.fire(Timer::Deadline);
@@ -140,9 +147,9 @@ fn sync_write_waits_until_smaller_in_sync_set_is_durable() {
     let did = node.appended(2, 3);
     assert!(answers(&did).is_empty(), "3 is in sync, and has it not");
     let pass = node.machine().config().timeout();
-    node.bench.pass(pass / 2);
+    node.bench.advance_time(pass / 2);
     node.appended(2, 3);
-    node.bench.pass(pass / 2);
+    node.bench.advance_time(pass / 2);
     let did = node.fire(Timer::Heartbeat);
     assert!(answers(&did).is_empty(), "{did:?}");
     assert_eq!(node.machine().in_sync(), &[n(1), n(2)].into(), "3 is late, and leaves");
@@ -169,9 +176,9 @@ fn delete_is_replicated_to_followers() {
 
 #[test]
 fn follower_keeps_old_state_until_full_copy_is_complete() {
-    let mut follower = Node::new(config(2));
+    let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
-    follower.chunk(at(1, 5), 5, 0, parts("b", "5").remove(0), false);
+    follower.chunk(at(1, 5), 5, 0, state_chunks("b", "5").remove(0), false);
     assert_eq!((follower.value("a").as_deref(), follower.value("b")), (Some("2"), None));
     follower.rest_of_copy(at(1, 5), 5, "b", "5");
     assert_eq!((follower.value("a"), follower.value("b").as_deref()), (None, Some("5")));
@@ -179,7 +186,7 @@ fn follower_keeps_old_state_until_full_copy_is_complete() {
 
 #[test]
 fn follower_persists_entries_before_acknowledging() {
-    let mut follower = Node::new(config(2));
+    let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=1, "a"), 1);
     let did = follower.append(1, at(1, 1), entries(1, 2..=2, "a"), 1);
     let answered = did.order.iter().position(|name| *name == "send");
@@ -188,14 +195,14 @@ fn follower_persists_entries_before_acknowledging() {
 
 #[test]
 fn promotion_right_after_start_waits_for_peers() {
-    let mut node = Node::new(config(3));
+    let mut node = TestNode::new(config(3));
     assert!(answers(&node.ask(1, Ask::Promote { force: false })).is_empty(), "it has heard nobody");
-    node.hear(2, 1, Body::Alive { last: at(1, 3), leader: None });
+    node.receive(2, 1, Body::Alive { last: at(1, 3), leader: None });
     node.fire(Timer::Election);
     assert_eq!(node.machine().role(), RoleName::Follower, "2 has more");
-    let mut node = Node::new(config(3));
+    let mut node = TestNode::new(config(3));
     node.ask(1, Ask::Promote { force: false });
-    node.hear(2, 1, Body::Alive { last: Position::ORIGIN, leader: None });
+    node.receive(2, 1, Body::Alive { last: Position::ORIGIN, leader: None });
     let did = node.fire(Timer::Election);
     let promoted = Answer::Promoted { term: Term(2), may_lose: None, unheard: [n(1)].into() };
     assert_eq!(answers(&did), [Ok(promoted)], "although 2 comes before 3");
@@ -209,11 +216,11 @@ fn sync_leader_without_votes_must_reach_an_in_sync_node() {
         [vec![set], entries(1, 2..=2, "a")].concat()
     };
     for (min_replicas, hears, leads) in [(1, false, false), (1, true, true), (0, false, true)] {
-        let mut node = Node::new(Config { min_replicas, ..sync() });
+        let mut node = TestNode::new(Config { min_replicas, ..sync() });
         node.append(1, Position::ORIGIN, in_sync(), 2);
-        node.bench.pass(node.machine().config().timeout() * 2);
+        node.bench.advance_time(node.machine().config().timeout() * 2);
         if hears {
-            node.hear(2, 1, Body::Alive { last: Position::ORIGIN, leader: None });
+            node.receive(2, 1, Body::Alive { last: Position::ORIGIN, leader: None });
         }
         node.fire(Timer::Election);
         // An isolated node must not lead: the in-sync set may have shrunk to the other two nodes, which may have newer writes.
@@ -223,9 +230,9 @@ fn sync_leader_without_votes_must_reach_an_in_sync_node() {
 
 #[test]
 fn follower_keeps_uncommitted_entries_when_leader_changes() {
-    let mut node = Node::new(config(2));
+    let mut node = TestNode::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=3, "a"), 1);
-    node.append_of(3, Epoch { term: Term(2), history: 2 }, at(1, 3), Vec::new(), 1);
+    node.append_in_epoch(3, Epoch { term: Term(2), history: 2 }, at(1, 3), Vec::new(), 1);
     assert_eq!((node.machine().leader(), node.machine().log().last()), (Some(n(3)), at(1, 3)));
 }
 
@@ -234,14 +241,14 @@ fn follower_keeps_uncommitted_entries_when_leader_changes() {
 fn node_with_lost_disk_votes_only_after_catching_up() {
     let config = Config { rule: Rule::Vote, replication: Replication::SemiSync, ..config(2) };
     let machine = Replica::recover(config, []).unwrap().without_memory();
-    let mut node = Node { bench: Bench::start(machine), records: Vec::new() };
-    let promises = |node: &mut Node, term| {
-        let claim = Body::Claim { last: at(1, 5), transfer: true };
-        sent_to(&node.hear(3, term, claim), 3).contains(&Body::Promise)
+    let mut node = TestNode { bench: Bench::start(machine), records: Vec::new() };
+    let grants_vote = |node: &mut TestNode, term| {
+        let vote_request = Body::Claim { last: at(1, 5), transfer: true };
+        sent_to(&node.receive(3, term, vote_request), 3).contains(&Body::Promise)
     };
-    assert!(!promises(&mut node, 2), "node 1 may have more than node 3");
+    assert!(!grants_vote(&mut node, 2), "node 1 may have more than node 3");
     node.append(1, Position::ORIGIN, entries(1, 1..=5, "a"), 5);
     assert_eq!(node.machine().promise().to, None, "a restart would begin anew");
-    assert!(!promises(&mut node, 2), "it may have promised that term to node 1");
-    assert!(promises(&mut node, 3));
+    assert!(!grants_vote(&mut node, 2), "it may have promised that term to node 1");
+    assert!(grants_vote(&mut node, 3));
 }

@@ -74,22 +74,22 @@ pub struct Electors {
     /// Configuration that all nodes share.
     config: Config,
     /// True if the run has no faults, as the classic algorithm assumes.
-    is_quiet: bool,
-    lives: Option<Duration>,
+    is_fault_free: bool,
+    max_command_lifetime: Option<Duration>,
     checker: Checker,
     commands: Commands,
     /// The nodes that currently act as the leader, with their terms.
-    leading: BTreeMap<Id, Term>,
+    leaders: BTreeMap<Id, Term>,
     /// Start of the current period with two or more leaders.
     double_since: Option<Time>,
-    double: Duration,
+    double_leader_time: Duration,
     figures: Figures,
 }
 
 impl fmt::Display for Electors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Config { rule, quorum, sticky, heartbeat, timeout, grace, .. } = &self.config;
-        let (quorum, sticky) = (word(*quorum), word(*sticky));
+        let (quorum, sticky) = (on_off(*quorum), on_off(*sticky));
         let rule = match rule {
             Rule::Highest => "highest",
             Rule::Lowest => "lowest",
@@ -98,7 +98,7 @@ impl fmt::Display for Electors {
             f,
             "rule {rule}, quorum {quorum}, sticky {sticky}, heartbeat {heartbeat:?}, timeout {timeout:?}, grace {grace:?}, "
         )?;
-        match self.lives {
+        match self.max_command_lifetime {
             Some(lives) => write!(f, "commands exit by themselves within {lives:?}, ")?,
             None => write!(f, "no command exits by itself, ")?,
         }
@@ -106,7 +106,7 @@ impl fmt::Display for Electors {
     }
 }
 
-const fn word(on: bool) -> &'static str {
+const fn on_off(on: bool) -> &'static str {
     if on { "on" } else { "off" }
 }
 
@@ -121,7 +121,7 @@ impl Scenario for Electors {
     fn draw(rng: &mut ChaCha8Rng, plan: &Plan) -> Self {
         let peers: Vec<_> = (1..=plan.nodes as u64).map(Id).collect();
         let mut one_in = |many: u64| rng.next_u64().is_multiple_of(many);
-        let (lowest, quorum, sticky, lives) = (one_in(2), !one_in(4), one_in(2), !one_in(3));
+        let (lowest, quorum, sticky, max_command_lifetime) = (one_in(2), !one_in(4), one_in(2), !one_in(3));
         let timeout = draw_within(rng, &(Duration::from_millis(400)..=Duration::from_millis(1500)));
         let heartbeat = draw_within(rng, &(timeout / 8..=timeout / 3));
         let grace = draw_within(rng, &(timeout / 20..=timeout / 2));
@@ -134,24 +134,24 @@ impl Scenario for Electors {
         // A partition can last long enough for the leader to time out and for another node to take over.
         draws.faults.cut_for = timeout / 10..=4 * timeout;
         let life = draw_within(rng, &(Duration::from_secs(1)..=Duration::from_secs(20)));
-        let lives = (lives && plan.has(RESIGN)).then_some(life);
-        let is_quiet = plan.faults.as_ref().is_some_and(Vec::is_empty);
-        let promise = match (quorum, is_quiet) {
-            (true, _) => commands::Promise::Fenced,
-            (false, true) => commands::Promise::Alone,
-            (false, false) => commands::Promise::Nothing,
+        let max_command_lifetime = (max_command_lifetime && plan.has(RESIGN)).then_some(life);
+        let is_fault_free = plan.faults.as_ref().is_some_and(Vec::is_empty);
+        let promise = match (quorum, is_fault_free) {
+            (true, _) => commands::Guarantee::Fenced,
+            (false, true) => commands::Guarantee::Exclusive,
+            (false, false) => commands::Guarantee::Nothing,
         };
         Self {
-            is_quiet,
-            commands: Commands::new(&peers, &config, promise, lives),
+            is_fault_free,
+            commands: Commands::new(&peers, &config, promise, max_command_lifetime),
             peers,
             draws,
             config,
-            lives,
+            max_command_lifetime,
             checker: Checker::default(),
-            leading: BTreeMap::new(),
+            leaders: BTreeMap::new(),
             double_since: None,
-            double: Duration::ZERO,
+            double_leader_time: Duration::ZERO,
             figures: Figures::default(),
         }
     }
@@ -190,7 +190,7 @@ impl Scenario for Electors {
             }
             Occurrence::Crashed { node } => {
                 self.commands.on_crash(world, node);
-                self.leading.remove(&node);
+                self.leaders.remove(&node);
             }
             Occurrence::Restarted { node } => {
                 self.checker.on_start(node, world.machine(node).and_then(Bully::promise))?;
@@ -200,7 +200,7 @@ impl Scenario for Electors {
             self.checker.on_settled(*node, world.settled_machine(*node).and_then(Bully::promise));
         }
         self.count_leaders(world.now())?;
-        self.commands.take_broken().map_or(Ok(()), Err)
+        self.commands.take_violation().map_or(Ok(()), Err)
     }
 
     fn on_healed(&mut self, _world: &mut World<Bully>) {
@@ -230,7 +230,7 @@ impl Scenario for Electors {
     }
 
     fn figures(&self) -> Figures {
-        let double_leader_ms = self.double.as_millis() as u64;
+        let double_leader_ms = self.double_leader_time.as_millis() as u64;
         Figures { commands: self.commands.started, double_leader_ms, ..self.figures }
     }
 }
@@ -250,11 +250,11 @@ impl Electors {
                         ));
                     }
                 }
-                self.leading.insert(node, term);
+                self.leaders.insert(node, term);
                 self.commands.on_leader(world, node, term);
             }
             Event::StepDown { term, .. } => {
-                self.leading.remove(&node);
+                self.leaders.remove(&node);
                 self.commands.on_step_down(world, node, term);
             }
             Event::Leader { .. } | Event::PeerDown { .. } | Event::PeerUp { .. } => {}
@@ -263,15 +263,15 @@ impl Electors {
     }
 
     fn count_leaders(&mut self, now: Time) -> Result<(), String> {
-        if self.leading.len() < 2 {
-            self.double += self.double_since.take().map_or(Duration::ZERO, |since| now.since(since));
+        if self.leaders.len() < 2 {
+            self.double_leader_time += self.double_since.take().map_or(Duration::ZERO, |since| now.since(since));
             return Ok(());
         }
         self.double_since.get_or_insert(now);
-        if self.is_quiet {
+        if self.is_fault_free {
             return Err(format!(
                 "one leader: without any fault, several nodes lead at the same time: {:?}",
-                self.leading
+                self.leaders
             ));
         }
         Ok(())

@@ -26,7 +26,7 @@ pub(super) struct Aftermath {
     /// True if the nodes keep their ids and their items across the restart, as with `dht-node --state`.
     has_state: bool,
     /// Time between two joins, and between two restarts with saved state.
-    pause: Duration,
+    interval: Duration,
     pub(super) disks: Disks,
     steps: VecDeque<Step>,
 }
@@ -46,8 +46,8 @@ impl Aftermath {
         let joins = newcomers.iter().copied().map(Step::Join).chain([Step::Settle]);
         let restarts = nodes.iter().chain(&newcomers).copied().map(Step::Restart);
         let steps = joins.chain(restarts).filter(|_| count > 0).collect();
-        let (has_state, pause) = (rng.next_u64().is_multiple_of(2), Duration::from_millis(rng.next_u64() % 2000));
-        Self { newcomers, has_state, pause, disks: Disks::default(), steps }
+        let (has_state, interval) = (rng.next_u64().is_multiple_of(2), Duration::from_millis(rng.next_u64() % 2000));
+        Self { newcomers, has_state, interval, disks: Disks::default(), steps }
     }
 
     /// Performs the next join or restart. Returns the time of the following step, or `None` if the schedule was already finished.
@@ -55,7 +55,7 @@ impl Aftermath {
         let pause = match self.steps.pop_front()? {
             Step::Join(node) => {
                 world.add(node);
-                self.pause
+                self.interval
             }
             Step::Settle => SETTLE,
             Step::Restart(node) => {
@@ -65,7 +65,7 @@ impl Aftermath {
                 }
                 world.crash(node);
                 world.restart(node);
-                if self.has_state && !self.steps.is_empty() { self.pause } else { SETTLE }
+                if self.has_state && !self.steps.is_empty() { self.interval } else { SETTLE }
             }
         };
         Some(world.now() + pause)

@@ -12,7 +12,7 @@ use super::address::Node;
 use crate::kademlia::{Body, Contact, Endpoint, Id, Message, Method, Query, Reply};
 
 /// Number of false contacts in a response. An honest response has the same number of contacts.
-const NAMED: usize = 8;
+const CONTACTS_PER_RESPONSE: usize = 8;
 /// The port that attackers use for the first target. Each further target uses the next port.
 const FIRST_PORT: u16 = 10_000;
 /// Maximum number of targets. The limit exists because each target needs its own port.
@@ -24,7 +24,7 @@ pub struct Crowd {
     /// The attackers with their real contacts, sorted by node index.
     liars: Vec<(Node, Contact)>,
     targets: Vec<Id>,
-    places: BTreeMap<Id, u16>,
+    target_indices: BTreeMap<Id, u16>,
     lies: usize,
 }
 
@@ -36,7 +36,7 @@ impl Crowd {
     pub fn conspire(&mut self, mut liars: Vec<(Node, Contact)>, targets: Vec<Id>) {
         assert!(targets.len() <= MOST_TARGETS, "each target has a port");
         liars.sort_unstable();
-        self.places = targets.iter().copied().zip(0..).collect();
+        self.target_indices = targets.iter().copied().zip(0..).collect();
         (self.liars, self.targets) = (liars, targets);
     }
 
@@ -57,11 +57,11 @@ impl Crowd {
         let liar = self.find(node)?;
         let own = at.port().checked_sub(FIRST_PORT); // `Some` if the query was sent to a false id
         let asked = method.target();
-        let place = asked.and_then(|target| self.places.get(&target).copied()).or(own)?;
+        let place = asked.and_then(|target| self.target_indices.get(&target).copied()).or(own)?;
         let stores = matches!(method, Method::Put { .. } | Method::HandOver { .. } | Method::AnnouncePeer { .. });
-        let names = if asked.is_none() || stores { 0 } else { NAMED };
-        let id = own.map_or(liar.id, |_| beside(self.targets[usize::from(place)], node));
-        let nodes = (0..names).map(|_| self.name(place)).collect();
+        let names = if asked.is_none() || stores { 0 } else { CONTACTS_PER_RESPONSE };
+        let id = own.map_or(liar.id, |_| false_id(self.targets[usize::from(place)], node));
+        let nodes = (0..names).map(|_| self.next_false_contact(place)).collect();
         let reply = Reply { id, nodes, token: Some(Bytes::from_static(b"whatever")), ..Reply::default() };
         Some(Message {
             transaction: message.transaction.clone(),
@@ -73,15 +73,18 @@ impl Crowd {
     }
 
     /// Returns the next attacker in round-robin order, with a false id close to the target with index `target_index`.
-    fn name(&mut self, place: u16) -> Contact {
+    fn next_false_contact(&mut self, target_index: u16) -> Contact {
         self.lies += 1;
         let (liar, known) = self.liars[self.lies % self.liars.len()];
-        Contact { id: beside(self.targets[usize::from(place)], liar), at: known.at.with_port(FIRST_PORT + place) }
+        Contact {
+            id: false_id(self.targets[usize::from(target_index)], liar),
+            at: known.at.with_port(FIRST_PORT + target_index),
+        }
     }
 }
 
 /// Returns a false id for `liar` that is closer to `target` than the id of any honest node.
-fn beside(target: Id, liar: Node) -> Id {
+fn false_id(target: Id, liar: Node) -> Id {
     let mut id = target;
     for (byte, other) in id.0[Id::LEN - 4..].iter_mut().zip((liar + 1).to_be_bytes()) {
         *byte ^= other;

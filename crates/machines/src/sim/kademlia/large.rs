@@ -16,12 +16,12 @@ use crate::kademlia::{Command, Contact, Event, Family, Found, Hop, Id, Item, Req
 use crate::protocol::Time;
 
 /// Number of bootstrap addresses that a new node gets.
-const TOLD_OF: usize = 3;
+const BOOTSTRAP_CONTACTS: usize = 3;
 /// Time between two joins. Ten thousand nodes need five minutes to join.
-const JOIN_PAUSE: Duration = Duration::from_millis(30);
+const JOIN_INTERVAL: Duration = Duration::from_millis(30);
 /// Time to wait after the last join, so that the last node can fill its routing table.
 const SETTLE: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(10);
+const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
 /// Request timeout. A request that times out returns its partial result.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of nodes that store each item.
@@ -61,14 +61,14 @@ pub struct Network {
 }
 
 /// A test item and the nodes that store it.
-struct Thing {
+struct TestItem {
     item: Item,
     holders: Vec<Node>,
 }
 
 /// The result of a search.
 struct Outcome {
-    thing: usize,
+    item_index: usize,
     /// The node that ran the search.
     node: Node,
     took: Duration,
@@ -89,11 +89,11 @@ impl Network {
         };
         for _ in 0..network.setup.nodes {
             network.join();
-            network.pass(JOIN_PAUSE);
+            network.run_for(JOIN_INTERVAL);
         }
-        network.pass(SETTLE);
+        network.run_for(SETTLE);
         if let Some((_, lasts)) = network.setup.churn {
-            network.pass(lasts);
+            network.run_for(lasts);
         }
         network
     }
@@ -104,10 +104,10 @@ impl Network {
             self.figures.table.add(machine.contacts().count() as f64);
         }
         self.idle();
-        let mut things: Vec<_> = (0..self.setup.lookups).map(|number| self.thing(number)).collect();
-        self.conspire(&things);
+        let mut things: Vec<_> = (0..self.setup.lookups).map(|number| self.test_item(number)).collect();
+        self.start_attack(&things);
         self.store(&mut things);
-        self.strike();
+        self.fail_nodes();
         self.get(&things);
         let first = self.look_up(&things);
         (self.figures, first)
@@ -118,20 +118,21 @@ impl Network {
         if lasts.is_zero() {
             return;
         }
-        self.pass(lasts);
+        self.run_for(lasts);
         let per_node = |now, before| (now - before) as f64 / self.setup.nodes as f64 / lasts.as_secs_f64();
         let Sent { messages, bytes } = self.swarm.sent;
         self.figures.idle_messages = Some(per_node(messages, before.messages));
         self.figures.idle_bytes = Some(per_node(bytes, before.bytes));
     }
 
-    fn thing(&self, number: usize) -> Thing {
+    fn test_item(&self, number: usize) -> TestItem {
         let value = format!("thing {number} of seed {}", self.setup.seed);
-        Thing { item: Item::immutable(Bytes::from(format!("{}:{value}", value.len()))), holders: Vec::new() }
+        TestItem { item: Item::immutable(Bytes::from(format!("{}:{value}", value.len()))), holders: Vec::new() }
     }
 
     fn join(&mut self) {
-        let known = (0..TOLD_OF.min(self.present.len())).map(|_| endpoint(self.anybody())).collect();
+        let known =
+            (0..BOOTSTRAP_CONTACTS.min(self.present.len())).map(|_| endpoint(self.random_responsive_node())).collect();
         let node = self.swarm.join(known);
         let id = self.swarm.machine(node).and_then(|machine| machine.id(Family::V4)).expect("it has just joined");
         self.present.push((id, node));
@@ -142,7 +143,7 @@ impl Network {
     }
 
     /// Returns a random node that responds to queries.
-    fn anybody(&mut self) -> Node {
+    fn random_responsive_node(&mut self) -> Node {
         loop {
             let (_, node) = self.present[below(self.swarm.rng(), self.present.len())];
             if self.swarm.answers(node) {
@@ -152,9 +153,9 @@ impl Network {
     }
 
     /// Returns a random honest node that responds to queries.
-    fn somebody(&mut self) -> Node {
+    fn random_honest_node(&mut self) -> Node {
         loop {
-            let node = self.anybody();
+            let node = self.random_responsive_node();
             if !self.swarm.crowd.has(node) {
                 return node;
             }
@@ -162,13 +163,13 @@ impl Network {
     }
 
     /// Runs the simulation, including churn, for `duration`.
-    fn pass(&mut self, lasts: Duration) {
-        let end = self.swarm.now() + lasts;
-        while self.next(end) {}
+    fn run_for(&mut self, duration: Duration) {
+        let end = self.swarm.now() + duration;
+        while self.advance(end) {}
     }
 
     /// Processes the next event or replaces the next node that leaves. Returns false if nothing is due by `end`.
-    fn next(&mut self, end: Time) -> bool {
+    fn advance(&mut self, end: Time) -> bool {
         let leaves = self.leaving.peek().map(|Reverse((at, _))| *at).filter(|at| *at <= end);
         if self.swarm.advance(leaves.unwrap_or(end)) {
             return true;
@@ -184,17 +185,18 @@ impl Network {
     }
 
     /// Turns random nodes into attackers of all test items.
-    fn conspire(&mut self, things: &[Thing]) {
+    fn start_attack(&mut self, things: &[TestItem]) {
         let count = (self.setup.liars * self.present.len() as f64) as usize;
-        let liars = self.some(count).into_iter().map(|(id, node)| (node, Contact { id, at: endpoint(node) })).collect();
+        let liars =
+            self.sample_nodes(count).into_iter().map(|(id, node)| (node, Contact { id, at: endpoint(node) })).collect();
         self.swarm.crowd.conspire(liars, things.iter().map(|thing| thing.item.target()).collect());
     }
 
     /// Stops the configured fraction of nodes, and makes another fraction unresponsive.
-    fn strike(&mut self) {
+    fn fail_nodes(&mut self) {
         let all = self.present.len() as f64;
         let (dead, silent) = ((self.setup.dead * all) as usize, (self.setup.silent * all) as usize);
-        let struck = self.some(dead + silent);
+        let struck = self.sample_nodes(dead + silent);
         for (place, (_, node)) in struck.into_iter().enumerate() {
             if place < dead { self.swarm.leave(node) } else { self.swarm.silence(node) }
         }
@@ -203,7 +205,7 @@ impl Network {
     }
 
     /// Returns `count` distinct random nodes.
-    fn some(&mut self, count: usize) -> Vec<(Id, Node)> {
+    fn sample_nodes(&mut self, count: usize) -> Vec<(Id, Node)> {
         let mut all = self.present.clone();
         for place in 0..count {
             let other = place + below(self.swarm.rng(), all.len() - place);
@@ -230,17 +232,17 @@ impl Network {
     }
 
     /// Stores each item on the nodes that a search finds for it, and records which nodes have a copy.
-    fn store(&mut self, things: &mut [Thing]) {
+    fn store(&mut self, things: &mut [TestItem]) {
         let targets: Vec<_> = things.iter().map(|thing| thing.item.target()).collect();
         let search = |target| Search::Places { target, count: COPIES };
         for outcome in self.search(targets.iter().copied().map(search)) {
-            let item = things[outcome.thing].item.clone();
-            let (id, what) = (RequestId(outcome.thing as u64), Store::Item { item, cas: None });
+            let item = things[outcome.item_index].item.clone();
+            let (id, what) = (RequestId(outcome.item_index as u64), Store::Item { item, cas: None });
             let places = outcome.found.places;
             self.swarm.request(outcome.node, Command::Store { id, what, places, timeout: TIMEOUT });
-            self.pass(PAUSE);
+            self.run_for(REQUEST_INTERVAL);
         }
-        self.pass(SETTLE / 10);
+        self.run_for(SETTLE / 10);
         for (_, event) in self.swarm.take_told() {
             if let Event::Stored { stored, .. } = event {
                 self.figures.copies.add(stored.copies as f64);
@@ -255,17 +257,18 @@ impl Network {
     }
 
     /// Searches for each item until the first copy arrives, and records the success rate and the latency.
-    fn get(&mut self, things: &[Thing]) {
-        let search = |thing: &Thing| Search::Item { target: thing.item.target(), salt: Bytes::new(), first: true };
+    fn get(&mut self, things: &[TestItem]) {
+        let search =
+            |item_index: &TestItem| Search::Item { target: item_index.item.target(), salt: Bytes::new(), first: true };
         let outcomes = self.search(things.iter().map(search));
-        for Outcome { thing, took, found, .. } in outcomes {
-            let thing = &things[thing];
-            if !thing.holders.iter().any(|node| self.swarm.answers(*node)) {
+        for Outcome { item_index, took, found, .. } in outcomes {
+            let item_index = &things[item_index];
+            if !item_index.holders.iter().any(|node| self.swarm.answers(*node)) {
                 self.figures.gone += 1;
                 continue;
             }
             self.figures.gets += 1;
-            if found.item.as_ref() == Some(&thing.item) {
+            if found.item.as_ref() == Some(&item_index.item) {
                 self.figures.found += 1;
                 self.figures.value_ms.add(took.as_secs_f64() * 1e3);
                 self.figures.value_trips.add(took.as_secs_f64() / self.setup.trips.median.as_secs_f64());
@@ -274,12 +277,12 @@ impl Network {
     }
 
     /// Looks up the closest nodes of each item and records statistics. Returns the queries of the first lookup.
-    fn look_up(&mut self, things: &[Thing]) -> Vec<Hop> {
+    fn look_up(&mut self, things: &[TestItem]) -> Vec<Hop> {
         let mut first_lookup = None;
-        self.swarm.watched = things.iter().map(|thing| (thing.item.target(), 0)).collect();
-        let outcomes = self.search(things.iter().map(|thing| Search::Nodes(thing.item.target())));
-        for Outcome { thing, node, took, hops, found } in outcomes {
-            let (target, holders) = (things[thing].item.target(), &things[thing].holders);
+        self.swarm.watched = things.iter().map(|item_index| (item_index.item.target(), 0)).collect();
+        let outcomes = self.search(things.iter().map(|item_index| Search::Nodes(item_index.item.target())));
+        for Outcome { item_index, node, took, hops, found } in outcomes {
+            let (target, holders) = (things[item_index].item.target(), &things[item_index].holders);
             let closest = self.closest(target, node);
             let nodes: Vec<_> = found.closest.iter().filter_map(|contact| node_at(contact.at)).collect();
             let among = |others: &[Node]| nodes.iter().filter(|node| others.contains(node)).count() as f64;
@@ -304,16 +307,16 @@ impl Network {
         let mut asked = BTreeMap::new();
         let mut outcomes = BTreeMap::new();
         for (thing, search) in searches.enumerate() {
-            let (node, id) = (self.somebody(), RequestId(thing as u64));
+            let (node, id) = (self.random_honest_node(), RequestId(thing as u64));
             asked.insert(id, (self.swarm.now(), Vec::new()));
             self.swarm.request(node, Command::Search { id, search, timeout: TIMEOUT, trace: true });
-            self.pass_and_hear(PAUSE, &mut asked, &mut outcomes);
+            self.run_and_collect(REQUEST_INTERVAL, &mut asked, &mut outcomes);
         }
-        self.pass_and_hear(TIMEOUT, &mut asked, &mut outcomes);
+        self.run_and_collect(TIMEOUT, &mut asked, &mut outcomes);
         outcomes.into_values().collect()
     }
 
-    fn pass_and_hear(
+    fn run_and_collect(
         &mut self,
         lasts: Duration,
         asked: &mut BTreeMap<RequestId, (Time, Vec<Hop>)>,
@@ -330,14 +333,14 @@ impl Network {
                     }
                     Event::Found { id, found } => {
                         if let Some((at, hops)) = asked.remove(&id) {
-                            let (thing, took) = (id.0 as usize, self.swarm.now().since(at));
-                            outcomes.insert(id, Outcome { thing, node, took, hops, found: *found });
+                            let (item_index, took) = (id.0 as usize, self.swarm.now().since(at));
+                            outcomes.insert(id, Outcome { item_index, node, took, hops, found: *found });
                         }
                     }
                     _ => {}
                 }
             }
-            if asked.is_empty() && lasts == TIMEOUT || !self.next(end) {
+            if asked.is_empty() && lasts == TIMEOUT || !self.advance(end) {
                 return;
             }
         }

@@ -47,7 +47,7 @@ const OWNERS: u8 = 3;
 /// Number of nodes that store each item.
 const COPIES: usize = 8;
 /// Number of bootstrap nodes, whose addresses all nodes know.
-const WELL_KNOWN: usize = 3;
+const BOOTSTRAP_NODES: usize = 3;
 const PORT: u16 = 6881;
 
 /// Statistics of a run.
@@ -91,24 +91,24 @@ pub struct Nodes {
     nodes: BTreeMap<Endpoint, Manner>,
     limits: Limits,
     /// Maximum time between two client requests.
-    rest: Duration,
+    max_request_interval: Duration,
     next_at: Time,
     requests: u64,
-    asked: BTreeMap<RequestId, Asked>,
+    pending: BTreeMap<RequestId, PendingRequest>,
     /// Every version of every item that a client has put.
-    put: BTreeMap<Id, Vec<Item>>,
+    item_versions: BTreeMap<Id, Vec<Item>>,
     announced: BTreeMap<Id, BTreeSet<Endpoint>>,
     /// The nodes that are down, with the time of their crash.
     down: BTreeMap<Endpoint, Time>,
     /// The nodes with an empty routing table, with the time of their next bootstrap.
-    alone: BTreeMap<Endpoint, Time>,
+    bootstrap_at: BTreeMap<Endpoint, Time>,
     /// The items that clients still have to find. `None` until the faults end.
-    sought: Option<BTreeSet<Id>>,
+    remaining_targets: Option<BTreeSet<Id>>,
     phase: Phase,
     healed_at: Time,
     aftermath: Aftermath,
     /// The version of each item that survived the faults. This version must still be found after the growth and the restarts.
-    lasting: BTreeMap<Id, Option<i64>>,
+    surviving_versions: BTreeMap<Id, Option<i64>>,
     /// A violation that `act` has detected, for `check_end` to report.
     violation: Option<String>,
     figures: Figures,
@@ -121,18 +121,18 @@ enum Phase {
     Recovery,
     Aftermath,
     /// After the growth and the restarts, clients search for the surviving items again.
-    Control,
+    Recheck,
     Expiry,
     Over,
 }
 
-struct Asked {
+struct PendingRequest {
     node: Endpoint,
     at: Time,
-    wish: Wish,
+    goal: Goal,
 }
 
-enum Wish {
+enum Goal {
     Put(Item),
     Get(Id),
     Announce(Id),
@@ -144,7 +144,7 @@ impl fmt::Display for Nodes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let of = |manner| self.nodes.values().filter(|other| **other == manner).count();
         let (liars, readers) = (of(Manner::Liar), of(Manner::ReadOnly));
-        let addresses = if self.well_known()[0].is_local() { "private" } else { "public" };
+        let addresses = if self.bootstrap_nodes()[0].is_local() { "private" } else { "public" };
         let Limits { items, replies_per_source, .. } = self.limits;
         write!(
             f,
@@ -175,7 +175,7 @@ impl Scenario for Nodes {
         let (liars, readers) = (up_to(plan.nodes as u64 / 6) as usize, up_to(2) as usize);
         let manner = |node| match plan.nodes - node {
             left if left <= liars => Manner::Liar,
-            left if left <= liars + readers && node >= WELL_KNOWN => Manner::ReadOnly,
+            left if left <= liars + readers && node >= BOOTSTRAP_NODES => Manner::ReadOnly,
             _ => Manner::Honest,
         };
         let nodes: BTreeMap<_, _> =
@@ -184,7 +184,7 @@ impl Scenario for Nodes {
         if is_small {
             (limits.items, limits.replies_per_source) = (1 + up_to(20) as usize, 2 + up_to(10) as u32);
         }
-        let rest = Duration::from_millis(50 + up_to(1000));
+        let max_request_interval = Duration::from_millis(50 + up_to(1000));
         let mut draws = Draws::new(rng, plan);
         draws.faults.down_for = Duration::from_millis(100)..=Duration::from_secs(10);
         let newcomer =
@@ -194,19 +194,19 @@ impl Scenario for Nodes {
             draws,
             nodes,
             limits,
-            rest,
+            max_request_interval,
             next_at: Time::ZERO,
             requests: 0,
-            asked: BTreeMap::new(),
-            put: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            item_versions: BTreeMap::new(),
             announced: BTreeMap::new(),
             down: BTreeMap::new(),
-            alone: BTreeMap::new(),
-            sought: None,
+            bootstrap_at: BTreeMap::new(),
+            remaining_targets: None,
             phase: Phase::Faults,
             healed_at: Time::ZERO,
             aftermath,
-            lasting: BTreeMap::new(),
+            surviving_versions: BTreeMap::new(),
             violation: None,
             figures: Figures::default(),
         }
@@ -221,7 +221,7 @@ impl Scenario for Nodes {
     }
 
     fn spawn(&self) -> Spawn<Witness> {
-        let (nodes, limits, well_known) = (self.nodes.clone(), self.limits, self.well_known());
+        let (nodes, limits, well_known) = (self.nodes.clone(), self.limits, self.bootstrap_nodes());
         let disks = self.aftermath.disks.clone();
         Box::new(move |at, seed, _| {
             let manner = nodes.get(&at).copied().unwrap_or_default();
@@ -235,26 +235,26 @@ impl Scenario for Nodes {
     }
 
     fn next_at(&self) -> Option<Time> {
-        self.alone.values().copied().chain([self.next_at]).min()
+        self.bootstrap_at.values().copied().chain([self.next_at]).min()
     }
 
     fn act(&mut self, world: &mut World<Witness>) {
         let now = world.now();
-        for node in self.alone.extract_if(.., |_, at| *at <= now).map(|(node, _)| node).collect::<Vec<_>>() {
-            let known = self.well_known().into_iter().filter(|other| *other != node).collect();
+        for node in self.bootstrap_at.extract_if(.., |_, at| *at <= now).map(|(node, _)| node).collect::<Vec<_>>() {
+            let known = self.bootstrap_nodes().into_iter().filter(|other| *other != node).collect();
             world.request(node, Command::Bootstrap(known));
         }
         if self.next_at > now || self.advance_phase(world) {
             return;
         }
-        self.next_at = now + draw_within(world.rng(), &(Duration::ZERO..=self.rest));
+        self.next_at = now + draw_within(world.rng(), &(Duration::ZERO..=self.max_request_interval));
         let peers = self.peers();
         let node = pick(world.rng(), &peers);
         if self.nodes[&node] == Manner::Liar {
             return;
         }
         let choice = world.rng().next_u64() % 8;
-        match &self.sought {
+        match &self.remaining_targets {
             Some(sought) => {
                 self.next_at = now + Duration::from_secs(1);
                 let target = sought.iter().nth(choice as usize % sought.len().max(1)).copied();
@@ -262,24 +262,24 @@ impl Scenario for Nodes {
                     self.get(world, node, target, false);
                 }
             }
-            None if choice < 3 || self.put.is_empty() => {
-                let item = self.make(world.rng());
-                let versions = self.put.entry(item.target()).or_default();
+            None if choice < 3 || self.item_versions.is_empty() => {
+                let item = self.draw_item(world.rng());
+                let versions = self.item_versions.entry(item.target()).or_default();
                 if !versions.contains(&item) {
                     versions.push(item.clone());
                 }
                 self.figures.puts += 1;
                 let search = search_for(&item, false);
-                self.search(world, node, search, Wish::Put(item));
+                self.search(world, node, search, Goal::Put(item));
             }
             None if choice < 7 => {
-                let targets: Vec<_> = self.put.keys().copied().collect();
+                let targets: Vec<_> = self.item_versions.keys().copied().collect();
                 let (target, first) = (pick(world.rng(), &targets), choice == 3);
                 self.get(world, node, target, first);
             }
             None => {
                 let torrent = Id([world.rng().next_u64() as u8 % 4; Id::LEN]);
-                self.search(world, node, Search::Peers(torrent), Wish::Announce(torrent));
+                self.search(world, node, Search::Peers(torrent), Goal::Announce(torrent));
             }
         }
     }
@@ -290,8 +290,8 @@ impl Scenario for Nodes {
             Occurrence::Durable { records, .. } => assert!(records.is_empty(), "a node of the DHT has no disk"),
             Occurrence::Crashed { node } => {
                 self.down.insert(node, world.now());
-                self.alone.remove(&node);
-                self.asked.retain(|_, asked| asked.node != node);
+                self.bootstrap_at.remove(&node);
+                self.pending.retain(|_, asked| asked.node != node);
             }
             Occurrence::Restarted { node } => drop(self.down.remove(&node)),
         }
@@ -299,7 +299,7 @@ impl Scenario for Nodes {
     }
 
     fn on_healed(&mut self, world: &mut World<Witness>) {
-        self.sought = Some(self.put.keys().copied().collect());
+        self.remaining_targets = Some(self.item_versions.keys().copied().collect());
         (self.phase, self.healed_at, self.next_at) = (Phase::Recovery, world.now(), world.now());
     }
 
@@ -312,9 +312,12 @@ impl Scenario for Nodes {
     }
 
     fn missing(&self, world: &World<Witness>) -> String {
-        let open: Vec<_> = self.asked.values().map(|asked| format!("{} since {:?}", asked.node, asked.at)).collect();
-        let sought =
-            self.sought.iter().flatten().map(|target| format!("{target}: {:?}", self.expected(world, *target)));
+        let open: Vec<_> = self.pending.values().map(|asked| format!("{} since {:?}", asked.node, asked.at)).collect();
+        let sought = self
+            .remaining_targets
+            .iter()
+            .flatten()
+            .map(|target| format!("{target}: {:?}", self.expected(world, *target)));
         let sought: Vec<_> = sought.collect();
         format!("not found, although a close node has it: {sought:?}; unfinished searches: {open:?}")
     }
@@ -329,21 +332,21 @@ impl Scenario for Nodes {
 }
 
 impl Nodes {
-    fn well_known(&self) -> Vec<Endpoint> {
-        self.nodes.keys().copied().take(WELL_KNOWN).collect()
+    fn bootstrap_nodes(&self) -> Vec<Endpoint> {
+        self.nodes.keys().copied().take(BOOTSTRAP_NODES).collect()
     }
 
     /// Performs the next step of the phases that follow the faults. Returns false if a client must send a request instead.
     fn advance_phase(&mut self, world: &mut World<Witness>) -> bool {
         let now = world.now();
-        let has_found_all = self.asked.is_empty() && self.sought.as_ref().is_some_and(BTreeSet::is_empty);
+        let has_found_all = self.pending.is_empty() && self.remaining_targets.as_ref().is_some_and(BTreeSet::is_empty);
         match self.phase {
             Phase::Faults => return false,
             Phase::Recovery if has_found_all => {
                 // A node with a small item limit may be too full to accept a handover, so such runs skip the durability check.
                 if self.limits.items == Limits::default().items {
                     let version = |target: &Id| Some((*target, self.expected(world, *target)?));
-                    self.lasting = self.put.keys().filter_map(version).collect();
+                    self.surviving_versions = self.item_versions.keys().filter_map(version).collect();
                 }
                 self.phase = Phase::Aftermath;
             }
@@ -354,14 +357,17 @@ impl Nodes {
             Phase::Aftermath => match self.aftermath.step(world) {
                 Some(next_at) => self.next_at = next_at,
                 None => {
-                    let lost =
-                        self.lasting.iter().find(|(target, version)| self.expected(world, **target) < Some(**version));
+                    let lost = self
+                        .surviving_versions
+                        .iter()
+                        .find(|(target, version)| self.expected(world, **target) < Some(**version));
                     self.violation =
                         lost.map(|(target, _)| format!("durability: none of the closest nodes has {target}"));
-                    (self.phase, self.sought) = (Phase::Control, Some(self.lasting.keys().copied().collect()));
+                    (self.phase, self.remaining_targets) =
+                        (Phase::Recheck, Some(self.surviving_versions.keys().copied().collect()));
                 }
             },
-            Phase::Control if has_found_all => {
+            Phase::Recheck if has_found_all => {
                 // Pause the nodes until the items expire, because simulating two hours of maintenance would dominate the run time.
                 let expiry = now.max(self.healed_at + EXPIRY);
                 for node in world.peers().to_vec() {
@@ -369,7 +375,7 @@ impl Nodes {
                 }
                 (self.phase, self.next_at) = (Phase::Expiry, expiry + WAKE_UP);
             }
-            Phase::Recovery | Phase::Control => return false,
+            Phase::Recovery | Phase::Recheck => return false,
             Phase::Expiry | Phase::Over => {
                 let items: usize = world.machines().map(|node| node.machine().kept().0).sum();
                 self.violation =
@@ -381,9 +387,9 @@ impl Nodes {
     }
 
     /// Draws an item to put: a new immutable item, the next version of a mutable item, or an item that was put before.
-    fn make(&self, rng: &mut ChaCha8Rng) -> Item {
-        if !self.put.is_empty() && rng.next_u64().is_multiple_of(4) {
-            let items: Vec<_> = self.put.values().flatten().collect();
+    fn draw_item(&self, rng: &mut ChaCha8Rng) -> Item {
+        if !self.item_versions.is_empty() && rng.next_u64().is_multiple_of(4) {
+            let items: Vec<_> = self.item_versions.values().flatten().collect();
             return pick(rng, &items).clone();
         }
         let value = Bytes::from(format!("i{}e", rng.next_u64()));
@@ -393,7 +399,7 @@ impl Nodes {
         }
         let (key, salt) = (SigningKey::from_bytes(&[owner + 1; 32]), Bytes::from(vec![b's'; usize::from(owner)]));
         let first = Item::mutable(&key, salt.clone(), 1, value.clone());
-        match self.put.get(&first.target()).and_then(|versions| versions.last()?.seq()) {
+        match self.item_versions.get(&first.target()).and_then(|versions| versions.last()?.seq()) {
             Some(seq) => Item::mutable(&key, salt, seq + 1, value),
             None => first,
         }
@@ -401,20 +407,20 @@ impl Nodes {
 
     fn get(&mut self, world: &mut World<Witness>, node: Endpoint, target: Id, first: bool) {
         self.figures.gets += 1;
-        let search = search_for(&self.put[&target][0], first);
-        self.search(world, node, search, Wish::Get(target));
+        let search = search_for(&self.item_versions[&target][0], first);
+        self.search(world, node, search, Goal::Get(target));
     }
 
-    fn search(&mut self, world: &mut World<Witness>, node: Endpoint, search: Search, wish: Wish) {
-        let id = self.name();
+    fn search(&mut self, world: &mut World<Witness>, node: Endpoint, search: Search, goal: Goal) {
+        let id = self.next_request_id();
         let at = world.now();
-        self.asked.insert(id, Asked { node, at, wish });
+        self.pending.insert(id, PendingRequest { node, at, goal });
         if !world.request(node, Command::Search { id, search, timeout: TIMEOUT, trace: false }) {
-            self.asked.remove(&id); // the node is down
+            self.pending.remove(&id); // the node is down
         }
     }
 
-    fn name(&mut self) -> RequestId {
+    fn next_request_id(&mut self) -> RequestId {
         self.requests += 1;
         RequestId(self.requests)
     }
@@ -422,14 +428,14 @@ impl Nodes {
     fn on_event(&mut self, world: &mut World<Witness>, node: Endpoint, event: Event) -> Result<(), String> {
         match event {
             Event::Alone { .. } => {
-                self.alone.entry(node).or_insert(world.now() + BACK_OFF);
+                self.bootstrap_at.entry(node).or_insert(world.now() + BACK_OFF);
             }
             Event::Found { id, found } => {
-                let Some(asked) = self.asked.remove(&id) else { return Ok(()) };
+                let Some(asked) = self.pending.remove(&id) else { return Ok(()) };
                 self.on_found(world, asked, *found)?;
             }
             Event::Stored { id, stored: Stored { copies, .. } } => {
-                self.asked.remove(&id);
+                self.pending.remove(&id);
                 self.figures.copies += copies as u64;
             }
             Event::Bootstrapped { .. }
@@ -443,32 +449,32 @@ impl Nodes {
         Ok(())
     }
 
-    fn on_found(&mut self, world: &mut World<Witness>, asked: Asked, found: Found) -> Result<(), String> {
-        let Asked { node, at, wish } = asked;
+    fn on_found(&mut self, world: &mut World<Witness>, asked: PendingRequest, found: Found) -> Result<(), String> {
+        let PendingRequest { node, at, goal } = asked;
         let was_down = |other: &Endpoint| self.down.get(other).is_some_and(|since| *since < at);
         if let Some(ghost) = found.closest.iter().find(|contact| was_down(&contact.at)) {
             return Err(format!("answers: {node} names {ghost:?}, which was down the whole time"));
         }
         self.figures.forged += found.forged as u64;
         if let Some(item) = &found.item
-            && !self.put.get(&item.target()).is_some_and(|versions| versions.contains(item))
+            && !self.item_versions.get(&item.target()).is_some_and(|versions| versions.contains(item))
         {
             return Err(format!("integrity: {node} receives {item:?}, which no client has stored"));
         }
-        let (id, places) = (self.name(), found.places);
-        let what = match wish {
-            Wish::Get(target) => {
+        let (id, places) = (self.next_request_id(), found.places);
+        let what = match goal {
+            Goal::Get(target) => {
                 self.figures.found += u64::from(found.item.is_some());
-                let expected = self.expected(world, target).max(self.lasting.get(&target).copied());
+                let expected = self.expected(world, target).max(self.surviving_versions.get(&target).copied());
                 let is_enough = expected.is_none() || found.item.as_ref().map(Item::seq) >= expected;
-                if let Some(sought) = self.sought.as_mut().filter(|_| is_enough) {
+                if let Some(sought) = self.remaining_targets.as_mut().filter(|_| is_enough) {
                     sought.remove(&target);
                 }
                 return Ok(());
             }
-            Wish::Store => return Ok(()),
-            Wish::Put(item) => Store::Item { item, cas: None },
-            Wish::Announce(info_hash) => {
+            Goal::Store => return Ok(()),
+            Goal::Put(item) => Store::Item { item, cas: None },
+            Goal::Announce(info_hash) => {
                 let known = self.announced.entry(info_hash).or_default();
                 if let Some(stranger) = found.peers.iter().find(|peer| !known.contains(peer)) {
                     return Err(format!(
@@ -479,7 +485,7 @@ impl Nodes {
                 Store::Peer { info_hash, port: None }
             }
         };
-        self.asked.insert(id, Asked { node, at: world.now(), wish: Wish::Store });
+        self.pending.insert(id, PendingRequest { node, at: world.now(), goal: Goal::Store });
         world.request(node, Command::Store { id, what, places, timeout: TIMEOUT });
         Ok(())
     }

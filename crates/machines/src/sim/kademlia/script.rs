@@ -22,22 +22,22 @@ use crate::sim::observe::{Facts, facts};
 use crate::sim::script::{Alarm, Answer, Field, Late, Nodes, Scripted, Words};
 
 /// Timeout of a search or a store request.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The DHT-specific state of a script.
 #[derive(Default)]
 pub struct DhtScript {
     next_request: u64,
-    asked: BTreeMap<RequestId, (usize, What)>,
+    pending: BTreeMap<RequestId, (usize, PendingRequest)>,
     /// Every text that was put under each name.
     texts: BTreeMap<Bytes, BTreeSet<Bytes>>,
     /// The result of the latest `put` on each node.
-    put: BTreeMap<usize, String>,
-    got: BTreeMap<usize, String>,
+    put_results: BTreeMap<usize, String>,
+    get_results: BTreeMap<usize, String>,
     late: Vec<Late>,
 }
 
-enum What {
+enum PendingRequest {
     /// First phase of a put: the search for the closest nodes and for the current version.
     Put {
         name: Bytes,
@@ -138,16 +138,18 @@ impl Scripted for DhtScript {
 
     fn obey(nodes: &mut Nodes<Self>, own: &Own) -> Result<Answer, String> {
         let (node, what) = match own {
-            Own::Put(node, name, text) => (*node, What::Put { name: name.clone(), text: text.clone() }),
-            Own::Get(node, name) => (*node, What::Get { name: name.clone() }),
+            Own::Put(node, name, text) => (*node, PendingRequest::Put { name: name.clone(), text: text.clone() }),
+            Own::Get(node, name) => (*node, PendingRequest::Get { name: name.clone() }),
             Own::Run(time) => return nodes.run(*time),
         };
         if nodes.machine(node).is_none() {
             return Ok(Answer::is_down(node));
         }
         let (name, waits) = match &what {
-            What::Put { name, .. } | What::Store { name, .. } => (name.clone(), &mut nodes.own.put),
-            What::Get { name } => (name.clone(), &mut nodes.own.got),
+            PendingRequest::Put { name, .. } | PendingRequest::Store { name, .. } => {
+                (name.clone(), &mut nodes.own.put_results)
+            }
+            PendingRequest::Get { name } => (name.clone(), &mut nodes.own.get_results),
         };
         waits.insert(node, "waits".to_owned());
         let search = Search::Item {
@@ -155,8 +157,8 @@ impl Scripted for DhtScript {
             salt: name,
             first: false,
         };
-        let id = nodes.own.ask(node, what);
-        nodes.step(node, Input::Requested(Command::Search { id, search, timeout: PATIENCE, trace: false }))?;
+        let id = nodes.own.add_pending(node, what);
+        nodes.step(node, Input::Requested(Command::Search { id, search, timeout: REQUEST_TIMEOUT, trace: false }))?;
         Ok(Answer::Asked)
     }
 
@@ -190,8 +192,8 @@ impl Scripted for DhtScript {
             ("state", json!(state)),
             ("knows", json!(knows)),
             ("keeps", if keeps.is_empty() { Value::Null } else { json!(keeps) }),
-            ("put", json!(nodes.own.put.get(&node))),
-            ("got", json!(nodes.own.got.get(&node))),
+            ("put", json!(nodes.own.put_results.get(&node))),
+            ("got", json!(nodes.own.get_results.get(&node))),
         ])
     }
 
@@ -209,10 +211,10 @@ impl Scripted for DhtScript {
         match event {
             Event::Found { id, found } => self.on_found(node, id, *found, application),
             Event::Stored { id, stored: Stored { copies, .. } } => {
-                if let Some((_, What::Store { name, version })) = self.asked.remove(&id) {
-                    self.put.insert(node, format!("{copies} copies"));
+                if let Some((_, PendingRequest::Store { name, version })) = self.pending.remove(&id) {
+                    self.put_results.insert(node, format!("{copies} copies"));
                     let told = [("put", json!(text_of(&name))), ("version", json!(version)), ("copies", json!(copies))];
-                    self.tell(node, copies > 0, told);
+                    self.report(node, copies > 0, told);
                 }
                 Ok(())
             }
@@ -228,7 +230,7 @@ impl Scripted for DhtScript {
     }
 
     fn on_crashed(&mut self, node: usize) {
-        self.asked.retain(|_, (asked, _)| *asked != node);
+        self.pending.retain(|_, (asked, _)| *asked != node);
     }
 
     fn take_late(&mut self) -> Vec<Late> {
@@ -242,14 +244,14 @@ impl Scripted for DhtScript {
 }
 
 impl DhtScript {
-    fn ask(&mut self, node: usize, what: What) -> RequestId {
+    fn add_pending(&mut self, node: usize, what: PendingRequest) -> RequestId {
         self.next_request += 1;
         let id = RequestId(self.next_request);
-        self.asked.insert(id, (node, what));
+        self.pending.insert(id, (node, what));
         id
     }
 
-    fn tell(&mut self, node: usize, ok: bool, told: impl IntoIterator<Item = (&'static str, Value)>) {
+    fn report(&mut self, node: usize, ok: bool, told: impl IntoIterator<Item = (&'static str, Value)>) {
         self.late.push(Late { ok, facts: facts([("id", json!(node))].into_iter().chain(told)) });
     }
 
@@ -260,19 +262,19 @@ impl DhtScript {
         found: Found,
         application: &mut Application,
     ) -> Result<(), String> {
-        let Some((_, what)) = self.asked.remove(&id) else { return Ok(()) };
+        let Some((_, what)) = self.pending.remove(&id) else { return Ok(()) };
         let version = found.item.as_ref().and_then(Item::seq);
         match what {
-            What::Put { name, text } => {
+            PendingRequest::Put { name, text } => {
                 let version = version.unwrap_or_default() + 1;
                 let value = [text.len().to_string().as_bytes(), b":", &text].concat();
                 let item = Item::mutable(&owner(), name.clone(), version, value.into());
                 self.texts.entry(name.clone()).or_default().insert(text);
-                let id = self.ask(node, What::Store { name, version });
+                let id = self.add_pending(node, PendingRequest::Store { name, version });
                 let what = Store::Item { item, cas: None };
-                application.0.push(Command::Store { id, what, places: found.places, timeout: PATIENCE });
+                application.0.push(Command::Store { id, what, places: found.places, timeout: REQUEST_TIMEOUT });
             }
-            What::Get { name } => {
+            PendingRequest::Get { name } => {
                 let text = found.item.and_then(|item| {
                     let colon = item.value.iter().position(|byte| *byte == b':')?;
                     Some(item.value.slice(colon + 1..))
@@ -283,7 +285,7 @@ impl DhtScript {
                     return Err(format!("integrity: node {node} receives {text:?}, which no client has stored"));
                 }
                 let text = text.as_ref().map(text_of);
-                self.got.insert(node, text.clone().unwrap_or_else(|| "nothing".to_owned()));
+                self.get_results.insert(node, text.clone().unwrap_or_else(|| "nothing".to_owned()));
                 let told = [
                     ("get", json!(text_of(&name))),
                     ("text", json!(text)),
@@ -292,9 +294,9 @@ impl DhtScript {
                     ("forged", json!(found.forged)),
                     ("hops", json!(found.hops)),
                 ];
-                self.tell(node, text.is_some(), told);
+                self.report(node, text.is_some(), told);
             }
-            What::Store { .. } => {} // a store request ends with `Event::Stored` instead
+            PendingRequest::Store { .. } => {} // a store request ends with `Event::Stored` instead
         }
         Ok(())
     }

@@ -19,7 +19,7 @@ use crate::protocol::{Effect, Effects, Input, Protocol, Time};
 use crate::sim::faults::draw_within;
 
 /// Size of the IPv4 and UDP headers of a datagram, in bytes.
-const HEADERS: u64 = 28;
+const HEADER_BYTES: u64 = 28;
 
 /// All nodes of a large network and the messages in flight between them.
 pub struct Swarm {
@@ -30,10 +30,10 @@ pub struct Swarm {
     /// Future events as (time in nanoseconds, scheduling order, index in `events`), earliest first.
     queue: BinaryHeap<Reverse<(u64, u64, u32)>>,
     scheduled: u64,
-    events: Vec<Option<Happens>>,
+    events: Vec<Option<SwarmEvent>>,
     free: Vec<u32>,
     effects: Effects<Kademlia>,
-    told: Vec<(Node, Event)>,
+    emitted: Vec<(Node, Event)>,
     /// The colluding attackers and their targets.
     pub crowd: Crowd,
     /// Total traffic so far.
@@ -41,7 +41,7 @@ pub struct Swarm {
     /// The traffic in bytes of `find_node` queries and their responses, for each target that the caller has inserted.
     pub watched: BTreeMap<Id, u64>,
     /// Target of the `find_node` query that a node is handling, so that the response is counted in `watched`.
-    about: Option<Id>,
+    current_target: Option<Id>,
 }
 
 /// Traffic counters.
@@ -59,14 +59,14 @@ struct Member {
     /// Deadline of each timer, in the order of `TIMERS`.
     timers: [Option<Time>; TIMERS.len()],
     /// Time of the node's earliest wake-up event in the queue.
-    wakes: Option<Time>,
+    wake_at: Option<Time>,
     /// True if the node can send queries but receives none.
     is_silent: bool,
 }
 
 const TIMERS: [Timer; 2] = [Timer::Deadline, Timer::Upkeep];
 
-const fn place(timer: Timer) -> usize {
+const fn timer_index(timer: Timer) -> usize {
     match timer {
         Timer::Deadline => 0,
         Timer::Upkeep => 1,
@@ -74,7 +74,7 @@ const fn place(timer: Timer) -> usize {
 }
 
 /// A scheduled event. Messages are boxed, so that routing tables can reuse their memory after a burst of messages.
-enum Happens {
+enum SwarmEvent {
     Arrives { from: Endpoint, to: Endpoint, message: Box<Message> },
     Wakes(Node),
 }
@@ -92,11 +92,11 @@ impl Swarm {
             events: Vec::new(),
             free: Vec::new(),
             effects: Effects::new(),
-            told: Vec::new(),
+            emitted: Vec::new(),
             crowd: Crowd::default(),
             sent: Sent::default(),
             watched: BTreeMap::new(),
-            about: None,
+            current_target: None,
         }
     }
 
@@ -127,7 +127,7 @@ impl Swarm {
         self.members.push(Member {
             machine: Some(Box::new(machine)),
             timers: [None; TIMERS.len()],
-            wakes: None,
+            wake_at: None,
             is_silent: false,
         });
         self.step(node, Input::Started);
@@ -152,7 +152,7 @@ impl Swarm {
 
     /// Removes and returns the events that nodes have emitted since the last call, except [`Event::Queried`].
     pub fn take_told(&mut self) -> Vec<(Node, Event)> {
-        std::mem::take(&mut self.told)
+        std::mem::take(&mut self.emitted)
     }
 
     /// Processes the next event and returns true. If no event is due by `until`, advances the time to `until` and returns false.
@@ -166,13 +166,13 @@ impl Swarm {
         self.now = Time::after_epoch(Duration::from_nanos(at));
         self.free.push(slot);
         match self.events[slot as usize].take().expect("it was scheduled") {
-            Happens::Arrives { from, to, message } => self.arrive(from, to, *message),
-            Happens::Wakes(node) => self.wake(node),
+            SwarmEvent::Arrives { from, to, message } => self.arrive(from, to, *message),
+            SwarmEvent::Wakes(node) => self.wake(node),
         }
         true
     }
 
-    fn schedule(&mut self, at: Time, event: Happens) {
+    fn schedule(&mut self, at: Time, event: SwarmEvent) {
         let slot = self.free.pop().unwrap_or_else(|| {
             self.events.push(None);
             self.events.len() as u32 - 1
@@ -191,39 +191,39 @@ impl Swarm {
         if is_question && self.members[node as usize].is_silent {
             return;
         }
-        self.about = searched(&message);
+        self.current_target = find_node_target(&message);
         match self.crowd.answer(node, to, from, &message) {
             Some(lie) => self.send(to, from, lie),
             None if to.port() == PORT => self.step(node, Input::Received { from, message }),
             None => {}
         }
-        self.about = None;
+        self.current_target = None;
     }
 
     fn wake(&mut self, node: Node) {
         let now = self.now;
-        if self.members[node as usize].wakes.take_if(|wakes| *wakes == now).is_none() {
+        if self.members[node as usize].wake_at.take_if(|wakes| *wakes == now).is_none() {
             return; // an earlier wake-up has replaced this one
         }
         for timer in TIMERS {
             let member = &mut self.members[node as usize];
-            if member.timers[place(timer)].take_if(|at| *at <= now).is_some() {
+            if member.timers[timer_index(timer)].take_if(|at| *at <= now).is_some() {
                 self.step(node, Input::Elapsed(timer));
             }
         }
-        self.set_alarm(node);
+        self.schedule_wake_up(node);
     }
 
     /// Schedules a wake-up for the node's next timer, unless an earlier wake-up is queued. This keeps the queue short, because most timers
     /// are reset before they expire.
-    fn set_alarm(&mut self, node: Node) {
+    fn schedule_wake_up(&mut self, node: Node) {
         let member = &mut self.members[node as usize];
         let Some(next) = member.timers.iter().flatten().min().copied().filter(|_| member.machine.is_some()) else {
             return;
         };
-        if member.wakes.is_none_or(|wakes| next < wakes) {
-            member.wakes = Some(next);
-            self.schedule(next, Happens::Wakes(node));
+        if member.wake_at.is_none_or(|wakes| next < wakes) {
+            member.wake_at = Some(next);
+            self.schedule(next, SwarmEvent::Wakes(node));
         }
     }
 
@@ -240,38 +240,38 @@ impl Swarm {
                 Effect::Meanwhile { .. } => {}
                 Effect::Send { to, message } => self.send(endpoint(node), to, message),
                 Effect::SetTimer(timer, length) => self.set_timer(node, timer, &length),
-                Effect::CancelTimer(timer) => self.members[node as usize].timers[place(timer)] = None,
+                Effect::CancelTimer(timer) => self.members[node as usize].timers[timer_index(timer)] = None,
                 Effect::Emit(Event::Queried { .. }) | Effect::EmitAtOnce(Event::Queried { .. }) => {}
-                Effect::Emit(event) | Effect::EmitAtOnce(event) => self.told.push((node, event)),
+                Effect::Emit(event) | Effect::EmitAtOnce(event) => self.emitted.push((node, event)),
             }
         }
         self.effects = effects;
-        self.set_alarm(node);
+        self.schedule_wake_up(node);
     }
 
     fn set_timer(&mut self, node: Node, timer: Timer, length: &RangeInclusive<Duration>) {
         let at = self.now + draw_within(&mut self.rng, length);
-        self.members[node as usize].timers[place(timer)] = Some(at);
+        self.members[node as usize].timers[timer_index(timer)] = Some(at);
     }
 
     fn send(&mut self, from: Endpoint, to: Endpoint, mut message: Message) {
         let bytes = message.encoded_len();
         message.size = bytes as u16;
         self.sent.messages += 1;
-        self.sent.bytes += bytes as u64 + HEADERS;
+        self.sent.bytes += bytes as u64 + HEADER_BYTES;
         let is_answer = matches!(message.body, Body::Reply(_));
-        let about = if is_answer { self.about } else { searched(&message) };
+        let about = if is_answer { self.current_target } else { find_node_target(&message) };
         if let Some(watched) = about.and_then(|about| self.watched.get_mut(&about)) {
-            *watched += bytes as u64 + HEADERS;
+            *watched += bytes as u64 + HEADER_BYTES;
         }
         let (Some(a), Some(b)) = (node_at(from), node_at(to)) else { return };
         let way = self.trips.between(a, b) / 2;
-        self.schedule(self.now + way, Happens::Arrives { from, to, message: Box::new(message) });
+        self.schedule(self.now + way, SwarmEvent::Arrives { from, to, message: Box::new(message) });
     }
 }
 
 /// Returns the target of a `find_node` query, or `None` for any other message.
-const fn searched(message: &Message) -> Option<Id> {
+const fn find_node_target(message: &Message) -> Option<Id> {
     match &message.body {
         Body::Query(Query { method: Method::FindNode { target }, .. }) => Some(*target),
         Body::Query(_) | Body::Reply(_) | Body::Error(_) | Body::Bad(_) => None,

@@ -13,7 +13,7 @@ use crate::kademlia::{
 use crate::protocol::{Effect, Effects, Input, NoRecord, Protocol, Time};
 
 /// Size of the largest response in bytes, used to convert the limit on responses to a limit on bytes.
-const FULL: u64 = 1472;
+const MAX_RESPONSE_BYTES: u64 = 1472;
 
 /// The behaviour of a simulated node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -32,11 +32,11 @@ pub struct Witness {
     machine: Kademlia,
     manner: Manner,
     /// Address and transaction id of each query that has no response yet.
-    asked: BTreeSet<(Endpoint, Bytes)>,
+    pending_queries: BTreeSet<(Endpoint, Bytes)>,
     /// The contacts that have responded to a query of this node.
-    heard: BTreeSet<Contact>,
+    responders: BTreeSet<Contact>,
     /// The current second, and the response bytes sent to each address in that second.
-    answered: (u64, BTreeMap<Endpoint, u64>),
+    response_bytes: (u64, BTreeMap<Endpoint, u64>),
     rng: ChaCha8Rng,
 }
 
@@ -46,9 +46,9 @@ impl Witness {
             rng: ChaCha8Rng::seed_from_u64(config.seed),
             machine: Kademlia::new(config),
             manner,
-            asked: BTreeSet::new(),
-            heard: BTreeSet::new(),
-            answered: (0, BTreeMap::new()),
+            pending_queries: BTreeSet::new(),
+            responders: BTreeSet::new(),
+            response_bytes: (0, BTreeMap::new()),
         }
     }
 
@@ -70,8 +70,8 @@ impl Witness {
     fn on_message(&mut self, from: Endpoint, message: &Message) {
         match &message.body {
             Body::Reply(Reply { id, .. }) => {
-                if self.asked.remove(&(from, message.transaction.clone())) {
-                    self.heard.insert(Contact { id: *id, at: from });
+                if self.pending_queries.remove(&(from, message.transaction.clone())) {
+                    self.responders.insert(Contact { id: *id, at: from });
                 }
             }
             Body::Error(_) => {}
@@ -87,7 +87,7 @@ impl Witness {
     fn on_send(&mut self, now: Time, to: Endpoint, message: &mut Message) {
         match &mut message.body {
             Body::Query(_) | Body::Bad(_) => {
-                self.asked.insert((to, message.transaction.clone()));
+                self.pending_queries.insert((to, message.transaction.clone()));
                 return;
             }
             Body::Reply(reply) if self.manner == Manner::Liar => lie(&mut self.rng, reply),
@@ -95,20 +95,20 @@ impl Witness {
         }
         assert!(self.manner != Manner::ReadOnly, "a read-only node answers {to}");
         let second = now.since_epoch().as_secs();
-        if self.answered.0 != second {
-            self.answered = (second, BTreeMap::new());
+        if self.response_bytes.0 != second {
+            self.response_bytes = (second, BTreeMap::new());
         }
         if self.manner == Manner::Honest && !to.is_local() {
-            let bytes = self.answered.1.entry(to).or_default();
+            let bytes = self.response_bytes.1.entry(to).or_default();
             *bytes += message.encoded_len() as u64;
-            let most = FULL * u64::from(self.machine.config().limits.replies_per_source);
+            let most = MAX_RESPONSE_BYTES * u64::from(self.machine.config().limits.replies_per_source);
             assert!(*bytes <= most, "{to} gets {bytes} bytes of answers in one second, but the limit is {most}");
         }
     }
 
     /// Asserts that the routing table holds only nodes that have responded, and that the item limit is respected.
     fn check(&self) {
-        let stranger = self.machine.contacts().find(|contact| !self.heard.contains(contact));
+        let stranger = self.machine.contacts().find(|contact| !self.responders.contains(contact));
         assert!(stranger.is_none(), "{stranger:?} is in a routing table, but has never answered");
         let ((items, _), most) = (self.machine.kept(), self.machine.config().limits.items);
         assert!(items <= most, "a node keeps {items} items, but the limit is {most}");

@@ -21,14 +21,14 @@ pub(super) struct Checker {
 /// The model of the log on a node's disk.
 #[derive(Debug, Default)]
 struct Disk {
-    log: Places,
+    log: LogPositions,
     /// The log that replaces `log` when the snapshot in progress is complete.
-    begun: Option<Places>,
+    pending_snapshot: Option<LogPositions>,
 }
 
 /// The positions of consecutive log entries that follow `base`.
 #[derive(Debug, Default)]
-struct Places {
+struct LogPositions {
     base: Position,
     after: Vec<Position>,
 }
@@ -58,16 +58,16 @@ impl Checker {
             match record {
                 Record::HardState(_) | Record::SnapshotChunk(_) | Record::Committed(_) => {}
                 Record::Append(entries) => {
-                    disk.begun.take_if(|begun| !begun.append(entries));
+                    disk.pending_snapshot.take_if(|begun| !begun.append(entries));
                     disk.log.append(entries);
-                    self.know(node, entries)?;
+                    self.check_log_matching(node, entries)?;
                 }
                 Record::SnapshotBegin(checkpoint) => {
-                    disk.begun = Some(Places { base: checkpoint.last, after: Vec::new() });
+                    disk.pending_snapshot = Some(LogPositions { base: checkpoint.last, after: Vec::new() });
                 }
-                Record::SnapshotTail(entries) => drop(disk.begun.take_if(|begun| !begun.append(entries))),
+                Record::SnapshotTail(entries) => drop(disk.pending_snapshot.take_if(|begun| !begun.append(entries))),
                 Record::SnapshotEnd => {
-                    let Some(begun) = disk.begun.take() else { continue };
+                    let Some(begun) = disk.pending_snapshot.take() else { continue };
                     let last = begun.base;
                     disk.log = begun;
                     if let Some((known, _)) =
@@ -85,7 +85,7 @@ impl Checker {
         Ok(())
     }
 
-    fn know(&mut self, node: NodeId, entries: &[Entry]) -> Result<(), String> {
+    fn check_log_matching(&mut self, node: NodeId, entries: &[Entry]) -> Result<(), String> {
         for entry in entries {
             let Some(before) = self.disks[&node].log.at(entry.position.index.prev()) else { continue };
             let (known, known_before) = self.entries.entry(entry.position).or_insert((entry.clone(), before));
@@ -161,7 +161,7 @@ fn has(raft: &Raft, position: Position) -> bool {
     position.index < raft.log().base().index || raft.log().contains(position)
 }
 
-impl Places {
+impl LogPositions {
     fn at(&self, index: Index) -> Option<Position> {
         match index.0.checked_sub(self.base.index.0)? {
             0 => Some(self.base),
@@ -208,7 +208,7 @@ mod tests {
     }
 
     /// Returns the leader of a single-node cluster that has committed its first entry, and the records that the leader wrote.
-    fn alone() -> (Raft, Vec<Record>) {
+    fn single_node_leader() -> (Raft, Vec<Record>) {
         let mut raft = Raft::recover(Config::new(n(1), 0, [n(1)]), []).unwrap();
         let mut effects = Effects::new();
         raft.step(Time::after_epoch(Duration::from_secs(1)), Input::Started, &mut effects);
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[track_caller]
-    fn violates(result: Result<(), String>, property: &str) {
+    fn assert_violates(result: Result<(), String>, property: &str) {
         let what = result.expect_err(property);
         assert!(what.starts_with(property), "{what}");
     }
@@ -236,7 +236,7 @@ mod tests {
         for (node, term) in [(1, 1), (2, 2), (1, 1), (1, 3)] {
             assert_eq!(checker.on_leader(n(node), Term(term), None), Ok(()));
         }
-        violates(checker.on_leader(n(3), Term(2), None), "election safety");
+        assert_violates(checker.on_leader(n(3), Term(2), None), "election safety");
     }
 
     #[test]
@@ -245,14 +245,14 @@ mod tests {
         let mut checker = Checker::default();
         assert_eq!(checker.on_durable(n(1), &append(&[entry(1, 1, "a"), entry(2, 2, "b")])), Ok(()));
         assert_eq!(checker.on_durable(n(2), &append(&[entry(1, 1, "a")])), Ok(()));
-        violates(checker.on_durable(n(3), &append(&[entry(1, 1, "c")])), "log matching");
-        violates(checker.on_durable(n(4), &append(&[entry(2, 1, "d"), entry(2, 2, "b")])), "log matching");
+        assert_violates(checker.on_durable(n(3), &append(&[entry(1, 1, "c")])), "log matching");
+        assert_violates(checker.on_durable(n(4), &append(&[entry(2, 1, "d"), entry(2, 2, "b")])), "log matching");
     }
 
     #[test]
     fn commit_without_durable_majority_is_detected() {
-        let (raft, records) = alone();
-        violates(Checker::default().on_commit(n(1), &raft), "durability");
+        let (raft, records) = single_node_leader();
+        assert_violates(Checker::default().on_commit(n(1), &raft), "durability");
         let mut checker = Checker::default();
         assert_eq!(checker.on_durable(n(1), &records), Ok(()));
         assert_eq!(checker.on_commit(n(1), &raft), Ok(()));
@@ -260,19 +260,19 @@ mod tests {
 
     #[test]
     fn commit_index_may_decrease_only_after_restart() {
-        let (raft, records) = alone();
+        let (raft, records) = single_node_leader();
         let empty = Raft::recover(Config::new(n(1), 0, [n(1)]), []).unwrap();
         let mut checker = Checker::default();
         assert_eq!(checker.on_durable(n(1), &records), Ok(()));
         assert_eq!(checker.on_commit(n(1), &raft), Ok(()));
-        violates(checker.on_commit(n(1), &empty), "commit never goes back");
+        assert_violates(checker.on_commit(n(1), &empty), "commit never goes back");
         checker.on_restart(n(1));
         assert_eq!(checker.on_commit(n(1), &empty), Ok(()));
     }
 
     #[test]
     fn snapshot_conflicting_with_committed_entry_is_detected() {
-        let (raft, records) = alone();
+        let (raft, records) = single_node_leader();
         let mut checker = Checker::default();
         assert_eq!(checker.on_durable(n(1), &records), Ok(()));
         assert_eq!(checker.on_commit(n(1), &raft), Ok(()));
@@ -282,6 +282,6 @@ mod tests {
             [Record::SnapshotBegin(checkpoint), Record::SnapshotEnd]
         };
         assert_eq!(checker.on_durable(n(2), &snapshot(at(1, 1))), Ok(()));
-        violates(checker.on_durable(n(3), &snapshot(at(7, 1))), "state-machine safety");
+        assert_violates(checker.on_durable(n(3), &snapshot(at(7, 1))), "state-machine safety");
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand_chacha::rand_core::Rng;
 
-use super::kv_model::{KvOperation, Told, Write, check};
+use super::kv_model::{KvOperation, Write, WriteResult, check};
 use crate::kv::command::{Outcome, SessionId, SessionRequest};
 use crate::node_id::NodeId;
 use crate::protocol::Time;
@@ -24,7 +24,7 @@ const KEYS: u64 = 3;
 pub(super) struct Clients {
     clients: Vec<Client>,
     /// The pending requests, at most one per client.
-    asked: BTreeMap<RequestId, Asked>,
+    pending: BTreeMap<RequestId, PendingRequest>,
     history: BTreeMap<Bytes, Vec<Span<KvOperation>>>,
     /// The last value read from each key, used as the expected value of compare-and-set.
     last_read: BTreeMap<Bytes, Option<Bytes>>,
@@ -34,20 +34,20 @@ pub(super) struct Clients {
 /// A simulated client, which sends one request at a time with a short delay between requests.
 struct Client {
     next_at: Time,
-    busy: Option<RequestId>,
+    in_flight: Option<RequestId>,
     /// A write with a session and an unknown outcome. The client retries this write on a random node.
-    again: Option<Asked>,
+    retry: Option<PendingRequest>,
     /// All names that the client has used. The last name identifies its current session.
     names: Vec<String>,
 }
 
 impl Client {
     fn new(number: usize) -> Self {
-        Self { next_at: Time::ZERO, busy: None, again: None, names: vec![format!("c{number}")] }
+        Self { next_at: Time::ZERO, in_flight: None, retry: None, names: vec![format!("c{number}")] }
     }
 }
 
-struct Asked {
+struct PendingRequest {
     client: usize,
     node: NodeId,
     key: Bytes,
@@ -62,7 +62,7 @@ impl Clients {
     pub(super) fn new(count: usize) -> Self {
         Self {
             clients: (0..count).map(Client::new).collect(),
-            asked: BTreeMap::new(),
+            pending: BTreeMap::new(),
             history: BTreeMap::new(),
             last_read: BTreeMap::new(),
             retried: 0,
@@ -71,7 +71,7 @@ impl Clients {
 
     /// Returns the time at which the next idle client sends a request.
     pub(super) fn next_at(&self) -> Option<Time> {
-        self.clients.iter().filter(|client| client.busy.is_none()).map(|client| client.next_at).min()
+        self.clients.iter().filter(|client| client.in_flight.is_none()).map(|client| client.next_at).min()
     }
 
     /// Returns the number of requests with a result and the number of requests with an unknown outcome.
@@ -96,25 +96,25 @@ impl Clients {
 
     /// Treats the outcome of all pending requests to the crashed node as unknown.
     pub(super) fn on_crash(&mut self, world: &World<RaftKv>, node: NodeId) {
-        let lost: Vec<_> = self.asked.iter().filter(|(_, a)| a.node == node).map(|(id, _)| *id).collect();
+        let lost: Vec<_> = self.pending.iter().filter(|(_, a)| a.node == node).map(|(id, _)| *id).collect();
         for id in lost {
             self.outcome_unknown(world, id);
         }
     }
 
     /// Sends a request from every idle client whose delay has passed.
-    pub(super) fn ask(&mut self, world: &mut World<RaftKv>, next_request: &mut u64) {
+    pub(super) fn send_requests(&mut self, world: &mut World<RaftKv>, next_request: &mut u64) {
         let now = world.now();
         for client in 0..self.clients.len() {
-            if self.clients[client].busy.is_some() || self.clients[client].next_at > now {
+            if self.clients[client].in_flight.is_some() || self.clients[client].next_at > now {
                 continue;
             }
             self.clients[client].next_at = now + Duration::from_micros(world.rng().next_u64() % 100_000);
             let peers = world.peers().to_vec();
             let rng = world.rng();
             let node = pick(rng, &peers);
-            if let Some(asked) = self.clients[client].again.take() {
-                self.ask_one(world, next_request, Asked { node, tries: asked.tries + 1, ..asked });
+            if let Some(asked) = self.clients[client].retry.take() {
+                self.send_request(world, next_request, PendingRequest { node, tries: asked.tries + 1, ..asked });
                 continue;
             }
             let key = Bytes::from(format!("k{}", rng.next_u64() % KEYS));
@@ -131,7 +131,11 @@ impl Clients {
             let session = (has_session && matches!(operation, KvOperation::Write(..)))
                 .then(|| SessionId { client: self.name_of(client), sequence: *next_request });
             let called = now.since_epoch().as_micros() as u64;
-            self.ask_one(world, next_request, Asked { client, node, key, called, session, tries: 0, operation });
+            self.send_request(
+                world,
+                next_request,
+                PendingRequest { client, node, key, called, session, tries: 0, operation },
+            );
         }
     }
 
@@ -147,7 +151,7 @@ impl Clients {
         self.clients[client].names.push(format!("c{client}-{number}{since}"));
     }
 
-    fn ask_one(&mut self, world: &mut World<RaftKv>, next_request: &mut u64, asked: Asked) {
+    fn send_request(&mut self, world: &mut World<RaftKv>, next_request: &mut u64, asked: PendingRequest) {
         let id = RequestId(*next_request);
         *next_request += 1;
         let ask = match &asked.operation {
@@ -164,20 +168,20 @@ impl Clients {
         let taken = world.request(asked.node, raft_kv::Command { id, ask, timeout });
         let client = &mut self.clients[asked.client];
         if taken {
-            client.busy = Some(id);
-            self.asked.insert(id, asked);
+            client.in_flight = Some(id);
+            self.pending.insert(id, asked);
         } else if asked.tries > 0 {
-            client.again = Some(asked); // the node is down
+            client.retry = Some(asked); // the node is down
         }
     }
 
     /// Handles a request with an unknown outcome. A write with a session is retried; any other request is abandoned.
     fn outcome_unknown(&mut self, world: &World<RaftKv>, id: RequestId) {
-        match self.asked.get(&id) {
+        match self.pending.get(&id) {
             Some(asked) if asked.session.is_some() => {
-                let asked = self.asked.remove(&id).expect("it was there");
+                let asked = self.pending.remove(&id).expect("it was there");
                 let client = &mut self.clients[asked.client];
-                (client.busy, client.again) = (None, Some(asked));
+                (client.in_flight, client.retry) = (None, Some(asked));
             }
             Some(_) | None => self.finish(world, id, None),
         }
@@ -189,7 +193,7 @@ impl Clients {
         id: RequestId,
         answer: Result<Answer, RequestError>,
     ) -> Result<(), String> {
-        let Some(asked) = self.asked.get(&id) else { return Ok(()) };
+        let Some(asked) = self.pending.get(&id) else { return Ok(()) };
         let result = match (&asked.operation, answer) {
             (KvOperation::Write(..), Ok(Answer::Written(outcome @ (Outcome::Forgotten | Outcome::NameTaken)))) => {
                 return Err(format!("exactly-once: {id:?} got the answer {outcome:?}"));
@@ -198,14 +202,16 @@ impl Clients {
                 let (client, is_sure) = (asked.client, asked.tries == 0);
                 self.rename(world, client);
                 if is_sure {
-                    self.asked.remove(&id); // a rejected first attempt had no effect, so the history omits it
-                    self.clients[client].busy = None;
+                    self.pending.remove(&id); // a rejected first attempt had no effect, so the history omits it
+                    self.clients[client].in_flight = None;
                 } else {
                     self.finish(world, id, None);
                 }
                 return Ok(());
             }
-            (KvOperation::Write(write, _), Ok(Answer::Written(ref outcome))) if let Some(told) = Told::new(outcome) => {
+            (KvOperation::Write(write, _), Ok(Answer::Written(ref outcome)))
+                if let Some(told) = WriteResult::new(outcome) =>
+            {
                 Some(KvOperation::Write(write.clone(), Some(told)))
             }
             (KvOperation::Get(_), Ok(Answer::Value(value))) => Some(KvOperation::Get(Some(value.map(|v| v.value)))),
@@ -219,8 +225,8 @@ impl Clients {
             }
             // The request certainly had no effect, so the history omits it.
             (_, Err(RequestError::NoLeader | RequestError::TooLate | RequestError::Overloaded)) => {
-                let asked = self.asked.remove(&id).expect("it was there");
-                self.clients[asked.client].busy = None;
+                let asked = self.pending.remove(&id).expect("it was there");
+                self.clients[asked.client].in_flight = None;
                 return Ok(());
             }
             (operation, answer) => {
@@ -233,13 +239,13 @@ impl Clients {
 
     /// Completes a request and adds it to the history. `seen` is the result that the client received, or `None` if the outcome is unknown.
     fn finish(&mut self, world: &World<RaftKv>, id: RequestId, seen: Option<KvOperation>) {
-        let Some(asked) = self.asked.remove(&id) else { return };
-        self.clients[asked.client].busy = None;
+        let Some(asked) = self.pending.remove(&id) else { return };
+        self.clients[asked.client].in_flight = None;
         self.retried += usize::from(asked.tries > 0 && seen.is_some());
         self.record(world, asked, seen);
     }
 
-    fn record(&mut self, world: &World<RaftKv>, asked: Asked, seen: Option<KvOperation>) {
+    fn record(&mut self, world: &World<RaftKv>, asked: PendingRequest, seen: Option<KvOperation>) {
         if let Some(KvOperation::Get(Some(value))) = &seen {
             self.last_read.insert(asked.key.clone(), value.clone());
         }
@@ -253,10 +259,10 @@ impl Clients {
 
     /// Stops all clients. Their pending writes enter the history with an unknown outcome.
     pub(super) fn abandon(&mut self, world: &World<RaftKv>) {
-        for id in self.asked.keys().copied().collect::<Vec<_>>() {
+        for id in self.pending.keys().copied().collect::<Vec<_>>() {
             self.finish(world, id, None);
         }
-        for asked in std::mem::take(&mut self.clients).into_iter().filter_map(|client| client.again) {
+        for asked in std::mem::take(&mut self.clients).into_iter().filter_map(|client| client.retry) {
             self.record(world, asked, None);
         }
     }

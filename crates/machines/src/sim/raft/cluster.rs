@@ -41,7 +41,7 @@ const CLIENTS: usize = 4;
 /// Snapshot threshold. This value causes a snapshot every few dozen writes.
 const SNAPSHOT_EVERY: u64 = 2000;
 /// Interval at which nodes that are not members are shut down after the faults end.
-const TIDY: Duration = Duration::from_millis(50);
+const CLEANUP_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Statistics of a run.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -87,9 +87,9 @@ pub struct Cluster {
     /// Range of election timeouts. Some runs use a narrow range, so that most elections have several candidates.
     election_timeout: RangeInclusive<Duration>,
     /// Rate of operator requests (membership changes, leader transfers and snapshots), in millionths per tick.
-    members: u32,
+    operator_rate: u32,
     /// Optional limit on the client sessions that the store remembers. The limit is so low that sessions are evicted during retries.
-    remembered: Option<usize>,
+    session_limit: Option<usize>,
     checker: Checker,
     clients: Clients,
     operator: Operator,
@@ -97,20 +97,20 @@ pub struct Cluster {
     /// The pending test writes, one per node, that must succeed after the faults end.
     probes: BTreeMap<RequestId, NodeId>,
     /// Time of the next shutdown of nodes that are not members. `None` until the faults end.
-    tidy_at: Option<Time>,
+    cleanup_at: Option<Time>,
 }
 
 impl fmt::Display for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let on = |on| if on { "on" } else { "off" };
         let (pre_vote, check_quorum, timeout) = (on(self.pre_vote), on(self.check_quorum), &self.election_timeout);
-        let (faults, members, tick) = (&self.draws.faults, percent(self.members), TICK.as_millis());
+        let (faults, members, tick) = (&self.draws.faults, percent(self.operator_rate), TICK.as_millis());
         write!(
             f,
             "pre-vote {pre_vote}, check-quorum {check_quorum}, election timeout {timeout:?}, {faults}, membership changes \
              {members:.2} %; cuts, crashes, pauses and membership changes are drawn every {tick} ms"
         )?;
-        self.remembered.map_or(Ok(()), |clients| write!(f, ", the store remembers {clients} clients"))
+        self.session_limit.map_or(Ok(()), |clients| write!(f, ", the store remembers {clients} clients"))
     }
 }
 
@@ -128,21 +128,21 @@ impl Scenario for Cluster {
         let check_quorum = !rng.next_u64().is_multiple_of(4);
         let draws = Draws::new(rng, plan);
         let changes = draw_rate(rng, 20_000);
-        let members = if plan.has(MEMBERS) { changes } else { 0 };
+        let operator_rate = if plan.has(MEMBERS) { changes } else { 0 };
         Self {
             peers: (1..=plan.nodes).map(NodeId::numbered).collect(),
             draws,
             pre_vote,
             check_quorum,
             election_timeout: Duration::from_millis(150)..=latest,
-            members,
-            remembered: rng.next_u64().is_multiple_of(4).then_some(2),
+            operator_rate,
+            session_limit: rng.next_u64().is_multiple_of(4).then_some(2),
             checker: Checker::default(),
             clients: Clients::new(CLIENTS),
-            operator: Operator::new(plan.nodes, members),
+            operator: Operator::new(plan.nodes, operator_rate),
             next_request: 0,
             probes: BTreeMap::new(),
-            tidy_at: None,
+            cleanup_at: None,
         }
     }
 
@@ -169,7 +169,7 @@ impl Scenario for Cluster {
             check_quorum: self.check_quorum,
             ..raft::Config::new(self.peers[0], 0, self.peers.iter().copied())
         };
-        let remembered = self.remembered;
+        let remembered = self.session_limit;
         Box::new(move |id, boot_nonce, records| {
             let mut config = raft::Config { id, boot_nonce, ..config.clone() };
             if !config.initial.contains(id) {
@@ -182,14 +182,14 @@ impl Scenario for Cluster {
     }
 
     fn next_at(&self) -> Option<Time> {
-        [self.clients.next_at(), self.operator.next_at(), self.tidy_at].into_iter().flatten().min()
+        [self.clients.next_at(), self.operator.next_at(), self.cleanup_at].into_iter().flatten().min()
     }
 
     fn act(&mut self, world: &mut World<RaftKv>) {
-        self.clients.ask(world, &mut self.next_request);
-        self.operator.ask(world, &mut self.next_request);
-        if self.tidy_at.is_some_and(|at| at <= world.now()) {
-            self.tidy(world);
+        self.clients.send_requests(world, &mut self.next_request);
+        self.operator.send_request(world, &mut self.next_request);
+        if self.cleanup_at.is_some_and(|at| at <= world.now()) {
+            self.retire_non_members(world);
         }
     }
 
@@ -237,8 +237,8 @@ impl Scenario for Cluster {
 
     fn on_healed(&mut self, world: &mut World<RaftKv>) {
         self.clients.abandon(world);
-        self.operator.rest();
-        self.tidy_at = Some(world.now() + TIDY);
+        self.operator.stop();
+        self.cleanup_at = Some(world.now() + CLEANUP_INTERVAL);
         for node in world.peers().to_vec() {
             self.probe(world, node);
         }
@@ -291,13 +291,13 @@ impl Scenario for Cluster {
 
 impl Cluster {
     /// Shuts down the nodes that are certainly not members. Faults may have kept the operator from learning that a node was removed.
-    fn tidy(&mut self, world: &mut World<RaftKv>) {
-        for node in operator::outsiders(world) {
+    fn retire_non_members(&mut self, world: &mut World<RaftKv>) {
+        for node in operator::non_members(world) {
             world.retire(node);
         }
         let peers = world.peers();
         self.probes.retain(|_, probed| peers.contains(probed));
-        self.tidy_at = Some(world.now() + TIDY);
+        self.cleanup_at = Some(world.now() + CLEANUP_INTERVAL);
     }
 
     /// Checks that the node's committed entries match those of all other nodes. Skips a node with pending disk writes, because a leader

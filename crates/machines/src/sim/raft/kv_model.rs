@@ -10,7 +10,7 @@ use crate::sim::history::{self, Span, Verdict};
 /// A client operation on one key, with its result if the client received one.
 #[derive(Clone, Debug)]
 pub(super) enum KvOperation {
-    Write(Write, Option<Told>),
+    Write(Write, Option<WriteResult>),
     Get(Option<Option<Bytes>>),
 }
 
@@ -39,7 +39,7 @@ impl Write {
 
 /// The result that a client received for a write.
 #[derive(Clone, Debug)]
-pub(super) enum Told {
+pub(super) enum WriteResult {
     Set,
     /// The model ignores whether the key existed, because `without_unseen_writes` removes some writes from the history.
     Deleted,
@@ -49,7 +49,7 @@ pub(super) enum Told {
     RefusedEarlier,
 }
 
-impl Told {
+impl WriteResult {
     /// Converts an outcome. Returns `None` if the store rejected the session, or if the outcome does not belong to a client write.
     pub(super) fn new(outcome: &Outcome) -> Option<Self> {
         match outcome {
@@ -95,7 +95,7 @@ fn without_unseen_writes(spans: &[Span<KvOperation>]) -> Vec<Span<KvOperation>> 
         match &span.operation {
             KvOperation::Get(value) => seen.extend(value.clone().flatten()),
             KvOperation::Write(write, told) => {
-                if let Some(Told::Refused(current)) = told {
+                if let Some(WriteResult::Refused(current)) = told {
                     seen.extend(current.clone());
                 }
                 // A compare-and-set sees the value it expects.
@@ -106,7 +106,7 @@ fn without_unseen_writes(spans: &[Span<KvOperation>]) -> Vec<Span<KvOperation>> 
     let matters = |span: &&Span<KvOperation>| match &span.operation {
         KvOperation::Write(Write { value: Some(value), .. }, None) => seen.contains(value),
         // This write changed nothing. The unknown value that failed its condition may come from a write that is removed here.
-        KvOperation::Write(_, Some(Told::RefusedEarlier)) => false,
+        KvOperation::Write(_, Some(WriteResult::RefusedEarlier)) => false,
         KvOperation::Write(..) | KvOperation::Get(_) => true,
     };
     spans.iter().filter(matters).cloned().collect()
@@ -120,17 +120,17 @@ impl history::Operation<Option<Bytes>> for KvOperation {
             Self::Write(write, told) if write.takes_effect(state) => {
                 let fits = match told {
                     None => true,
-                    Some(Told::Set) => write.value.is_some(),
-                    Some(Told::Deleted) => write.value.is_none(),
-                    Some(Told::Refused(_) | Told::RefusedEarlier) => false,
+                    Some(WriteResult::Set) => write.value.is_some(),
+                    Some(WriteResult::Deleted) => write.value.is_none(),
+                    Some(WriteResult::Refused(_) | WriteResult::RefusedEarlier) => false,
                 };
                 fits.then(|| write.value.clone())
             }
             Self::Write(_, told) => {
                 let fits = match told {
-                    None | Some(Told::RefusedEarlier) => true,
-                    Some(Told::Refused(found)) => found == state,
-                    Some(Told::Set | Told::Deleted) => false,
+                    None | Some(WriteResult::RefusedEarlier) => true,
+                    Some(WriteResult::Refused(found)) => found == state,
+                    Some(WriteResult::Set | WriteResult::Deleted) => false,
                 };
                 fits.then(|| state.clone())
             }

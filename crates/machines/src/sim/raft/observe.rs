@@ -87,7 +87,7 @@ impl Observable for Raft {
     fn label(message: &raft::Message) -> Label {
         let (kind, said) = match &message.body {
             Body::RequestVote { ballot, last, transfer } => {
-                let mut said = place("last_index", "last_term", *last).to_vec();
+                let mut said = position_facts("last_index", "last_term", *last).to_vec();
                 said.extend(transfer.then_some(("transfer", json!(true))));
                 let kind = match ballot {
                     Ballot::PreVote => "pre_vote",
@@ -103,7 +103,7 @@ impl Observable for Raft {
                 vec![("granted", json!(granted))],
             ),
             Body::Append(append) => {
-                let mut said = place("prev_index", "prev_term", append.prev).to_vec();
+                let mut said = position_facts("prev_index", "prev_term", append.prev).to_vec();
                 said.push(("entries", append.entries.iter().map(|entry| json!(EntryLabel::new(entry))).collect()));
                 said.push(("commit", json!(append.commit.0)));
                 ("append_entries", said)
@@ -122,12 +122,12 @@ impl Observable for Raft {
             Body::ReadIndex { .. } => ("read_index", Vec::new()),
             Body::ReadIndexIs { index, .. } => ("read_index_reply", vec![("index", json!(index.0))]),
             Body::InstallSnapshot(InstallSnapshot { last, number, done, .. }) => {
-                let mut said = place("last_index", "last_term", *last).to_vec();
+                let mut said = position_facts("last_index", "last_term", *last).to_vec();
                 said.extend([("chunk", json!(number)), ("done", json!(done))]);
                 ("install_snapshot", said)
             }
             Body::Installing { last, next } => {
-                let mut said = place("last_index", "last_term", *last).to_vec();
+                let mut said = position_facts("last_index", "last_term", *last).to_vec();
                 said.push(("next_chunk", json!(next)));
                 ("install_snapshot_reply", said)
             }
@@ -139,7 +139,7 @@ impl Observable for Raft {
     }
 }
 
-fn place(index: &'static str, term: &'static str, position: Position) -> [(&'static str, Value); 2] {
+fn position_facts(index: &'static str, term: &'static str, position: Position) -> [(&'static str, Value); 2] {
     [(index, json!(position.index.0)), (term, json!(position.term.0))]
 }
 

@@ -13,8 +13,8 @@ use crate::sim::faults::{Kind, TICK, draw_within, pick};
 use crate::sim::world::World;
 
 /// Maximum number of nodes in a run, including removed nodes.
-const MOST_NODES: usize = 15;
-const PATIENCE: Duration = Duration::from_secs(1);
+const MAX_NODES: usize = 15;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The fault kind under which operator requests are counted.
 pub(super) const MEMBERS: Kind = Kind::Own("members");
@@ -24,18 +24,18 @@ pub(super) struct Operator {
     /// Time of the next request. `None` if the operator is stopped.
     next_at: Option<Time>,
     /// Mean time between two requests.
-    pace: Duration,
-    asked: BTreeMap<RequestId, Option<NodeId>>,
+    mean_interval: Duration,
+    pending: BTreeMap<RequestId, Option<NodeId>>,
     nodes: usize,
-    began_with: usize,
+    initial_nodes: usize,
 }
 
 impl Operator {
     /// Creates an operator. `rate` is the probability of a request per tick, in millionths.
     pub(super) fn new(nodes: usize, rate: u32) -> Self {
-        let pace = TICK.checked_div(rate).map_or(Duration::ZERO, |pace| pace * 1_000_000);
-        let next_at = (rate > 0).then_some(Time::ZERO + pace);
-        Self { next_at, pace, asked: BTreeMap::new(), nodes, began_with: nodes }
+        let mean_interval = TICK.checked_div(rate).map_or(Duration::ZERO, |mean_interval| mean_interval * 1_000_000);
+        let next_at = (rate > 0).then_some(Time::ZERO + mean_interval);
+        Self { next_at, mean_interval, pending: BTreeMap::new(), nodes, initial_nodes: nodes }
     }
 
     /// Returns the time of the next request.
@@ -43,26 +43,26 @@ impl Operator {
         self.next_at
     }
 
-    pub(super) fn rest(&mut self) {
+    pub(super) fn stop(&mut self) {
         self.next_at = None;
     }
 
     /// Sends a random request if one is due.
-    pub(super) fn ask(&mut self, world: &mut World<RaftKv>, next_request: &mut u64) {
+    pub(super) fn send_request(&mut self, world: &mut World<RaftKv>, next_request: &mut u64) {
         let now = world.now();
         if self.next_at.is_none_or(|at| at > now) {
             return;
         }
-        self.next_at = Some(now + draw_within(world.rng(), &(Duration::ZERO..=self.pace * 2)));
+        self.next_at = Some(now + draw_within(world.rng(), &(Duration::ZERO..=self.mean_interval * 2)));
         let peers = world.peers().to_vec();
         let at = pick(world.rng(), &peers);
         let member = pick(world.rng(), &peers);
         let (ask, removed) = match world.rng().next_u64() % 6 {
             // Nodes are removed only while the cluster is above its initial size, and added only up to `MAX_NODES`.
-            0 | 1 if peers.len() > self.began_with => {
+            0 | 1 if peers.len() > self.initial_nodes => {
                 (Ask::Administer(Administration::Change(Change::Remove { node: member })), Some(member))
             }
-            0..=2 if self.nodes < MOST_NODES => {
+            0..=2 if self.nodes < MAX_NODES => {
                 self.nodes += 1;
                 let node = NodeId::numbered(self.nodes);
                 world.add(node);
@@ -74,8 +74,8 @@ impl Operator {
         world.count(MEMBERS);
         let id = RequestId(*next_request);
         *next_request += 1;
-        if world.request(at, Command { id, ask, timeout: PATIENCE }) {
-            self.asked.insert(id, removed);
+        if world.request(at, Command { id, ask, timeout: REQUEST_TIMEOUT }) {
+            self.pending.insert(id, removed);
         }
     }
 
@@ -86,7 +86,7 @@ impl Operator {
         answer: &Result<Answer, RequestError>,
         world: &mut World<RaftKv>,
     ) -> bool {
-        let Some(removed) = self.asked.remove(&id) else { return false };
+        let Some(removed) = self.pending.remove(&id) else { return false };
         if let (Some(node), Ok(Answer::Done)) = (removed, answer) {
             world.retire(node);
         }
@@ -95,7 +95,7 @@ impl Operator {
 }
 
 /// Returns the nodes that are not in the leader's configuration. Returns an empty list unless that configuration is committed.
-pub(super) fn outsiders(world: &World<RaftKv>) -> Vec<NodeId> {
+pub(super) fn non_members(world: &World<RaftKv>) -> Vec<NodeId> {
     let leaders = world.machines().map(RaftKv::raft).filter(|raft| raft.role() == RoleName::Leader);
     let Some(leader) = leaders.max_by_key(|raft| raft.hard_state().current_term) else { return Vec::new() };
     // A leader that has not committed an entry of its own term may be stale.

@@ -15,7 +15,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::cluster::RECOVERY;
-use crate::founding::{self, Introduction, Word};
+use crate::founding::{self, Introduction, Verdict};
 use crate::kv::command::{Operation, SessionRequest};
 use crate::node_id::NodeId;
 use crate::protocol::Time;
@@ -47,7 +47,7 @@ struct Directory {
     incarnation: u64,
     has_begun: bool,
     is_wiped: bool,
-    met: BTreeMap<NodeId, u64>,
+    known_peers: BTreeMap<NodeId, u64>,
     /// The peers that have vouched for this node, with their incarnations. A crash clears this map.
     vouched: BTreeMap<NodeId, u64>,
 }
@@ -60,7 +60,7 @@ struct Run {
     incarnations: u64,
     requests: u64,
     /// The client's pending request: its id, its key, and true for a write.
-    asked: Option<(RequestId, Bytes, bool)>,
+    pending: Option<(RequestId, Bytes, bool)>,
     acknowledged: Vec<Bytes>,
     /// The nodes that have served a write since the faults ended.
     served: BTreeSet<NodeId>,
@@ -87,19 +87,19 @@ pub fn run(seed: u64) -> Result<Report, String> {
         nodes,
         incarnations: 0,
         requests: 0,
-        asked: None,
+        pending: None,
         acknowledged: Vec::new(),
         served: BTreeSet::new(),
         probes: BTreeMap::new(),
     };
-    run.whole()
+    run.run_to_end()
 }
 
 impl Run {
-    fn whole(&mut self) -> Result<Report, String> {
+    fn run_to_end(&mut self) -> Result<Report, String> {
         let nodes = self.nodes.clone();
         for node in &nodes {
-            self.empty(*node);
+            self.reset_directory(*node);
         }
         self.world.set_faults(Faults {
             crash: (self.rng.next_u64() % 4_000) as u32,
@@ -129,7 +129,7 @@ impl Run {
             }
             for node in wipes.extract_if(.., |_, at| *at <= now).map(|(node, _)| node).collect::<Vec<_>>() {
                 self.world.wipe(node);
-                self.empty(node);
+                self.reset_directory(node);
                 self.directories.get_mut(&node).expect("a node").is_wiped = true;
                 self.world.restart(node);
             }
@@ -140,7 +140,7 @@ impl Run {
     fn heal(&mut self) -> Result<Report, String> {
         self.world.heal();
         for node in self.nodes.clone() {
-            self.cut_off(node); // `heal` also restores the links that still need a handshake
+            self.isolate(node); // `heal` also restores the links that still need a handshake
         }
         let end = self.world.now() + RECOVERY;
         while self.world.now() < end {
@@ -159,7 +159,7 @@ impl Run {
             for node in &whole {
                 let (id, key) = (self.next_request(), Bytes::from(format!("probe of {node}")));
                 self.probes.insert(id, *node);
-                self.ask(*node, id, write(&key));
+                self.send_request(*node, id, write(&key));
             }
             self.tick()?;
         }
@@ -168,14 +168,14 @@ impl Run {
     }
 
     /// Gives a node a new, empty data directory and disconnects it from all peers.
-    fn empty(&mut self, node: NodeId) {
+    fn reset_directory(&mut self, node: NodeId) {
         self.incarnations += 1;
         self.directories.insert(node, Directory { incarnation: self.incarnations, ..Directory::default() });
-        self.cut_off(node);
+        self.isolate(node);
     }
 
     /// Disconnects all links of `node` until later handshakes restore them.
-    fn cut_off(&mut self, node: NodeId) {
+    fn isolate(&mut self, node: NodeId) {
         for other in self.nodes.iter().filter(|other| **other != node) {
             self.world.cut(node, *other);
             self.world.cut(*other, node);
@@ -190,7 +190,7 @@ impl Run {
                 Occurrence::Emitted { event: Event::Answered { id, answer }, .. } => self.on_answer(id, &answer)?,
                 Occurrence::Crashed { node } => {
                     self.directories.get_mut(&node).expect("a node").vouched.clear();
-                    self.asked = None;
+                    self.pending = None;
                 }
                 Occurrence::Emitted { .. } | Occurrence::Durable { .. } | Occurrence::Restarted { .. } => {}
             }
@@ -202,8 +202,8 @@ impl Run {
                 }
             }
         }
-        if self.asked.is_none() {
-            self.client_asks();
+        if self.pending.is_none() {
+            self.send_client_request();
         }
         Ok(())
     }
@@ -217,7 +217,7 @@ impl Run {
         Introduction {
             incarnation: directory.incarnation,
             has_begun: directory.has_begun,
-            knows: directory.met.get(&to).copied(),
+            knows: directory.known_peers.get(&to).copied(),
         }
     }
 
@@ -226,7 +226,7 @@ impl Run {
             return;
         }
         let was_new = !self.directories[&from].has_begun;
-        let takes = self.hears(to, from, self.introduction(from, to));
+        let takes = self.on_introduction(to, from, self.introduction(from, to));
         let answer = self.introduction(to, from);
         let died = match self.rng.next_u64() % 40 {
             0 => Some(from),
@@ -238,7 +238,7 @@ impl Run {
             self.world.restart(node);
             return;
         }
-        let is_taken = self.hears(from, to, answer);
+        let is_taken = self.on_introduction(from, to, answer);
         if takes && is_taken && !was_new && answer.has_begun {
             self.world.join(from, to);
         } else {
@@ -247,35 +247,40 @@ impl Run {
     }
 
     /// Handles the introduction that `node` receives from `from`. Returns true if `node` accepts the sender as that peer.
-    fn hears(&mut self, node: NodeId, from: NodeId, said: Introduction) -> bool {
+    fn on_introduction(&mut self, node: NodeId, from: NodeId, introduction: Introduction) -> bool {
         let directory = self.directories.get_mut(&node).expect("a node");
-        let takes = founding::takes(directory.has_begun, directory.met.get(&from).copied(), false, &said);
+        let takes = founding::accepts_peer(
+            directory.has_begun,
+            directory.known_peers.get(&from).copied(),
+            false,
+            &introduction,
+        );
         if takes {
-            directory.met.insert(from, said.incarnation);
+            directory.known_peers.insert(from, introduction.incarnation);
         }
-        match founding::word(directory.incarnation, &said) {
-            Word::Vouched => _ = directory.vouched.insert(from, said.incarnation),
-            Word::NotYet | Word::HasData => _ = directory.vouched.remove(&from),
+        match founding::verdict(directory.incarnation, &introduction) {
+            Verdict::Vouched => _ = directory.vouched.insert(from, introduction.incarnation),
+            Verdict::NotYet | Verdict::HasData => _ = directory.vouched.remove(&from),
         }
         let peers = self.nodes.iter().filter(|peer| **peer != node);
-        let words = peers.map(|peer| (directory.met.get(peer).copied(), directory.vouched.get(peer).copied()));
+        let words = peers.map(|peer| (directory.known_peers.get(peer).copied(), directory.vouched.get(peer).copied()));
         directory.has_begun = directory.has_begun || founding::may_begin(words);
         takes
     }
 
-    fn client_asks(&mut self) {
+    fn send_client_request(&mut self) {
         let node = pick(&mut self.rng, &self.nodes);
         let id = self.next_request();
         let is_write = self.acknowledged.is_empty() || self.rng.next_u64().is_multiple_of(2);
         let key =
             if is_write { Bytes::from(format!("k{}", id.0)) } else { pick_one(&mut self.rng, &self.acknowledged) };
         let ask = if is_write { write(&key) } else { Ask::Read(Query::Get { key: key.clone() }) };
-        if self.ask(node, id, ask) {
-            self.asked = Some((id, key, is_write));
+        if self.send_request(node, id, ask) {
+            self.pending = Some((id, key, is_write));
         }
     }
 
-    fn ask(&mut self, node: NodeId, id: RequestId, ask: Ask) -> bool {
+    fn send_request(&mut self, node: NodeId, id: RequestId, ask: Ask) -> bool {
         self.world.request(node, raft_kv::Command { id, ask, timeout: CLIENT_TIMEOUT })
     }
 
@@ -291,7 +296,7 @@ impl Run {
             }
             return Ok(());
         }
-        let Some((_, key, _)) = self.asked.take_if(|(asked, _, _)| *asked == id) else { return Ok(()) };
+        let Some((_, key, _)) = self.pending.take_if(|(asked, _, _)| *asked == id) else { return Ok(()) };
         match answer {
             Ok(Answer::Written(_)) => self.acknowledged.push(key),
             Ok(Answer::Value(None)) => {

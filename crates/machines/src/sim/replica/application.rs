@@ -13,24 +13,24 @@ use crate::sim::faults::draw_within;
 use crate::sim::world::World;
 
 /// Time needed to make a file of rejected writes durable.
-const SAVING: std::ops::RangeInclusive<Duration> = Duration::ZERO..=Duration::from_millis(40);
+const SAVE_LATENCY: std::ops::RangeInclusive<Duration> = Duration::ZERO..=Duration::from_millis(40);
 
 #[derive(Debug, Default)]
 pub(super) struct Applications {
     saving: BTreeMap<NodeId, (Time, Rejected)>,
     /// For each pair of node and peer, the time at which the node learns the name of the peer.
-    strangers: BTreeMap<(NodeId, NodeId), Time>,
+    introductions: BTreeMap<(NodeId, NodeId), Time>,
 }
 
 impl Applications {
     pub(super) fn next_at(&self) -> Option<Time> {
         let saved = self.saving.values().map(|(at, _)| *at);
-        saved.chain(self.strangers.values().copied()).min()
+        saved.chain(self.introductions.values().copied()).min()
     }
 
     /// Starts saving the writes that a node has but its leader lacks.
     pub(super) fn on_rejected(&mut self, world: &mut World<Replica>, node: NodeId, rejected: Rejected) {
-        let at = world.now() + draw_within(world.rng(), &SAVING);
+        let at = world.now() + draw_within(world.rng(), &SAVE_LATENCY);
         self.saving.insert(node, (at, rejected));
     }
 
@@ -38,13 +38,13 @@ impl Applications {
     pub(super) fn introduce_later(&mut self, world: &mut World<Replica>, node: NodeId) {
         for peer in world.peers().to_vec().into_iter().filter(|peer| *peer != node) {
             let after = draw_within(world.rng(), &(Duration::ZERO..=Duration::from_millis(100)));
-            self.strangers.insert((node, peer), world.now() + after);
+            self.introductions.insert((node, peer), world.now() + after);
         }
     }
 
     /// Cancels the pending work of a crashed node. In half of the crashes, the file is already saved but the machine was not notified.
     pub(super) fn on_crash(&mut self, world: &mut World<Replica>, ledger: &mut Ledger, node: NodeId) {
-        self.strangers.retain(|(of, _), _| *of != node);
+        self.introductions.retain(|(of, _), _| *of != node);
         if let Some((_, rejected)) = self.saving.remove(&node)
             && world.rng().next_u64().is_multiple_of(2)
         {
@@ -62,9 +62,9 @@ impl Applications {
                 world.request(node, Command::Saved { fork: rejected.fork });
             }
         }
-        let due: Vec<_> = self.strangers.iter().filter(|(_, at)| **at <= now).map(|(pair, _)| *pair).collect();
+        let due: Vec<_> = self.introductions.iter().filter(|(_, at)| **at <= now).map(|(pair, _)| *pair).collect();
         for (node, peer) in due {
-            self.strangers.remove(&(node, peer));
+            self.introductions.remove(&(node, peer));
             world.request(node, Command::Introduced { peer });
         }
     }

@@ -27,17 +27,17 @@ struct Chain {
 }
 
 impl Chain {
-    fn place(&self, offset: Offset) -> Option<usize> {
+    fn index_of(&self, offset: Offset) -> Option<usize> {
         usize::try_from(offset.0.checked_sub(self.before.offset.0 + 1)?).ok()
     }
 }
 
 impl Chains {
     /// Records a durable entry whose predecessor is `before`. Fails if its position is already known with another entry or predecessor.
-    pub(super) fn know(&mut self, entry: &Entry, before: Position) -> Result<(), String> {
+    pub(super) fn record(&mut self, entry: &Entry, before: Position) -> Result<(), String> {
         let position = entry.position;
         let chain = self.chains.entry(position.epoch).or_insert_with(|| Chain { before, entries: Vec::new() });
-        let place = chain.place(position.offset);
+        let place = chain.index_of(position.offset);
         let follows = match place {
             Some(0) => before == chain.before,
             Some(_) => before.epoch == position.epoch && before.offset == position.offset.prev(),
@@ -64,7 +64,7 @@ impl Chains {
     /// Returns the predecessor of the entry at `position`.
     pub(super) fn before(&self, position: Position) -> Option<Position> {
         let chain = self.chains.get(&position.epoch)?;
-        match chain.place(position.offset)? {
+        match chain.index_of(position.offset)? {
             0 => Some(chain.before),
             place if place <= chain.entries.len() => Some(Position { offset: position.offset.prev(), ..position }),
             _ => None,
@@ -101,7 +101,7 @@ impl Chains {
     /// Returns the value of `key` after applying the history that ends at `last`.
     pub(super) fn value(&self, mut last: Position, key: &Bytes) -> Option<Bytes> {
         while let Some(chain) = self.chains.get(&last.epoch) {
-            let most = chain.place(last.offset)?;
+            let most = chain.index_of(last.offset)?;
             let known = chain.entries.iter().take(most + 1).rev();
             let mut writes = known.filter_map(|(_, write)| write.as_ref()).filter(|(written, _)| written == key);
             if let Some((_, value)) = writes.next() {
@@ -116,7 +116,7 @@ impl Chains {
     pub(super) fn store(&self, mut last: Position) -> BTreeMap<Bytes, Bytes> {
         let mut latest: BTreeMap<Bytes, Option<Bytes>> = BTreeMap::new();
         while let Some(chain) = self.chains.get(&last.epoch) {
-            let most = chain.place(last.offset).map_or(0, |place| place + 1);
+            let most = chain.index_of(last.offset).map_or(0, |place| place + 1);
             for (key, value) in chain.entries.iter().take(most).rev().filter_map(|(_, write)| write.as_ref()) {
                 latest.entry(key.clone()).or_insert_with(|| value.clone());
             }
@@ -135,7 +135,7 @@ impl Chains {
         let from = Epoch { term, history: 0 };
         let to = Epoch { term, history: u64::MAX };
         let is_it = |(epoch, chain): (&Epoch, &Chain)| {
-            let (_, known) = chain.entries.get(chain.place(offset)?)?;
+            let (_, known) = chain.entries.get(chain.index_of(offset)?)?;
             (known.as_ref() == Some(write)).then_some(Position { epoch: *epoch, offset })
         };
         self.chains.range(from..=to).filter_map(is_it).collect()

@@ -13,14 +13,14 @@ use crate::replica::{
 
 /// The guarantees that follow from the election rule and the replication mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Promised {
+pub(super) struct Guarantees {
     /// True if leaders are elected by votes, so that each term has at most one leader.
     pub(super) votes: bool,
     /// True if a write that was acknowledged or read is never lost.
-    pub(super) keeps_all: bool,
+    pub(super) is_lossless: bool,
 }
 
-impl Promised {
+impl Guarantees {
     /// Returns the guarantees of `config`. They match the text that `Config::guarantee` shows to operators.
     pub(super) fn of(config: &Config) -> Self {
         let votes = config.rule == Rule::Vote;
@@ -29,14 +29,14 @@ impl Promised {
             Replication::SemiSync => config.min_replicas + 1 >= majority(config.nodes()),
             Replication::Sync => true,
         };
-        Self { votes, keeps_all: votes && has_majority }
+        Self { votes, is_lossless: votes && has_majority }
     }
 }
 
 /// Records the history of a run and checks each new event against that history.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
-    promised: Promised,
+    guarantees: Guarantees,
     pub(super) chains: Chains,
     disks: BTreeMap<NodeId, Disk>,
     /// The highest offset of each epoch that was ever on each node's disk, even if the log was truncated later.
@@ -48,12 +48,12 @@ pub(super) struct Checker {
     promises: BTreeMap<(NodeId, Term), NodeId>,
     /// The committed entries in offset order, each with an upper bound on the term of its commit. Used only in lossless modes.
     committed: Vec<(Position, Term)>,
-    seen: BTreeMap<NodeId, Seen>,
+    last_checks: BTreeMap<NodeId, LastCheck>,
 }
 
 /// The state of a node at its last check since it started.
 #[derive(Clone, Copy, Debug, Default)]
-struct Seen {
+struct LastCheck {
     commit: Offset,
     applied: Offset,
     /// Time at which the applied offset decreased, until the node reports a truncation or a full copy that explains the decrease.
@@ -61,18 +61,18 @@ struct Seen {
 }
 
 impl Checker {
-    pub(super) fn new(promised: Promised) -> Self {
-        Self { promised, ..Self::default() }
+    pub(super) fn new(guarantees: Guarantees) -> Self {
+        Self { guarantees, ..Self::default() }
     }
 
     /// Sets the guarantees to check. Scripts need this because their configuration is known only after the nodes start.
-    pub(super) const fn promise(&mut self, promised: Promised) {
-        self.promised = promised;
+    pub(super) const fn set_guarantees(&mut self, promised: Guarantees) {
+        self.guarantees = promised;
     }
 
     /// Forgets the commit and applied offsets of a crashed node, because they may go back after a restart.
     pub(super) fn on_crashed(&mut self, node: NodeId) {
-        self.seen.remove(&node);
+        self.last_checks.remove(&node);
     }
 
     /// Forgets the log and the votes of a node that has lost its disk.
@@ -97,7 +97,7 @@ impl Checker {
         let has = |disk: &Disk| self.chains.holds(disk.log.last(), entry);
         let had = |id: &NodeId| self.reached.get(&(*id, entry.epoch)).is_some_and(|last| entry.offset <= *last);
         // Without votes, a leader may receive a late acknowledgement for an entry that a second leader has since truncated.
-        let counts = |(id, disk): &(&NodeId, &Disk)| has(disk) || !self.promised.keeps_all && had(id);
+        let counts = |(id, disk): &(&NodeId, &Disk)| has(disk) || !self.guarantees.is_lossless && had(id);
         self.disks.iter().filter(counts).map(|(id, _)| *id).collect()
     }
 
@@ -106,14 +106,14 @@ impl Checker {
         let Self { chains, disks, .. } = self;
         let disk = disks.entry(node).or_default();
         for record in records {
-            let know = |entry: &_, before| chains.know(entry, before).map_err(|what| format!("{what} ({node})"));
+            let know = |entry: &_, before| chains.record(entry, before).map_err(|what| format!("{what} ({node})"));
             disk.push(record, know)?;
             let last = disk.log.last();
             let reached = self.reached.entry((node, last.epoch)).or_default();
             *reached = last.offset.max(*reached);
             if let Record::Promise(Promise { term, to: Some(to) }) = record {
                 let first = *self.promises.entry((node, *term)).or_insert(*to);
-                if self.promised.votes && first != *to {
+                if self.guarantees.votes && first != *to {
                     return Err(format!("one promise per term: {node} has promised {term:?} to {first} and to {to}"));
                 }
             }
@@ -123,7 +123,7 @@ impl Checker {
 
     /// Checks that a node restarts with the vote and the log that its disk had.
     pub(super) fn on_start(&mut self, node: NodeId, machine: Option<&Replica>) -> Result<(), String> {
-        self.seen.remove(&node);
+        self.last_checks.remove(&node);
         let Some(machine) = machine else { return Ok(()) };
         let disk = self.disks.entry(node).or_default();
         // The term may be higher than on the disk, because a single node becomes the leader as soon as it starts.
@@ -149,7 +149,7 @@ impl Checker {
     pub(super) fn on_leader(&mut self, node: NodeId, term: Term, machine: Option<&Replica>) -> Result<(), String> {
         self.leaderships += 1;
         let first = *self.leaders.entry(term).or_insert(node);
-        if self.promised.votes && first != node {
+        if self.guarantees.votes && first != node {
             return Err(format!("one leader per term: {first} and {node} both lead {term:?}"));
         }
         let Some(began) = machine.and_then(|machine| began_after(machine, term)) else { return Ok(()) };
@@ -163,7 +163,7 @@ impl Checker {
     }
 
     /// Returns the position before the leader's first entry of `term`, or `None` if `machine` is not the leader of that term.
-    pub(super) fn began(machine: &Replica, term: Term) -> Option<Position> {
+    pub(super) fn position_before_term(machine: &Replica, term: Term) -> Option<Position> {
         began_after(machine, term)
     }
 
@@ -177,7 +177,7 @@ impl Checker {
                 disk.promise
             ));
         }
-        let before = self.seen.entry(node).or_default();
+        let before = self.last_checks.entry(node).or_default();
         let (commit, applied) = (machine.commit(), machine.applied());
         if before.back_since.is_some_and(|since| since < now) {
             return Err(format!(
@@ -189,7 +189,7 @@ impl Checker {
         }
         let from = before.commit;
         (before.commit, before.applied) = (commit, applied);
-        if !self.promised.keeps_all || commit == from {
+        if !self.guarantees.is_lossless || commit == from {
             return Ok(());
         }
         if commit < from {
@@ -275,7 +275,7 @@ impl Checker {
         if let Some(machine) = machine.filter(|machine| machine.role() == RoleName::Leader && machine.term() == term) {
             self.check_copies(node, machine, entry)?;
         }
-        if self.promised.keeps_all {
+        if self.guarantees.is_lossless {
             self.commit(node, entry, term)?;
         }
         Ok(entry)
@@ -302,7 +302,7 @@ impl Checker {
     pub(super) fn on_event(&mut self, node: NodeId, event: &Event) -> Result<(), String> {
         match event {
             Event::Cut { .. } | Event::Resync { done: true, .. } => {
-                let seen = self.seen.entry(node).or_default();
+                let seen = self.last_checks.entry(node).or_default();
                 (seen.applied, seen.back_since) = (Offset(0), None);
                 Ok(())
             }

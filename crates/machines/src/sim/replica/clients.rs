@@ -18,14 +18,14 @@ use crate::sim::world::World;
 
 const KEYS: u64 = 4;
 /// Range of request timeouts. The short timeouts cancel some writes that still wait for their copies.
-const PATIENCE: std::ops::RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(1);
+const REQUEST_TIMEOUT: std::ops::RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Clients {
     clients: Vec<Client>,
-    asked: BTreeMap<RequestId, Asked>,
+    pending: BTreeMap<RequestId, PendingRequest>,
     /// Maximum delay between two requests of a client.
-    rest: Duration,
+    max_request_interval: Duration,
     pub(super) reads: u64,
     pub(super) refused: u64,
     pub(super) unknown: u64,
@@ -35,36 +35,36 @@ pub(super) struct Clients {
 #[derive(Debug, Default)]
 struct Client {
     next_at: Time,
-    busy: bool,
+    is_busy: bool,
     /// The node that the client assumes to be the leader.
     leader: Option<NodeId>,
     /// Offset and term of the client's latest acknowledged write.
-    wrote: Option<(Offset, Term)>,
+    last_write: Option<(Offset, Term)>,
 }
 
 #[derive(Debug)]
-struct Asked {
+struct PendingRequest {
     client: usize,
     node: NodeId,
     at: Time,
-    what: What,
+    kind: RequestKind,
 }
 
 #[derive(Debug)]
-enum What {
+enum RequestKind {
     Write { write: Write, term: Option<Term> },
     Read { key: Bytes, after: Option<Offset> },
 }
 
 impl Clients {
-    pub(super) fn new(count: usize, rest: Duration) -> Self {
+    pub(super) fn new(count: usize, max_request_interval: Duration) -> Self {
         let clients = (0..count).map(|_| Client::default()).collect();
-        Self { clients, asked: BTreeMap::new(), rest, reads: 0, refused: 0, unknown: 0 }
+        Self { clients, pending: BTreeMap::new(), max_request_interval, reads: 0, refused: 0, unknown: 0 }
     }
 
     /// Returns the time at which the next idle client sends a request.
     pub(super) fn next_at(&self) -> Option<Time> {
-        self.clients.iter().filter(|client| !client.busy).map(|client| client.next_at).min()
+        self.clients.iter().filter(|client| !client.is_busy).map(|client| client.next_at).min()
     }
 
     /// Stops all clients from sending further requests.
@@ -74,10 +74,10 @@ impl Clients {
 
     /// Drops the pending requests to a crashed node, and counts the outcome of their writes as unknown.
     pub(super) fn on_crash(&mut self, node: NodeId) {
-        let lost: Vec<_> = self.asked.iter().filter(|(_, asked)| asked.node == node).map(|(id, _)| *id).collect();
+        let lost: Vec<_> = self.pending.iter().filter(|(_, asked)| asked.node == node).map(|(id, _)| *id).collect();
         for id in lost {
-            if let Some(asked) = self.asked.remove(&id) {
-                self.unknown += u64::from(matches!(asked.what, What::Write { .. }));
+            if let Some(asked) = self.pending.remove(&id) {
+                self.unknown += u64::from(matches!(asked.kind, RequestKind::Write { .. }));
                 self.set_free(asked.client);
             }
         }
@@ -85,19 +85,19 @@ impl Clients {
 
     fn set_free(&mut self, client: usize) {
         if let Some(client) = self.clients.get_mut(client) {
-            client.busy = false;
+            client.is_busy = false;
         }
     }
 
     /// Sends a request from every idle client whose delay has passed.
-    pub(super) fn ask(&mut self, world: &mut World<Replica>, next_request: &mut u64) {
+    pub(super) fn send_requests(&mut self, world: &mut World<Replica>, next_request: &mut u64) {
         let now = world.now();
         for number in 0..self.clients.len() {
             let client = &self.clients[number];
-            if client.busy || client.next_at > now {
+            if client.is_busy || client.next_at > now {
                 continue;
             }
-            let (leader, wrote) = (client.leader, client.wrote);
+            let (leader, wrote) = (client.leader, client.last_write);
             let peers = world.peers().to_vec();
             let rng = world.rng();
             let anywhere = pick(rng, &peers);
@@ -106,22 +106,22 @@ impl Clients {
             let value = Bytes::from(format!("v{}", *next_request)); // every written value is unique
             let draw = rng.next_u64() % 10;
             let term = rng.next_u64().is_multiple_of(4).then(|| wrote.map(|(_, term)| term)).flatten();
-            let (node, what) = match draw {
-                0..5 => (node, What::Write { write: (key, Some(value)), term }),
-                5 => (node, What::Write { write: (key, None), term }),
-                6..8 => (anywhere, What::Read { key, after: None }),
-                _ => (anywhere, What::Read { key, after: wrote.map(|(offset, _)| offset) }),
+            let (node, kind) = match draw {
+                0..5 => (node, RequestKind::Write { write: (key, Some(value)), term }),
+                5 => (node, RequestKind::Write { write: (key, None), term }),
+                6..8 => (anywhere, RequestKind::Read { key, after: None }),
+                _ => (anywhere, RequestKind::Read { key, after: wrote.map(|(offset, _)| offset) }),
             };
-            let timeout = draw_within(rng, &PATIENCE);
-            let rest = draw_within(rng, &(Duration::ZERO..=self.rest));
+            let timeout = draw_within(rng, &REQUEST_TIMEOUT);
+            let rest = draw_within(rng, &(Duration::ZERO..=self.max_request_interval));
             self.clients[number].next_at = now + rest;
             let id = RequestId(*next_request);
             *next_request += 1;
-            let command = Command::Ask { id, ask: what.ask(), timeout };
+            let command = Command::Ask { id, ask: kind.ask(), timeout };
             // The node may respond immediately, but `on_answer` handles the response only after this function returns.
             if world.request(node, command) {
-                self.asked.insert(id, Asked { client: number, node, at: now, what });
-                self.clients[number].busy = true;
+                self.pending.insert(id, PendingRequest { client: number, node, at: now, kind });
+                self.clients[number].is_busy = true;
             } else {
                 self.clients[number].leader = None;
             }
@@ -136,13 +136,13 @@ impl Clients {
         id: RequestId,
         answer: Result<Answer, RequestError>,
     ) -> Result<(), String> {
-        let Some(Asked { client: number, node, at, what }) = self.asked.remove(&id) else { return Ok(()) };
+        let Some(PendingRequest { client: number, node, at, kind }) = self.pending.remove(&id) else { return Ok(()) };
         self.set_free(number);
         let machine = world.machine(node);
-        let mut nobody = Client::default(); // placeholder for a client that `abandon` has removed
-        let client = self.clients.get_mut(number).unwrap_or(&mut nobody);
-        match (what, answer) {
-            (What::Write { write, term: asked }, Ok(Answer::Written { outcome, term, offset, acks })) => {
+        let mut placeholder = Client::default(); // placeholder for a client that `abandon` has removed
+        let client = self.clients.get_mut(number).unwrap_or(&mut placeholder);
+        match (kind, answer) {
+            (RequestKind::Write { write, term: asked }, Ok(Answer::Written { outcome, term, offset, acks })) => {
                 let is_set = matches!(outcome, Outcome::Set { .. });
                 if is_set != write.1.is_some() || !is_set && !matches!(outcome, Outcome::Deleted { .. }) {
                     return Err(format!("{write:?} got the unexpected answer {outcome:?}"));
@@ -154,9 +154,9 @@ impl Clients {
                 }
                 let entry = checker.on_acknowledged(node, machine, (term, offset), acks, &write)?;
                 ledger.acknowledge(entry, at, world.now());
-                (client.wrote, client.leader) = (Some((offset, term)), Some(node));
+                (client.last_write, client.leader) = (Some((offset, term)), Some(node));
             }
-            (What::Read { key, after }, Ok(Answer::Value { value, offset, .. })) => {
+            (RequestKind::Read { key, after }, Ok(Answer::Value { value, offset, .. })) => {
                 self.reads += 1;
                 if after.is_some_and(|after| after > offset) {
                     return Err(format!(
@@ -166,11 +166,11 @@ impl Clients {
                 checker.on_read(node, &key, value.as_ref(), offset)?;
                 let written = value.map(|value| checker.chains.of_value(&value).ok_or(value));
                 match written.transpose() {
-                    Ok(written) => written.into_iter().for_each(|write| ledger.see(write)),
+                    Ok(written) => written.into_iter().for_each(|write| ledger.record_read(write)),
                     Err(value) => return Err(format!("reads: {node} answers {value:?}, which no disk has")),
                 }
             }
-            (What::Write { term, .. }, Err(RequestError::TermMoved { asked, current, .. })) => {
+            (RequestKind::Write { term, .. }, Err(RequestError::TermMoved { asked, current, .. })) => {
                 if term != Some(asked) || asked == current {
                     return Err(format!(
                         "fencing: {node} rejects a write for {term:?}, but reports {asked:?} as its term and \
@@ -178,36 +178,36 @@ impl Clients {
                     ));
                 }
                 self.refused += 1;
-                client.wrote = None;
+                client.last_write = None;
             }
-            (What::Write { .. }, Err(RequestError::NotLeader { leader, .. })) => {
+            (RequestKind::Write { .. }, Err(RequestError::NotLeader { leader, .. })) => {
                 self.refused += 1;
                 client.leader = leader;
             }
             (
-                What::Write { .. },
+                RequestKind::Write { .. },
                 Err(RequestError::TooFewReplicas { .. } | RequestError::Overloaded | RequestError::HandingOver),
             ) => {
                 self.refused += 1;
             }
-            (What::Write { .. }, Err(RequestError::NotEnoughCopies { .. } | RequestError::OutcomeUnknown)) => {
+            (RequestKind::Write { .. }, Err(RequestError::NotEnoughCopies { .. } | RequestError::OutcomeUnknown)) => {
                 self.unknown += 1;
                 client.leader = None;
             }
-            (What::Read { after, .. }, Err(RequestError::NotThere { after: missed, .. })) => {
+            (RequestKind::Read { after, .. }, Err(RequestError::NotThere { after: missed, .. })) => {
                 if after != Some(missed) {
                     return Err(format!("{node} waited for offset {missed:?}, but the client requires {after:?}"));
                 }
-                client.wrote = None; // the client's last write is lost or has not reached this node yet
+                client.last_write = None; // the client's last write is lost or has not reached this node yet
             }
-            (What::Read { .. }, Err(RequestError::Resyncing)) => {}
-            (what, answer) => return Err(format!("{node} gave the unexpected answer {answer:?} to {what:?}")),
+            (RequestKind::Read { .. }, Err(RequestError::Resyncing)) => {}
+            (kind, answer) => return Err(format!("{node} gave the unexpected answer {answer:?} to {kind:?}")),
         }
         Ok(())
     }
 }
 
-impl What {
+impl RequestKind {
     fn ask(&self) -> Ask {
         match self {
             Self::Write { write: (key, value), term } => {

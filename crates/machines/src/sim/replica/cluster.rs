@@ -30,7 +30,7 @@ use rand_chacha::rand_core::Rng;
 use serde::Serialize;
 
 use super::application::{Applications, replaced};
-use super::checker::{Checker, Promised};
+use super::checker::{Checker, Guarantees};
 use super::clients::Clients;
 use super::ledger::{Ledger, Losses};
 use super::operator::{OPERATOR, Operator};
@@ -51,8 +51,8 @@ pub const RECOVERY: Duration = Duration::from_secs(3);
 
 const CLIENTS: usize = 3;
 /// Interval between the test requests that check the recovery after the faults end.
-const PROBE: Duration = Duration::from_millis(40);
-const PROBE_PATIENCE: Duration = Duration::from_millis(400);
+const PROBE_INTERVAL: Duration = Duration::from_millis(40);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Statistics of a run, including the lost writes.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -113,7 +113,7 @@ pub struct Cluster {
     only_crashes: bool,
     has_forked: bool,
     operator_rate: u32,
-    promised: Promised,
+    guarantees: Guarantees,
     checker: Checker,
     ledger: Ledger,
     clients: Clients,
@@ -121,7 +121,7 @@ pub struct Cluster {
     applications: Applications,
     up_since: BTreeMap<NodeId, Time>,
     next_request: u64,
-    whole_copies: u64,
+    full_copies: u64,
     /// Time of the next test request. `None` before the faults end and after the recovery is confirmed.
     probe_at: Option<Time>,
     probes: BTreeMap<RequestId, Probe>,
@@ -175,10 +175,10 @@ impl Scenario for Cluster {
         let operator_rate = if plan.has(OPERATOR) { rate } else { 0 };
         let forces = rng.next_u64().is_multiple_of(2) && !only_crashes;
         let rest = draw_within(rng, &(Duration::from_millis(10)..=Duration::from_millis(100)));
-        let promised = Promised::of(&config);
+        let guarantees = Guarantees::of(&config);
         Self {
-            promised,
-            checker: Checker::new(promised),
+            guarantees,
+            checker: Checker::new(guarantees),
             ledger: Ledger::default(),
             clients: Clients::new(CLIENTS, rest),
             operator: Operator::new(operator_rate, forces),
@@ -192,7 +192,7 @@ impl Scenario for Cluster {
             operator_rate,
             up_since: BTreeMap::new(),
             next_request: 0,
-            whole_copies: 0,
+            full_copies: 0,
             probe_at: None,
             probes: BTreeMap::new(),
             served: None,
@@ -227,8 +227,8 @@ impl Scenario for Cluster {
     }
 
     fn act(&mut self, world: &mut World<Replica>) {
-        self.clients.ask(world, &mut self.next_request);
-        self.operator.ask(world, &mut self.next_request);
+        self.clients.send_requests(world, &mut self.next_request);
+        self.operator.send_request(world, &mut self.next_request);
         self.applications.act(world, &mut self.ledger);
         if self.probe_at.is_some_and(|at| at <= world.now()) {
             self.probe(world);
@@ -263,13 +263,13 @@ impl Scenario for Cluster {
 
     fn on_healed(&mut self, world: &mut World<Replica>) {
         self.clients.abandon();
-        self.operator.rest();
+        self.operator.stop();
         self.probe_at = Some(world.now());
     }
 
     fn has_recovered(&self, world: &World<Replica>) -> bool {
         let all_serve = self.served.as_ref().is_some_and(|(_, nodes)| nodes.len() == self.peers.len());
-        all_serve && self.verified && self.last_of_all(world).is_some()
+        all_serve && self.verified && self.converged_position(world).is_some()
     }
 
     fn missing(&self, world: &World<Replica>) -> String {
@@ -301,7 +301,7 @@ impl Scenario for Cluster {
     }
 
     fn check_end(&self, world: &World<Replica>) -> Result<(), String> {
-        let last = self.last_of_all(world).ok_or("one history: the logs of the nodes differ")?;
+        let last = self.converged_position(world).ok_or("one history: the logs of the nodes differ")?;
         let first = &self.peers[0];
         for node in &self.peers {
             let (Some(machine), Some(other)) = (world.machine(*node), world.machine(*first)) else { continue };
@@ -312,7 +312,7 @@ impl Scenario for Cluster {
         }
         let chains = &self.checker.chains;
         self.ledger.check_nothing_vanishes(chains, last)?;
-        if self.promised.keeps_all {
+        if self.guarantees.is_lossless {
             self.ledger.check_nothing_is_lost(chains, last)?;
         }
         match self.config.lag_timeout {
@@ -326,17 +326,17 @@ impl Scenario for Cluster {
     }
 
     fn figures(&self) -> Figures {
-        let Losses { acknowledged, lost, seen_and_gone, rejected } =
+        let Losses { acknowledged, lost, lost_after_read, rejected } =
             self.ledger.losses(&self.checker.chains, self.checker.last(self.peers[0]));
         Figures {
             acknowledged,
             lost,
-            seen_and_gone,
+            seen_and_gone: lost_after_read,
             rejected,
             unknown: self.clients.unknown,
             reads: self.clients.reads,
             leaders: self.checker.leaderships,
-            whole_copies: self.whole_copies,
+            whole_copies: self.full_copies,
         }
     }
 }
@@ -370,7 +370,7 @@ impl Cluster {
                 }
                 self.applications.on_rejected(world, node, rejected);
             }
-            Event::Resync { done, .. } => self.whole_copies += u64::from(done),
+            Event::Resync { done, .. } => self.full_copies += u64::from(done),
             Event::RoleChanged { .. }
             | Event::Cut { .. }
             | Event::InSync { .. }
@@ -403,7 +403,7 @@ impl Cluster {
                 ));
             }
         }
-        replaced.into_iter().for_each(|entry| self.ledger.forget(entry));
+        replaced.into_iter().for_each(|entry| self.ledger.record_compacted(entry));
         Ok(())
     }
 
@@ -416,7 +416,9 @@ impl Cluster {
         if !self.only_crashes || self.has_forked || self.config.replication != Replication::Sync {
             return Ok(());
         }
-        let Some(began) = world.machine(node).and_then(|machine| Checker::began(machine, term)) else { return Ok(()) };
+        let Some(began) = world.machine(node).and_then(|machine| Checker::position_before_term(machine, term)) else {
+            return Ok(());
+        };
         let heard = *self.config.election_timeout.end() * 2;
         let up = |other: &&NodeId| self.up_since.get(*other).is_some_and(|since| world.now().since(*since) > heard);
         for other in self.peers.iter().filter(|other| **other != node).filter(up) {
@@ -440,7 +442,7 @@ impl Cluster {
         id: RequestId,
         answer: Result<Answer, RequestError>,
     ) -> Result<(), String> {
-        if self.operator.is_answered(id) {
+        if self.operator.take_pending(id) {
             return match answer {
                 Ok(Answer::Verified { at, followers, .. }) if followers.values().any(|same| !same) => Err(format!(
                     "equal states: at offset {at:?}, a follower differs from {node} (true: equal): {followers:?}"
@@ -457,7 +459,7 @@ impl Cluster {
     /// Sends the next test requests after the faults: first a write to the leader, then a read on every node, then a comparison of all
     /// states.
     fn probe(&mut self, world: &mut World<Replica>) {
-        self.probe_at = Some(world.now() + PROBE);
+        self.probe_at = Some(world.now() + PROBE_INTERVAL);
         let leader = world.machines().find(|machine| machine.role() == RoleName::Leader).map(|m| m.config().id);
         let Some(leader) = leader else { return };
         let mut asks = Vec::new();
@@ -479,7 +481,7 @@ impl Cluster {
         for (node, probe, ask) in asks {
             let id = RequestId(self.next_request);
             self.next_request += 1;
-            if world.request(node, Command::Ask { id, ask, timeout: PROBE_PATIENCE }) {
+            if world.request(node, Command::Ask { id, ask, timeout: PROBE_TIMEOUT }) {
                 self.probes.insert(id, probe);
             }
         }
@@ -515,7 +517,7 @@ impl Cluster {
 
     /// Returns the last log position if the cluster has converged: all nodes follow one leader, have the same log and have applied all of
     /// it.
-    fn last_of_all(&self, world: &World<Replica>) -> Option<Position> {
+    fn converged_position(&self, world: &World<Replica>) -> Option<Position> {
         let first = world.machine(self.peers[0])?;
         let (leader, last) = (first.leader()?, first.log().last());
         let same = self.peers.iter().all(|node| {

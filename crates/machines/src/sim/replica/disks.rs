@@ -9,14 +9,14 @@ use crate::replica::{Base, Entry, Offset, Payload, Position, Promise, Record};
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     pub(super) promise: Promise,
-    pub(super) log: Places,
+    pub(super) log: LogPositions,
     /// The log that replaces `log` when the snapshot in progress is complete.
-    begun: Option<Places>,
+    pending_snapshot: Option<LogPositions>,
 }
 
 /// The positions of consecutive log entries that follow `base`.
 #[derive(Debug, Default)]
-pub(super) struct Places {
+pub(super) struct LogPositions {
     base: Position,
     after: Vec<Position>,
     /// The in-sync sets in log order, each with the offset of its entry. The first set comes from the snapshot, if there is one.
@@ -33,7 +33,7 @@ impl Disk {
         match record {
             Record::Promise(promise) => self.promise = *promise,
             Record::Append(entries) => {
-                self.begun.take_if(|begun| !begun.append(after(entries, begun.base.offset)));
+                self.pending_snapshot.take_if(|begun| !begun.append(after(entries, begun.base.offset)));
                 if self.log.append(entries) {
                     for entry in entries {
                         let before =
@@ -46,11 +46,11 @@ impl Disk {
                 if promise.term >= self.promise.term {
                     self.promise = *promise;
                 }
-                self.begun = Some(Places::after(base));
+                self.pending_snapshot = Some(LogPositions::after(base));
             }
-            Record::SnapshotTail(entries) => drop(self.begun.take_if(|begun| !begun.append(entries))),
+            Record::SnapshotTail(entries) => drop(self.pending_snapshot.take_if(|begun| !begun.append(entries))),
             Record::SnapshotEnd => {
-                if let Some(begun) = self.begun.take() {
+                if let Some(begun) = self.pending_snapshot.take() {
                     self.log = begun;
                 }
             }
@@ -66,7 +66,7 @@ fn after(entries: &[Entry], base: Offset) -> &[Entry] {
     &entries[before..]
 }
 
-impl Places {
+impl LogPositions {
     fn after(base: &Base) -> Self {
         Self { base: base.at, after: Vec::new(), in_sync: vec![(base.at.offset, base.in_sync.clone())] }
     }

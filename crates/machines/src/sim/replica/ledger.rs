@@ -16,13 +16,13 @@ pub(super) struct Ledger {
     /// Writes that were saved in a file of rejected writes.
     rejected: BTreeSet<(Epoch, Offset)>,
     /// Rejected writes that a snapshot had already compacted, so that the node could not save each of them in a file.
-    forgotten: BTreeSet<(Epoch, Offset)>,
+    compacted: BTreeSet<(Epoch, Offset)>,
 }
 
 /// The times at which a write was requested and acknowledged.
 #[derive(Clone, Copy, Debug)]
 struct Times {
-    asked: Time,
+    requested: Time,
     acknowledged: Time,
 }
 
@@ -31,16 +31,16 @@ struct Times {
 pub(super) struct Losses {
     pub(super) acknowledged: u64,
     pub(super) lost: u64,
-    pub(super) seen_and_gone: u64,
+    pub(super) lost_after_read: u64,
     pub(super) rejected: u64,
 }
 
 impl Ledger {
-    pub(super) fn acknowledge(&mut self, write: Position, asked: Time, acknowledged: Time) {
-        self.acknowledged.insert((write.epoch, write.offset), Times { asked, acknowledged });
+    pub(super) fn acknowledge(&mut self, write: Position, requested: Time, acknowledged: Time) {
+        self.acknowledged.insert((write.epoch, write.offset), Times { requested, acknowledged });
     }
 
-    pub(super) fn see(&mut self, write: Position) {
+    pub(super) fn record_read(&mut self, write: Position) {
         self.seen.insert((write.epoch, write.offset));
     }
 
@@ -48,8 +48,8 @@ impl Ledger {
         self.rejected.insert((write.epoch, write.offset));
     }
 
-    pub(super) fn forget(&mut self, write: Position) {
-        self.forgotten.insert((write.epoch, write.offset));
+    pub(super) fn record_compacted(&mut self, write: Position) {
+        self.compacted.insert((write.epoch, write.offset));
     }
 
     /// Counts the writes that are missing from the history that ends at `last`.
@@ -58,7 +58,7 @@ impl Ledger {
         Losses {
             acknowledged: self.acknowledged.len() as u64,
             lost: self.acknowledged.keys().filter(|write| gone(write)).count() as u64,
-            seen_and_gone: self.seen.iter().filter(|write| gone(write)).count() as u64,
+            lost_after_read: self.seen.iter().filter(|write| gone(write)).count() as u64,
             rejected: self.rejected.len() as u64,
         }
     }
@@ -68,7 +68,7 @@ impl Ledger {
         let vanished = |write: &&(Epoch, Offset)| {
             !chains.holds(last, Position { epoch: write.0, offset: write.1 })
                 && !self.rejected.contains(*write)
-                && !self.forgotten.contains(*write)
+                && !self.compacted.contains(*write)
         };
         match self.acknowledged.keys().find(vanished) {
             Some((epoch, offset)) => Err(format!(
@@ -102,17 +102,22 @@ impl Ledger {
 
     /// Checks that the lost writes of each epoch span less than `lag_timeout`. The span runs from the first acknowledgement of a lost write
     /// to the last request of a lost write.
-    pub(super) fn check_lost_within(&self, most: Duration, chains: &Chains, last: Position) -> Result<(), String> {
+    pub(super) fn check_lost_within(
+        &self,
+        lag_timeout: Duration,
+        chains: &Chains,
+        last: Position,
+    ) -> Result<(), String> {
         let mut lost: BTreeMap<Epoch, (Time, Time)> = BTreeMap::new();
         for ((epoch, offset), times) in &self.acknowledged {
             if !chains.holds(last, Position { epoch: *epoch, offset: *offset }) {
-                let (first, latest) = lost.entry(*epoch).or_insert((times.acknowledged, times.asked));
-                (*first, *latest) = ((*first).min(times.acknowledged), (*latest).max(times.asked));
+                let (first, latest) = lost.entry(*epoch).or_insert((times.acknowledged, times.requested));
+                (*first, *latest) = ((*first).min(times.acknowledged), (*latest).max(times.requested));
             }
         }
-        match lost.iter().find(|(_, (first, latest))| latest.since(*first) >= most) {
+        match lost.iter().find(|(_, (first, latest))| latest.since(*first) >= lag_timeout) {
             Some((epoch, (first, latest))) => Err(format!(
-                "losses within the lag timeout: {epoch:?} lost writes from {first:?} to {latest:?}, more than {most:?}"
+                "losses within the lag timeout: {epoch:?} lost writes from {first:?} to {latest:?}, more than {lag_timeout:?}"
             )),
             None => Ok(()),
         }

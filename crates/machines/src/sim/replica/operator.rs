@@ -10,7 +10,7 @@ use crate::replica::{Ask, Command, Replica, RequestId};
 use crate::sim::faults::{Kind, TICK, draw_within, pick};
 use crate::sim::world::World;
 
-const PATIENCE: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The fault kind under which operator requests are counted.
 pub(super) const OPERATOR: Kind = Kind::Own("operator");
@@ -21,18 +21,18 @@ pub(super) struct Operator {
     /// Time of the next request. `None` if the operator is stopped.
     next_at: Option<Time>,
     /// Mean time between two requests.
-    pace: Duration,
+    mean_interval: Duration,
     /// True if the operator may force the promotion of a node whose log is behind.
-    forces: bool,
-    asked: BTreeSet<RequestId>,
+    may_force: bool,
+    pending: BTreeSet<RequestId>,
 }
 
 impl Operator {
     /// Creates an operator. `rate` is the probability of a request per tick, in millionths.
-    pub(super) fn new(rate: u32, forces: bool) -> Self {
-        let pace = TICK.checked_div(rate).map_or(Duration::ZERO, |pace| pace * 1_000_000);
-        let next_at = (rate > 0).then_some(Time::ZERO + pace);
-        Self { next_at, pace, forces, asked: BTreeSet::new() }
+    pub(super) fn new(rate: u32, may_force: bool) -> Self {
+        let mean_interval = TICK.checked_div(rate).map_or(Duration::ZERO, |mean_interval| mean_interval * 1_000_000);
+        let next_at = (rate > 0).then_some(Time::ZERO + mean_interval);
+        Self { next_at, mean_interval, may_force, pending: BTreeSet::new() }
     }
 
     /// Returns the time of the next request.
@@ -40,17 +40,17 @@ impl Operator {
         self.next_at
     }
 
-    pub(super) fn rest(&mut self) {
+    pub(super) fn stop(&mut self) {
         self.next_at = None;
     }
 
     /// Sends a random request if one is due.
-    pub(super) fn ask(&mut self, world: &mut World<Replica>, next_request: &mut u64) {
+    pub(super) fn send_request(&mut self, world: &mut World<Replica>, next_request: &mut u64) {
         let now = world.now();
         if self.next_at.is_none_or(|at| at > now) {
             return;
         }
-        self.next_at = Some(now + draw_within(world.rng(), &(Duration::ZERO..=self.pace * 2)));
+        self.next_at = Some(now + draw_within(world.rng(), &(Duration::ZERO..=self.mean_interval * 2)));
         let peers = world.peers().to_vec();
         let (at, to) = (pick(world.rng(), &peers), pick(world.rng(), &peers));
         let leader = world.machine(at).and_then(Replica::leader).unwrap_or(at);
@@ -58,20 +58,20 @@ impl Operator {
             0 => (leader, Ask::StepDown { to: None }),
             1 => (leader, Ask::StepDown { to: Some(to) }),
             2 => (at, Ask::Promote { force: false }),
-            3 => (at, Ask::Promote { force: self.forces }),
+            3 => (at, Ask::Promote { force: self.may_force }),
             4 | 5 => (leader, Ask::Verify),
             _ => (at, Ask::Snapshot),
         };
         world.count(OPERATOR);
         let id = RequestId(*next_request);
         *next_request += 1;
-        if world.request(at, Command::Ask { id, ask, timeout: PATIENCE }) {
-            self.asked.insert(id);
+        if world.request(at, Command::Ask { id, ask, timeout: REQUEST_TIMEOUT }) {
+            self.pending.insert(id);
         }
     }
 
     /// Removes `id` from the pending requests. Returns true if the operator had sent this request.
-    pub(super) fn is_answered(&mut self, id: RequestId) -> bool {
-        self.asked.remove(&id)
+    pub(super) fn take_pending(&mut self, id: RequestId) -> bool {
+        self.pending.remove(&id)
     }
 }

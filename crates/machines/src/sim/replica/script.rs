@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::chains::Write;
-use super::checker::{Checker, Promised};
+use super::checker::{Checker, Guarantees};
 use super::observe::{MESSAGE_TYPES, entry_facts, entry_text};
 use crate::kv::command::{Operation, SessionRequest};
 use crate::node_id::NodeId;
@@ -22,27 +22,27 @@ use crate::replica::{
 use crate::sim::observe::{Facts, Look, facts};
 use crate::sim::script::{Alarm, Answer, Field, Late, LostWrite, Nodes, Scripted, Words};
 
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The replica-specific state of a script.
 #[derive(Default)]
 pub struct ReplicaScript {
     checker: Checker,
-    asked: BTreeMap<RequestId, (usize, What)>,
+    pending: BTreeMap<RequestId, (usize, PendingRequest)>,
     next_request: u64,
     /// Acknowledged writes, in the order of their acknowledgements.
     acknowledged: Vec<Acknowledged>,
     /// The contents of each node's files of rejected writes.
     rejected: BTreeMap<usize, Vec<(Position, String)>>,
     /// The result of the latest write on each node.
-    put: BTreeMap<usize, String>,
-    got: BTreeMap<usize, String>,
+    put_results: BTreeMap<usize, String>,
+    get_results: BTreeMap<usize, String>,
     late: Vec<Late>,
     /// The guarantees that hold for all nodes. They are not checked after a wipe, because a wiped node has forgotten its votes.
-    promised: Option<Promised>,
+    guarantees: Option<Guarantees>,
     is_wiped: bool,
     /// Number of calls of `on_settled`. The checker uses this count as its clock.
-    looks: u64,
+    check_count: u64,
     /// Each node's log as the trace last showed it: the first offset and the position of each entry.
     shown_logs: BTreeMap<usize, (Offset, Vec<Position>)>,
 }
@@ -55,7 +55,7 @@ struct Acknowledged {
 }
 
 #[derive(Clone, Debug)]
-enum What {
+enum PendingRequest {
     Write(Write),
     Read(Bytes),
     Other(&'static str),
@@ -264,15 +264,17 @@ impl Scripted for ReplicaScript {
                     None => Operation::Delete { key, condition: None },
                 };
                 let request = SessionRequest::once(operation).encode();
-                (*node, What::Write(write.clone()), Ask::Write { request, term: *term })
+                (*node, PendingRequest::Write(write.clone()), Ask::Write { request, term: *term })
             }
             Own::Read(node, key, after) => {
-                (*node, What::Read(key.clone()), Ask::Read { key: key.clone(), after: *after })
+                (*node, PendingRequest::Read(key.clone()), Ask::Read { key: key.clone(), after: *after })
             }
-            Own::Promote(node, force) => (*node, What::Other("promote"), Ask::Promote { force: *force }),
-            Own::StepDown(node, to) => (*node, What::Other("step-down"), Ask::StepDown { to: to.map(Self::peer) }),
-            Own::Verify(node) => (*node, What::Other("verify"), Ask::Verify),
-            Own::Snapshot(node) => (*node, What::Other("snapshot"), Ask::Snapshot),
+            Own::Promote(node, force) => (*node, PendingRequest::Other("promote"), Ask::Promote { force: *force }),
+            Own::StepDown(node, to) => {
+                (*node, PendingRequest::Other("step-down"), Ask::StepDown { to: to.map(Self::peer) })
+            }
+            Own::Verify(node) => (*node, PendingRequest::Other("verify"), Ask::Verify),
+            Own::Snapshot(node) => (*node, PendingRequest::Other("snapshot"), Ask::Snapshot),
             Own::Save(node) => return save(nodes, *node),
             Own::Run(time) => return nodes.run(*time),
         };
@@ -283,12 +285,12 @@ impl Scripted for ReplicaScript {
         script.next_request += 1;
         let id = RequestId(script.next_request);
         match &what {
-            What::Write(_) => drop(script.put.insert(node, "waits".to_owned())),
-            What::Read(_) => drop(script.got.insert(node, "waits".to_owned())),
-            What::Other(_) => {}
+            PendingRequest::Write(_) => drop(script.put_results.insert(node, "waits".to_owned())),
+            PendingRequest::Read(_) => drop(script.get_results.insert(node, "waits".to_owned())),
+            PendingRequest::Other(_) => {}
         }
-        script.asked.insert(id, (node, what));
-        nodes.step(node, Input::Requested(Command::Ask { id, ask, timeout: PATIENCE }))?;
+        script.pending.insert(id, (node, what));
+        nodes.step(node, Input::Requested(Command::Ask { id, ask, timeout: REQUEST_TIMEOUT }))?;
         Ok(Answer::Asked)
     }
 
@@ -348,11 +350,11 @@ impl Scripted for ReplicaScript {
             ("store", list(&store)),
             ("log", list(&log)),
             ("in_sync", json!(machine.in_sync().iter().copied().map(Self::number).collect::<Vec<_>>())),
-            ("lacks", list(&lacks.map(|lacking| written(&lacking.write)).collect::<Vec<_>>())),
+            ("lacks", list(&lacks.map(|lacking| write_text(&lacking.write)).collect::<Vec<_>>())),
             ("rejected", list(&rejected)),
             ("is", list(&is)),
-            ("put", json!(script.put.get(&node))),
-            ("got", json!(script.got.get(&node))),
+            ("put", json!(script.put_results.get(&node))),
+            ("got", json!(script.get_results.get(&node))),
         ])
     }
 
@@ -374,7 +376,7 @@ impl Scripted for ReplicaScript {
                 if application.saves_by_hand {
                     application.waiting.push(rejected);
                 } else {
-                    self.keep(node, &rejected);
+                    self.save_rejected(node, &rejected);
                     application.saved.push(rejected.fork);
                 }
             }
@@ -397,12 +399,13 @@ impl Scripted for ReplicaScript {
     }
 
     fn on_settled(&mut self, node: usize, machine: &Replica, _: &mut Application) -> Result<(), String> {
-        let own = Promised::of(machine.config());
-        let all = *self.promised.get_or_insert(own);
-        self.promised = Some(Promised { votes: all.votes && own.votes, keeps_all: all.keeps_all && own.keeps_all });
-        self.checker.promise(self.promised.filter(|_| !self.is_wiped).unwrap_or_default());
-        self.looks += 1;
-        self.checker.on_settled(Time::after_epoch(Duration::from_micros(self.looks)), Self::peer(node), machine)
+        let own = Guarantees::of(machine.config());
+        let all = *self.guarantees.get_or_insert(own);
+        self.guarantees =
+            Some(Guarantees { votes: all.votes && own.votes, is_lossless: all.is_lossless && own.is_lossless });
+        self.checker.set_guarantees(self.guarantees.filter(|_| !self.is_wiped).unwrap_or_default());
+        self.check_count += 1;
+        self.checker.on_settled(Time::after_epoch(Duration::from_micros(self.check_count)), Self::peer(node), machine)
     }
 
     /// Returns the changes of the node's log since the last call, or `None` if the log is unchanged.
@@ -429,7 +432,7 @@ impl Scripted for ReplicaScript {
 
     fn on_crashed(&mut self, node: usize) {
         self.checker.on_crashed(Self::peer(node));
-        self.asked.retain(|_, (asked, _)| *asked != node);
+        self.pending.retain(|_, (asked, _)| *asked != node);
     }
 
     fn on_wiped(&mut self, node: usize) {
@@ -471,39 +474,39 @@ impl ReplicaScript {
         id: RequestId,
         answer: &Result<Told, RequestError>,
     ) -> Result<(), String> {
-        let Some((_, what)) = self.asked.remove(&id) else { return Ok(()) };
+        let Some((_, what)) = self.pending.remove(&id) else { return Ok(()) };
         let (name, about) = match &what {
-            What::Write((_, Some(_))) => ("put", json!(about(&what))),
-            What::Write((_, None)) => ("delete", json!(about(&what))),
-            What::Read(_) => ("get", json!(about(&what))),
-            What::Other(name) => (*name, Value::Bool(true)),
+            PendingRequest::Write((_, Some(_))) => ("put", json!(about(&what))),
+            PendingRequest::Write((_, None)) => ("delete", json!(about(&what))),
+            PendingRequest::Read(_) => ("get", json!(about(&what))),
+            PendingRequest::Other(name) => (*name, Value::Bool(true)),
         };
         let mut told = facts([("id", json!(node)), (name, about)]);
         let said = match answer {
             Ok(_) => "acknowledged".to_owned(),
-            Err(error) => word(error).to_owned(),
+            Err(error) => error_name(error).to_owned(),
         };
         match (&what, answer) {
-            (What::Write(write), Ok(Told::Written { term, offset, acks, .. })) => {
+            (PendingRequest::Write(write), Ok(Told::Written { term, offset, acks, .. })) => {
                 let peer = Self::peer(node);
                 let entry = self.checker.on_acknowledged(peer, Some(machine), (*term, *offset), *acks, write)?;
                 self.acknowledged.push(Acknowledged { node, entry, write: write.clone() });
                 told.extend(facts([("term", json!(term.0)), ("offset", json!(offset.0)), ("acks", json!(acks))]));
             }
-            (What::Read(key), Ok(Told::Value { value, offset, lag, .. })) => {
+            (PendingRequest::Read(key), Ok(Told::Value { value, offset, lag, .. })) => {
                 self.checker.on_read(Self::peer(node), key, value.as_ref(), *offset)?;
                 let value = value.as_ref().map(|value| String::from_utf8_lossy(value).into_owned());
                 let lag = lag.map(|lag| lag.as_millis() as u64);
-                self.got.insert(node, value.clone().unwrap_or_else(|| "nothing".to_owned()));
+                self.get_results.insert(node, value.clone().unwrap_or_else(|| "nothing".to_owned()));
                 told.extend(facts([("value", json!(value)), ("offset", json!(offset.0)), ("lag_ms", json!(lag))]));
             }
-            (What::Other(_), Ok(Told::HandedOver { to })) => {
+            (PendingRequest::Other(_), Ok(Told::HandedOver { to })) => {
                 told.insert("to".to_owned(), json!(Self::number(*to)));
             }
-            (What::Other(_), Ok(Told::Promoted { term, may_lose, .. })) => {
+            (PendingRequest::Other(_), Ok(Told::Promoted { term, may_lose, .. })) => {
                 told.extend(facts([("term", json!(term.0)), ("may_lose", json!(may_lose))]));
             }
-            (What::Other(_), Ok(Told::Verified { at, followers, .. })) => {
+            (PendingRequest::Other(_), Ok(Told::Verified { at, followers, .. })) => {
                 let differ: Vec<_> =
                     followers.iter().filter(|(_, same)| !**same).map(|(id, _)| Self::number(*id)).collect();
                 told.extend(facts([
@@ -512,29 +515,29 @@ impl ReplicaScript {
                     ("differ", json!(differ)),
                 ]));
             }
-            (What::Other(_), Ok(Told::Done)) => {}
+            (PendingRequest::Other(_), Ok(Told::Done)) => {}
             (_, Ok(other)) => return Err(format!("node {node} gave the unexpected answer {other:?} to {what:?}")),
             (_, Err(error)) => {
                 told.insert("error".to_owned(), json!(error.to_string()));
             }
         }
         match (&what, answer) {
-            (What::Write(_), _) => drop(self.put.insert(node, said)),
-            (What::Read(_), Err(_)) => drop(self.got.insert(node, said)),
-            (What::Read(_) | What::Other(_), _) => {}
+            (PendingRequest::Write(_), _) => drop(self.put_results.insert(node, said)),
+            (PendingRequest::Read(_), Err(_)) => drop(self.get_results.insert(node, said)),
+            (PendingRequest::Read(_) | PendingRequest::Other(_), _) => {}
         }
         self.late.push(Late { ok: answer.is_ok(), facts: told });
         Ok(())
     }
 
     /// Adds rejected writes to the node's simulated file, skipping the writes that the file already has.
-    fn keep(&mut self, node: usize, rejected: &Rejected) {
+    fn save_rejected(&mut self, node: usize, rejected: &Rejected) {
         let file = self.rejected.entry(node).or_default();
         for write in &rejected.writes {
             if file.iter().all(|(at, _)| *at != write.position) {
                 let text = match &write.operation {
-                    Operation::Set { key, value, .. } => written(&(key.clone(), Some(value.clone()))),
-                    Operation::Delete { key, .. } => written(&(key.clone(), None)),
+                    Operation::Set { key, value, .. } => write_text(&(key.clone(), Some(value.clone()))),
+                    Operation::Delete { key, .. } => write_text(&(key.clone(), None)),
                     Operation::InitCluster { .. } => continue,
                 };
                 file.push((write.position, text));
@@ -551,7 +554,7 @@ fn save(nodes: &mut Nodes<ReplicaScript>, node: usize) -> Result<Answer, String>
         return Ok(Answer::not_now(format!("node {node} has no rejected writes to save")));
     }
     for rejected in waiting {
-        nodes.own.keep(node, &rejected);
+        nodes.own.save_rejected(node, &rejected);
         nodes.step(node, Input::Requested(Command::Saved { fork: rejected.fork }))?;
     }
     Ok(Answer::Done)
@@ -567,7 +570,7 @@ fn lost_write(nodes: &Nodes<ReplicaScript>, Acknowledged { node, entry, write }:
         nodes.numbers().into_iter().filter(|node| nodes.machine(*node).is_none()).filter(on_disk).collect();
     let (term, offset) = (entry.epoch.term.0, entry.offset.0);
     let operation = match write {
-        (_, Some(_)) => written(write),
+        (_, Some(_)) => write_text(write),
         (key, None) => format!("the deletion of {}", String::from_utf8_lossy(key)),
     };
     let names = |nodes: &[usize]| nodes.iter().map(|node| format!("n{node}")).collect::<Vec<_>>().join(", ");
@@ -582,7 +585,7 @@ fn lost_write(nodes: &Nodes<ReplicaScript>, Acknowledged { node, entry, write }:
     }
     let facts = facts([
         ("id", json!(node)),
-        ("write", json!(written(write))),
+        ("write", json!(write_text(write))),
         ("term", json!(term)),
         ("offset", json!(offset)),
         ("stopped", json!(stopped)),
@@ -596,21 +599,21 @@ fn list(words: &[String]) -> Value {
     if words.is_empty() { Value::Null } else { json!(words) }
 }
 
-fn written((key, value): &Write) -> String {
+fn write_text((key, value): &Write) -> String {
     let key = String::from_utf8_lossy(key);
     value.as_ref().map_or_else(|| format!("-{key}"), |value| format!("{key}={}", String::from_utf8_lossy(value)))
 }
 
-fn about(what: &What) -> String {
+fn about(what: &PendingRequest) -> String {
     match what {
-        What::Write(write) => written(write),
-        What::Read(key) => String::from_utf8_lossy(key).into_owned(),
-        What::Other(name) => (*name).to_owned(),
+        PendingRequest::Write(write) => write_text(write),
+        PendingRequest::Read(key) => String::from_utf8_lossy(key).into_owned(),
+        PendingRequest::Other(name) => (*name).to_owned(),
     }
 }
 
 /// Returns the short name of an error for script output.
-const fn word(error: &RequestError) -> &'static str {
+const fn error_name(error: &RequestError) -> &'static str {
     match error {
         RequestError::NotLeader { .. } => "not leader",
         RequestError::TermMoved { .. } => "term moved",

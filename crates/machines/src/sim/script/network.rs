@@ -19,20 +19,20 @@ pub(super) struct Network<P: Observable> {
     /// Messages in the order in which they were sent.
     in_flight: Vec<Sent<P>>,
     cuts: BTreeSet<Link>,
-    latest: u64,
+    last_message_id: u64,
 }
 
 impl<P: Observable> Network<P> {
     pub(super) const fn new() -> Self {
-        Self { in_flight: Vec::new(), cuts: BTreeSet::new(), latest: 0 }
+        Self { in_flight: Vec::new(), cuts: BTreeSet::new(), last_message_id: 0 }
     }
 
     pub(super) fn send(&mut self, link: Link, message: P::Message, recorder: &mut Recorder) {
-        self.latest += 1;
-        let sent = Sent { id: self.latest, link, message };
-        recorder.note(|| What::Sent(sent.flight()));
+        self.last_message_id += 1;
+        let sent = Sent { id: self.last_message_id, link, message };
+        recorder.record(|| What::Sent(sent.flight()));
         if self.is_cut(link) {
-            recorder.note(|| What::Lost(sent.flight(), Loss::Cut));
+            recorder.record(|| What::Lost(sent.flight(), Loss::Cut));
         } else {
             self.in_flight.push(sent);
         }
@@ -53,22 +53,22 @@ impl<P: Observable> Network<P> {
     }
 
     /// Removes and returns the oldest message that matches `filter`. If `link` is given, considers only messages on that link.
-    pub(super) fn take(&mut self, link: Option<Link>, is_meant: impl Fn(&P::Message) -> bool) -> Option<Sent<P>> {
+    pub(super) fn take(&mut self, link: Option<Link>, filter: impl Fn(&P::Message) -> bool) -> Option<Sent<P>> {
         let mut sent = self.in_flight.iter();
-        let place = sent.position(|sent| link.is_none_or(|link| sent.link == link) && is_meant(&sent.message))?;
+        let place = sent.position(|sent| link.is_none_or(|link| sent.link == link) && filter(&sent.message))?;
         Some(self.in_flight.remove(place))
     }
 
     /// Drops up to `max` matching messages and returns their number.
-    pub(super) fn lose(
+    pub(super) fn drop_messages(
         &mut self,
         link: Option<Link>,
-        is_meant: impl Fn(&P::Message) -> bool,
-        most: usize,
+        filter: impl Fn(&P::Message) -> bool,
+        max: usize,
         recorder: &mut Recorder,
     ) -> usize {
-        let lost = std::iter::from_fn(|| self.take(link, &is_meant)).take(most);
-        lost.map(|sent| recorder.note(|| What::Lost(sent.flight(), Loss::Dropped))).count()
+        let lost = std::iter::from_fn(|| self.take(link, &filter)).take(max);
+        lost.map(|sent| recorder.record(|| What::Lost(sent.flight(), Loss::Dropped))).count()
     }
 
     /// Appends a copy of the oldest message on `link` to the queue. Returns the number of copies made: 0 or 1.
@@ -91,7 +91,7 @@ impl<P: Observable> Network<P> {
     pub(super) fn cut(&mut self, links: impl IntoIterator<Item = Link>, recorder: &mut Recorder) {
         for link in links {
             if self.cuts.insert(link) {
-                recorder.note(|| What::Cut { from: link.from, to: link.to });
+                recorder.record(|| What::Cut { from: link.from, to: link.to });
             }
         }
     }
@@ -99,7 +99,7 @@ impl<P: Observable> Network<P> {
     pub(super) fn join(&mut self, links: impl IntoIterator<Item = Link>, recorder: &mut Recorder) {
         for link in links {
             if self.cuts.remove(&link) {
-                recorder.note(|| What::Joined { from: link.from, to: link.to });
+                recorder.record(|| What::Joined { from: link.from, to: link.to });
             }
         }
     }

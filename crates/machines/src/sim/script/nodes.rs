@@ -13,7 +13,7 @@ use crate::sim::observe::{Facts, Look, Observable, changed};
 use crate::sim::trace::{Keep, Loss, Trace, What};
 
 /// Virtual time between two rounds of message delivery during a `run` command.
-const ROUND: Duration = Duration::from_millis(100);
+const DELIVERY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The type that identifies a node in protocol `S`.
 type PeerOf<S> = <<S as Scripted>::Machine as Protocol>::Peer;
@@ -228,7 +228,7 @@ pub struct Up<S: Scripted> {
     pub host: Host<S::Machine>,
     pub application: S::Application,
     /// The node's visible state. Updated only when all its records are durable.
-    shown: Vec<Look>,
+    last_looks: Vec<Look>,
 }
 
 /// All nodes of a script.
@@ -336,9 +336,9 @@ impl<S: Scripted> Nodes<S> {
         let (machine, application) = S::recover(self, node);
         let state = self.node_mut(node);
         state.boot += 1;
-        state.up = Some(Up { host: Host::new(machine, node as u64), application, shown: Vec::new() });
+        state.up = Some(Up { host: Host::new(machine, node as u64), application, last_looks: Vec::new() });
         let records = state.disk.len();
-        self.recorder.note(|| What::Started { node, records });
+        self.recorder.record(|| What::Started { node, records });
         self.step(node, Input::Started)
     }
 
@@ -359,12 +359,12 @@ impl<S: Scripted> Nodes<S> {
             }
             let outputs: Vec<_> = std::iter::from_fn(|| host.next_output()).collect();
             if let Some(records) = &batch {
-                self.recorder.note(|| What::Persisted { node, records: records.len() });
+                self.recorder.record(|| What::Persisted { node, records: records.len() });
                 self.own.on_durable(node, records)?;
             } else if outputs.is_empty() {
                 break;
             }
-            self.show(node)?;
+            self.record_changes(node)?;
             for output in outputs {
                 match output {
                     Output::Send { to, message } => {
@@ -377,21 +377,21 @@ impl<S: Scripted> Nodes<S> {
                 }
             }
         }
-        self.show(node)
+        self.record_changes(node)
     }
 
     /// Records the node's visible state in the trace and checks it. Does nothing while the node has records that are not durable.
-    fn show(&mut self, node: usize) -> Result<(), String> {
+    fn record_changes(&mut self, node: usize) -> Result<(), String> {
         let Self { nodes, own, recorder, .. } = self;
         let up = nodes.get_mut(&node).and_then(|node| node.up.as_mut());
         let Some(up) = up.filter(|up| up.host.is_settled()) else { return Ok(()) };
         let machine = up.host.machine();
         let more = if recorder.trace.keeps_moments() { own.look(node, machine) } else { None };
         let looks = machine.looks(S::number);
-        for look in more.iter().chain(changed(&up.shown, &looks)) {
-            recorder.note(|| What::Changed { node, look: look.clone() });
+        for look in more.iter().chain(changed(&up.last_looks, &looks)) {
+            recorder.record(|| What::Changed { node, look: look.clone() });
         }
-        up.shown = looks;
+        up.last_looks = looks;
         own.on_settled(node, machine, &mut up.application)
     }
 
@@ -399,22 +399,22 @@ impl<S: Scripted> Nodes<S> {
     ///
     /// # Errors
     /// Returns a description of the violated property.
-    pub fn deliver(&mut self, link: Option<Link>, kind: Option<&str>, most: usize) -> Result<usize, String> {
-        for delivered in 0..most {
+    pub fn deliver(&mut self, link: Option<Link>, kind: Option<&str>, max: usize) -> Result<usize, String> {
+        for delivered in 0..max {
             let is_meant = |message: &_| kind.is_none_or(|kind| S::is_called(message, kind));
             let Some(sent) = self.network.take(link, is_meant) else { return Ok(delivered) };
             self.recorder.trace.next_step();
             let Link { from, to } = sent.link;
             if self.network.is_cut(sent.link) {
-                self.recorder.note(|| What::Lost(sent.flight(), Loss::Cut));
+                self.recorder.record(|| What::Lost(sent.flight(), Loss::Cut));
             } else if self.machine(to).is_none() {
-                self.recorder.note(|| What::Lost(sent.flight(), Loss::Down));
+                self.recorder.record(|| What::Lost(sent.flight(), Loss::Down));
             } else {
-                self.recorder.note(|| What::Delivered(sent.flight()));
+                self.recorder.record(|| What::Delivered(sent.flight()));
                 self.step(to, Input::Received { from: S::peer(from), message: sent.message })?;
             }
         }
-        Ok(most)
+        Ok(max)
     }
 
     pub(super) fn fire(&mut self, node: usize, alarm: Alarm<TimerOf<S>>) -> Result<Answer, String> {
@@ -432,7 +432,7 @@ impl<S: Scripted> Nodes<S> {
             return Answer::is_down(node);
         }
         self.own.on_crashed(node);
-        self.recorder.note(|| What::Crashed { node });
+        self.recorder.record(|| What::Crashed { node });
         Answer::Done
     }
 
@@ -444,7 +444,7 @@ impl<S: Scripted> Nodes<S> {
         let state = self.node_mut(node);
         (state.disk, state.held) = (Vec::new(), false);
         self.own.on_wiped(node);
-        self.recorder.note(|| What::Wiped { node });
+        self.recorder.record(|| What::Wiped { node });
         self.start(node)?;
         Ok(Answer::Done)
     }
@@ -489,7 +489,7 @@ impl<S: Scripted> Nodes<S> {
             if left.is_zero() {
                 return Ok(Answer::Done);
             }
-            let pass = left.min(ROUND);
+            let pass = left.min(DELIVERY_INTERVAL);
             self.elapse(pass, &all)?;
             left -= pass;
         }

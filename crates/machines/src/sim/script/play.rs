@@ -4,12 +4,12 @@ use super::answer::{Answer, Late, LostWrite, Refusal, Violation};
 use super::command::Command;
 use super::network::Sent;
 use super::nodes::{Nodes, Scripted};
-use crate::sim::scenario::outlive;
+use crate::sim::scenario::catch_panic;
 use crate::sim::trace::{Keep, Moment, What};
 
 /// Limit on the deliveries of one `deliver all`; more count as a livelock. No timer fires during the command, so correct nodes stop sending
 /// long before this limit.
-const MOST_DELIVERIES: usize = 100_000;
+const MAX_DELIVERIES: usize = 100_000;
 
 /// A simulated cluster that a script controls.
 pub struct Script<S: Scripted> {
@@ -33,8 +33,10 @@ impl<S: Scripted> Script<S> {
         if !only_looks {
             self.nodes.recorder.trace.next_step();
         }
-        self.nodes.recorder.note(|| What::Line { number: line, text: text.to_owned() });
-        outlive(|| self.obey(command)).and_then(|answer| S::check(&self.nodes).map(|()| answer)).map_err(Violation)
+        self.nodes.recorder.record(|| What::Line { number: line, text: text.to_owned() });
+        catch_panic(|| self.execute(command))
+            .and_then(|answer| S::check(&self.nodes).map(|()| answer))
+            .map_err(Violation)
     }
 
     /// Removes and returns the responses to earlier requests that have arrived since the last call.
@@ -66,7 +68,7 @@ impl<S: Scripted> Script<S> {
         &self.nodes
     }
 
-    fn obey(&mut self, command: &Command<S>) -> Result<Answer, String> {
+    fn execute(&mut self, command: &Command<S>) -> Result<Answer, String> {
         if let Err(mistake) = self.check_numbers(command) {
             return Ok(Answer::Refused(Refusal::Mistake(mistake)));
         }
@@ -93,16 +95,16 @@ impl<S: Scripted> Script<S> {
             Command::Elapse(time, Some(node)) => self.nodes.elapse(time, &[node]),
             Command::Deliver(link, kind, count) => self.nodes.deliver(Some(link), kind, count).map(Answer::Moved),
             Command::DeliverAll => {
-                let delivered = self.nodes.deliver(None, None, MOST_DELIVERIES)?;
+                let delivered = self.nodes.deliver(None, None, MAX_DELIVERIES)?;
                 if self.nodes.network.in_flight().is_empty() {
                     return Ok(Answer::Moved(delivered));
                 }
-                Err(format!("livelock: after {MOST_DELIVERIES} deliveries in one line, messages are still in flight"))
+                Err(format!("livelock: after {MAX_DELIVERIES} deliveries in one line, messages are still in flight"))
             }
             Command::Drop(link, kind, count) => {
-                Ok(Answer::Moved(network.lose(Some(link), is_meant(kind), count, recorder)))
+                Ok(Answer::Moved(network.drop_messages(Some(link), is_meant(kind), count, recorder)))
             }
-            Command::DropAll => Ok(Answer::Moved(network.lose(None, is_meant(None), usize::MAX, recorder))),
+            Command::DropAll => Ok(Answer::Moved(network.drop_messages(None, is_meant(None), usize::MAX, recorder))),
             Command::Dup(link) => Ok(Answer::Moved(network.duplicate(link, recorder))),
             Command::Reorder(link) => Ok(Answer::Moved(network.reorder(link))),
             Command::Cut(link) => {

@@ -70,7 +70,7 @@ impl<'a> Words<'a> {
     }
 
     /// Consumes the word `all` and returns true if it is the only remaining word.
-    pub(super) fn is_all(&mut self) -> bool {
+    pub(super) fn take_all_keyword(&mut self) -> bool {
         let all = self.rest.trim() == "all";
         if all {
             self.rest = "";

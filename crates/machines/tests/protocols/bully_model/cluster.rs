@@ -7,7 +7,7 @@ use netbelt_machines::bully::{Body, Command, Config, Id, Message, Rule, Term, Ti
 use netbelt_machines::protocol::Input;
 use stateright::{Model, Property};
 
-use crate::bully_model::node::{Node, Output, is_greeting};
+use crate::bully_model::node::{ModelNode, Output, is_greeting};
 
 /// The cluster to explore, and the bounds on its states. Node ids start at 1.
 #[derive(Clone, Debug)]
@@ -44,12 +44,12 @@ pub(crate) struct Budget {
 /// A state of the whole cluster.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub(crate) struct State {
-    nodes: Vec<Node>,
+    nodes: Vec<ModelNode>,
     /// Messages that can be delivered, sorted and without duplicates.
     network: Vec<Envelope>,
-    left: Budget,
+    remaining: Budget,
     /// Every leader that has been announced so far, with its term.
-    led: Vec<(Term, Id)>,
+    leaders: Vec<(Term, Id)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -87,15 +87,15 @@ impl Scope {
         }
     }
 
-    fn node(&self, id: u64) -> Node {
+    fn node(&self, id: u64) -> ModelNode {
         let others = (1..=self.nodes).filter(|other| *other != id).map(Id);
         let config =
             Config { quorum: self.quorum, sticky: self.sticky, rule: self.rule, ..Config::new(Id(id), others) };
-        Node::new(config)
+        ModelNode::new(config)
     }
 
     /// Adds the messages and leader announcements of node `from` to `state`.
-    fn carry_out(&self, state: &mut State, from: Id, outputs: Vec<Output>) {
+    fn apply_outputs(&self, state: &mut State, from: Id, outputs: Vec<Output>) {
         for output in outputs {
             match output {
                 Output::Send(to, message) => {
@@ -106,10 +106,10 @@ impl Scope {
                         state.network.sort_by_cached_key(fingerprint);
                     }
                 }
-                Output::Leads(term) => {
-                    if !state.led.contains(&(term, from)) {
-                        state.led.push((term, from));
-                        state.led.sort_unstable();
+                Output::BecameLeader(term) => {
+                    if !state.leaders.contains(&(term, from)) {
+                        state.leaders.push((term, from));
+                        state.leaders.sort_unstable();
                     }
                 }
             }
@@ -123,11 +123,11 @@ impl Model for Scope {
 
     fn init_states(&self) -> Vec<State> {
         let nodes = (1..=self.nodes).map(|id| self.node(id)).collect();
-        vec![State { nodes, network: Vec::new(), left: self.budget, led: Vec::new() }]
+        vec![State { nodes, network: Vec::new(), remaining: self.budget, leaders: Vec::new() }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        let Budget { crashes, heartbeats, silences, resigns, hours } = state.left;
+        let Budget { crashes, heartbeats, silences, resigns, hours } = state.remaining;
         let is_quiet = state.network.is_empty() || !self.prompt;
         for (node, id) in state.nodes.iter().zip((1..).map(Id)) {
             let may_elapse = silences > 0 && node.timers.contains(&Timer::Silence) && is_quiet;
@@ -136,7 +136,7 @@ impl Model for Scope {
             actions.extend((hours > 0 && is_quiet).then_some(Action::Jump(id)));
             actions.extend(node.is_writing().then_some(Action::Sync(id)));
             actions.extend((crashes > 0).then_some(Action::Crash(id)));
-            actions.extend((resigns > 0 && node.leads()).then_some(Action::Resign(id)));
+            actions.extend((resigns > 0 && node.is_leader()).then_some(Action::Resign(id)));
         }
         actions.extend(state.network.iter().copied().map(Action::Deliver));
     }
@@ -152,22 +152,22 @@ impl Model for Scope {
         match &action {
             Action::Elapse(_, timer) => {
                 match timer {
-                    Timer::Heartbeat => next.left.heartbeats -= 1,
-                    Timer::Silence => next.left.silences -= 1,
+                    Timer::Heartbeat => next.remaining.heartbeats -= 1,
+                    Timer::Silence => next.remaining.silences -= 1,
                 }
                 node.elapse(*timer, &mut outputs);
             }
             Action::Jump(_) => {
-                next.left.hours -= 1;
+                next.remaining.hours -= 1;
                 node.jump();
             }
             Action::Sync(_) => node.sync(&mut outputs),
             Action::Crash(_) => {
-                next.left.crashes -= 1;
+                next.remaining.crashes -= 1;
                 node.crash(&mut outputs);
             }
             Action::Resign(_) => {
-                next.left.resigns -= 1;
+                next.remaining.resigns -= 1;
                 node.step(Input::Requested(Command::Resign), &mut outputs);
             }
             Action::Deliver(envelope) => {
@@ -176,20 +176,23 @@ impl Model for Scope {
                 next.network.retain(|other| !self.prompt || other != envelope);
             }
         }
-        self.carry_out(&mut next, id, outputs);
+        self.apply_outputs(&mut next, id, outputs);
         (next != *state).then_some(next)
     }
 
     fn within_boundary(&self, state: &State) -> bool {
         // A correct node votes once per term, so it has at most `terms` unsynced votes. The bound stops the search if a faulty node has
         // more.
-        state.nodes.iter().all(|node| node.machine.term().0 <= self.terms && node.unwritten() as u64 <= self.terms)
+        state
+            .nodes
+            .iter()
+            .all(|node| node.machine.term().0 <= self.terms && node.unsynced_records() as u64 <= self.terms)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
         let mut properties: Vec<Property<Self>> = vec![
             Property::always("a term never has two leaders", |_, state: &State| {
-                state.led.windows(2).all(|pair| pair[0].0 != pair[1].0)
+                state.leaders.windows(2).all(|pair| pair[0].0 != pair[1].0)
                     && invariants::one_leader_a_term(state.nodes.iter().map(|node| &node.machine)).is_ok()
             }),
             Property::always("a promise in flight is durable", |_, state: &State| {
@@ -198,18 +201,20 @@ impl Model for Scope {
                     !matches!(message.body, Body::Promise { .. } | Body::Following { .. }) || durable >= message.term
                 })
             }),
-            Property::sometimes("a node leads", |_, state: &State| !state.led.is_empty()),
+            Property::sometimes("a node leads", |_, state: &State| !state.leaders.is_empty()),
         ];
         if self.terms > 1 && self.quorum {
-            properties.push(Property::sometimes("two terms have had a leader", |_, state: &State| state.led.len() > 1));
+            properties
+                .push(Property::sometimes("two terms have had a leader", |_, state: &State| state.leaders.len() > 1));
         }
         if self.budget.crashes > 0 {
             properties.push(Property::sometimes("a leader after a crash", |scope: &Self, state: &State| {
-                state.left.crashes < scope.budget.crashes && state.nodes.iter().any(Node::leads)
+                state.remaining.crashes < scope.budget.crashes && state.nodes.iter().any(ModelNode::is_leader)
             }));
         }
         if self.budget.resigns > 0 {
-            properties.push(Property::sometimes("a leader has resigned", |_, state: &State| state.left.resigns == 0));
+            properties
+                .push(Property::sometimes("a leader has resigned", |_, state: &State| state.remaining.resigns == 0));
         }
         properties
     }

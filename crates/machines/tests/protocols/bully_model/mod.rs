@@ -40,7 +40,7 @@ fn check(scope: Scope) {
 }
 
 /// Returns the shortest sequence of steps that violates the named property, with one line of text per step.
-fn shortest(scope: &Scope, promise: &'static str) -> Vec<String> {
+fn shortest_violation(scope: &Scope, promise: &'static str) -> Vec<String> {
     let name = scope.name;
     let within = |depth| scope.clone().checker().target_max_depth(depth).spawn_bfs().join().discovery(promise);
     let path = (2..20).find_map(within).unwrap_or_else(|| panic!("{name}: nothing breaks \"{promise}\""));
@@ -116,16 +116,16 @@ fn with_quorum_a_term_never_has_two_leaders() {
 
 #[test]
 fn without_quorum_checker_finds_two_leaders_in_one_term() {
-    let steps = shortest(&Scope { name: "classic, messages are lost", ..classic() }, ONE_LEADER_A_TERM);
+    let steps = shortest_violation(&Scope { name: "classic, messages are lost", ..classic() }, ONE_LEADER_A_TERM);
     assert_eq!(steps.len(), 3, "the shortest way");
-    shortest(&bridge(), ONE_LEADER_A_TERM);
+    shortest_violation(&bridge(), ONE_LEADER_A_TERM);
 }
 
 #[test]
 fn split_brain_scripts_in_docs_are_shortest_counterexamples() {
     for (name, scope) in [("bully-shortest", classic()), ("bully-bridge", bridge())] {
-        let steps = shortest(&scope, ONE_LEADER_A_TERM).len();
-        let walked = script::walk(name, &scope, ONE_LEADER_A_TERM);
+        let steps = shortest_violation(&scope, ONE_LEADER_A_TERM).len();
+        let walked = script::replay(name, &scope, ONE_LEADER_A_TERM);
         assert_eq!(walked, steps, "{name} has two leaders after {walked} steps, and the shortest way is {steps}");
     }
 }
@@ -139,12 +139,12 @@ fn classic_bully_is_safe_under_assumptions_of_paper() {
 #[test]
 #[ignore = "millions of states: some minutes, with --release"]
 fn properties_hold_in_large_scope() {
-    let of_ones_own = std::env::var("NETBELT_MODEL");
-    check(read(of_ones_own.as_deref().unwrap_or("nodes=3 silences=2 crashes=1")));
+    let custom_bounds = std::env::var("NETBELT_MODEL");
+    check(parse_scope(custom_bounds.as_deref().unwrap_or("nodes=3 silences=2 crashes=1")));
 }
 
 /// Parses bounds such as `nodes=3 terms=2 crashes=1`.
-fn read(bounds: &str) -> Scope {
+fn parse_scope(bounds: &str) -> Scope {
     let mut scope = Scope { name: "a large scope", ..Scope::of(3) };
     for (bound, value) in bounds.split_whitespace().map(|part| part.split_once('=').expect("bound=number")) {
         let value: u64 = value.parse().unwrap_or_else(|_| panic!("'{value}' is no number"));

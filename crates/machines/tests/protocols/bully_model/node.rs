@@ -7,7 +7,7 @@ use netbelt_machines::bully::{Body, Bully, Config, Event, Id, Message, Promise, 
 use netbelt_machines::protocol::{Effect, Effects, Input, Protocol, Time};
 
 #[derive(Clone, Debug, PartialEq, Hash)]
-pub(crate) struct Node {
+pub(crate) struct ModelNode {
     pub(crate) machine: Bully,
     pub(crate) timers: BTreeSet<Timer>,
     /// Number of hours by which the node's clock has jumped.
@@ -30,10 +30,10 @@ enum Waiting {
 pub(crate) enum Output {
     Send(Id, Message),
     /// The node announced that it is the leader of this term.
-    Leads(Term),
+    BecameLeader(Term),
 }
 
-impl Node {
+impl ModelNode {
     pub(crate) fn new(config: Config) -> Self {
         let machine = Bully::recover(config, []).expect("the model's configuration works");
         let mut node = Self { machine, timers: BTreeSet::new(), hours: 0, waiting: Vec::new(), disk: None };
@@ -41,7 +41,7 @@ impl Node {
         node
     }
 
-    pub(crate) fn leads(&self) -> bool {
+    pub(crate) fn is_leader(&self) -> bool {
         self.machine.role() == RoleName::Leader
     }
 
@@ -50,7 +50,7 @@ impl Node {
     }
 
     /// Returns the number of votes that are not yet durable.
-    pub(crate) fn unwritten(&self) -> usize {
+    pub(crate) fn unsynced_records(&self) -> usize {
         self.waiting.iter().filter(|waiting| matches!(waiting, Waiting::Record(_))).count()
     }
 
@@ -105,7 +105,7 @@ impl Node {
                 }
                 Effect::Send { to, message } => Output::Send(to, message),
                 Effect::Emit(Event::Leader { leader, term, .. }) if leader == self.machine.config().id => {
-                    Output::Leads(term)
+                    Output::BecameLeader(term)
                 }
                 Effect::Emit(_) => continue,
                 Effect::Meanwhile { .. } | Effect::EmitAtOnce(_) => unreachable!("bully says nothing past its disk"),

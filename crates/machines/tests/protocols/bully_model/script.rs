@@ -11,7 +11,7 @@ use crate::bully_model::cluster::{Action, Scope};
 /// Replays the script `name` from `docs/` until the named property is violated, and returns the number of model steps. A step is the end of
 /// a node's initial 500 ms wait, a timeout, or the delivery of a message. Dropping a message is not a step, because the model simply never
 /// delivers it.
-pub(crate) fn walk(name: &str, scope: &Scope, promise: &str) -> usize {
+pub(crate) fn replay(name: &str, scope: &Scope, promise: &str) -> usize {
     let path = crate::in_repository("docs").join(name).with_extension("netsim");
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let property = scope.properties().into_iter().find(|property| property.name == promise).unwrap();
@@ -23,7 +23,7 @@ pub(crate) fn walk(name: &str, scope: &Scope, promise: &str) -> usize {
             continue;
         };
         script.run(number, line, &command).unwrap_or_else(|violation| panic!("{name}, line {number}: {violation}"));
-        let is_meant = |action: &Action| match (&command, action) {
+        let matches_command = |action: &Action| match (&command, action) {
             (Command::Elapse(_, Some(node)), Action::Elapse(Id(id), Timer::Silence)) => *id == *node as u64,
             (Command::Fire(node, alarm), Action::Elapse(Id(id), timer)) => *id == *node as u64 && alarm.timer == *timer,
             (Command::Deliver(link, Some(kind), 1), Action::Deliver(envelope)) => {
@@ -37,7 +37,7 @@ pub(crate) fn walk(name: &str, scope: &Scope, promise: &str) -> usize {
         }
         let mut actions = Vec::new();
         scope.actions(&state, &mut actions);
-        let action = actions.into_iter().find(is_meant);
+        let action = actions.into_iter().find(matches_command);
         let action = action.unwrap_or_else(|| panic!("{name}, line {number}: the model has no such step: {line}"));
         state = scope.next_state(&state, action).expect("a step leads on");
         steps += 1;

@@ -22,7 +22,7 @@ use netbelt_machines::raft::{
 };
 
 use super::transcript::{Case, read};
-use super::{say, vectors};
+use super::{print_uncaptured, vectors};
 
 const JOINT: &str = "joint configurations: here members change one at a time (thesis §4.1)";
 const APPLIED: &str = "a configuration counts when it is applied in etcd, and when it is appended here (thesis §4.1)";
@@ -74,19 +74,19 @@ fn roles_logs_and_hard_states_match_etcd_transcripts() {
     let mut differ = Vec::new();
     for (name, fate) in TRANSCRIPTS {
         match fate {
-            Err(reason) => say(&format!("left out  {name}: {reason}")),
+            Err(reason) => print_uncaptured(&format!("left out  {name}: {reason}")),
             Ok(()) => {
                 let mut cluster = Cluster::default();
                 for case in read(&folder.join(name)) {
                     cluster.run(&case);
                     cluster.compare(&case);
                 }
-                say(&format!(
+                print_uncaptured(&format!(
                     "{} {name}: {} facts compared",
-                    if cluster.differ.is_empty() { "replayed " } else { "DIFFERS  " },
+                    if cluster.differences.is_empty() { "replayed " } else { "DIFFERS  " },
                     cluster.compared
                 ));
-                differ.extend(cluster.differ);
+                differ.extend(cluster.differences);
             }
         }
     }
@@ -96,23 +96,23 @@ fn roles_logs_and_hard_states_match_etcd_transcripts() {
 /// A cluster that a transcript controls. Node numbers start at 1.
 #[derive(Default)]
 struct Cluster {
-    nodes: Vec<Node>,
+    nodes: Vec<TestNode>,
     /// Messages in flight, in the order in which they were sent.
     network: Vec<(usize, usize, Message)>,
     compared: usize,
-    differ: Vec<String>,
+    differences: Vec<String>,
 }
 
-struct Node {
+struct TestNode {
     raft: Raft,
     now: Time,
     /// Effects that have not been processed yet.
     ready: Vec<Effect<Raft>>,
     /// The last commit index that this node sent to its followers as leader.
-    announced: Index,
+    sent_commit: Index,
 }
 
-impl Node {
+impl TestNode {
     fn step(&mut self, input: Input<Raft>) {
         let mut effects = Effects::new();
         self.raft.step(self.now, input, &mut effects);
@@ -136,12 +136,12 @@ impl Node {
         self.step(Input::Elapsed(timer));
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         self.raft.role() == RoleName::Leader
     }
 
-    fn has_news(&self) -> bool {
-        self.leads() && self.raft.commit_index() > self.announced
+    fn has_unsent_commit(&self) -> bool {
+        self.is_leader() && self.raft.commit_index() > self.sent_commit
     }
 
     /// Formats the log like etcd's `raft-log` command.
@@ -150,7 +150,10 @@ impl Node {
         if last < first {
             return vec![format!("log is empty: first index={first}, last index={last}")];
         }
-        (first..=last).map(|index| self.raft.log().get(Index(index)).expect("within the log")).map(shown).collect()
+        (first..=last)
+            .map(|index| self.raft.log().get(Index(index)).expect("within the log"))
+            .map(format_entry)
+            .collect()
     }
 
     /// Formats the node's state like etcd's `raft-state` command.
@@ -183,7 +186,7 @@ impl Node {
     }
 }
 
-fn shown(entry: &Entry) -> String {
+fn format_entry(entry: &Entry) -> String {
     let Position { term, index } = entry.position;
     let data = match &entry.payload {
         Payload::Noop => "",
@@ -224,7 +227,7 @@ impl Cluster {
             "tick-election" => {
                 // Advance the clock by one election timeout, with heartbeats from a leader. A follower times out only on `campaign`.
                 let node = self.node(one());
-                let leads = node.leads();
+                let leads = node.is_leader();
                 if leads {
                     node.fire(Timer::Heartbeat);
                 }
@@ -236,17 +239,17 @@ impl Cluster {
             "compact" => {
                 // The snapshot covers all applied entries, which include the entries that etcd compacts.
                 let node = self.node(one());
-                assert!(node.raft.last_applied().0 >= case.words[1].parse().expect("an index"), "{}", case.at);
+                assert!(node.raft.last_applied().0 >= case.words[1].parse().expect("an index"), "{}", case.location);
                 node.step(Input::Requested(Command::BeginSnapshot));
                 node.step(Input::Requested(Command::EndSnapshot));
             }
             // netbelt's Raft needs no report of a broken connection, because a missing response has the same effect.
             "report-unreachable" => {}
-            other => panic!("{}: unknown command {other}", case.at),
+            other => panic!("{}: unknown command {other}", case.location),
         }
     }
 
-    fn node(&mut self, number: usize) -> &mut Node {
+    fn node(&mut self, number: usize) -> &mut TestNode {
         &mut self.nodes[number - 1]
     }
 
@@ -270,7 +273,7 @@ impl Cluster {
             let configuration = config.initial.clone();
             let begin = Record::SnapshotBegin(Checkpoint { hard_state: HardState::default(), last, configuration });
             let raft = Raft::recover(config, [begin, Record::SnapshotEnd]).expect("a configuration that works");
-            let mut node = Node { raft, now: Time::ZERO, ready: Vec::new(), announced: base };
+            let mut node = TestNode { raft, now: Time::ZERO, ready: Vec::new(), sent_commit: base };
             if voters.len() > 1 {
                 node.step(Input::Started); // skipped for a single voter, which would elect itself before `campaign`
                 node.ready.clear();
@@ -282,8 +285,8 @@ impl Cluster {
     /// Sends the node's pending messages and discards its other effects. Records count as durable immediately.
     fn process_ready(&mut self, number: usize) {
         let node = self.node(number);
-        if node.has_news() {
-            node.announced = node.raft.commit_index();
+        if node.has_unsent_commit() {
+            node.sent_commit = node.raft.commit_index();
             node.fire(Timer::Heartbeat);
         }
         let sent: Vec<_> = std::mem::take(&mut node.ready)
@@ -303,7 +306,7 @@ impl Cluster {
 
     fn has_ready(&self, number: usize) -> bool {
         let node = &self.nodes[number - 1];
-        node.has_news() || node.ready.iter().any(|e| matches!(e, Effect::Send { .. } | Effect::Persist(_)))
+        node.has_unsent_commit() || node.ready.iter().any(|e| matches!(e, Effect::Send { .. } | Effect::Persist(_)))
     }
 
     fn deliver(&mut self, case: &Case) {
@@ -372,7 +375,7 @@ impl Cluster {
         for (ours, theirs) in facts {
             self.compared += 1;
             if ours != theirs {
-                self.differ.push(format!("{} {}: {ours}, not {theirs}", case.at, case.command));
+                self.differences.push(format!("{} {}: {ours}, not {theirs}", case.location, case.command));
             }
         }
     }

@@ -17,12 +17,12 @@ fn vectors(below: &str) -> Option<PathBuf> {
     let beside = crate::in_repository("../shared/vectors");
     let found = given.into_iter().chain([beside]).map(|place| place.join(below)).find(|place| place.exists());
     if found.is_none() {
-        say(&format!("SKIPPED: no {below} in $NETBELT_VECTORS or ../shared/vectors"));
+        print_uncaptured(&format!("SKIPPED: no {below} in $NETBELT_VECTORS or ../shared/vectors"));
     }
     found
 }
 
 /// Writes directly to stderr, because the test harness hides the output of `eprintln!` in passing tests.
-fn say(line: &str) {
+fn print_uncaptured(line: &str) {
     writeln!(std::io::stderr(), "{line}").expect("stderr takes a line");
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use netbelt_machines::quorum::{majority, reached_by_majority};
 
 use super::transcript::{Case, read};
-use super::{say, vectors};
+use super::{print_uncaptured, vectors};
 
 #[test]
 fn commit_indices_and_vote_results_match_etcd() {
@@ -16,22 +16,22 @@ fn commit_indices_and_vote_results_match_etcd() {
     let mut checked = 0;
     for file in ["majority_commit.txt", "majority_vote.txt", "joint_commit.txt", "joint_vote.txt"] {
         for case in read(&folder.join(file)) {
-            let expected = case.output.last().unwrap_or_else(|| panic!("{}: no answer", case.at));
+            let expected = case.output.last().unwrap_or_else(|| panic!("{}: no answer", case.location));
             let answer = match case.command.as_str() {
                 "committed" => committed(&case),
                 "vote" => vote(&case),
-                other => panic!("{}: unknown command {other}", case.at),
+                other => panic!("{}: unknown command {other}", case.location),
             };
-            assert_eq!(answer, expected.trim_start_matches("<empty majority quorum>"), "{}", case.at);
+            assert_eq!(answer, expected.trim_start_matches("<empty majority quorum>"), "{}", case.location);
             checked += 1;
         }
     }
-    say(&format!("{checked} quorums: all answers match"));
+    print_uncaptured(&format!("{checked} quorums: all answers match"));
     assert!(checked > 100, "the files hold {checked} cases only");
 }
 
 /// Maps each voter to its value in the list `key`. The list has the same order as the voters in the configurations.
-fn said<'a>(case: &'a Case, key: &str) -> BTreeMap<&'a str, &'a str> {
+fn values_by_voter<'a>(case: &'a Case, key: &str) -> BTreeMap<&'a str, &'a str> {
     let voters = case.list("cfg").into_iter().chain(case.list("cfgj")).flatten().filter(|voter| *voter != "zero");
     let mut seen = BTreeSet::new();
     let each = voters.filter(|voter| seen.insert(*voter)).zip(case.list(key));
@@ -45,15 +45,15 @@ fn halves(case: &Case) -> Vec<Vec<&str>> {
 }
 
 fn committed(case: &Case) -> String {
-    let said = said(case, "idx");
-    let index = |voter: &&str| said.get(voter).map_or(0, |index| index.parse::<u64>().expect("an index"));
+    let indices = values_by_voter(case, "idx");
+    let index = |voter: &&str| indices.get(voter).map_or(0, |index| index.parse::<u64>().expect("an index"));
     let reached = halves(case).into_iter().filter_map(|half| reached_by_majority(half.iter().map(index)));
     reached.min().map_or("∞".to_owned(), |index| index.to_string())
 }
 
 fn vote(case: &Case) -> String {
-    let said = said(case, "votes");
-    let results: Vec<_> = halves(case).iter().map(|half| vote_of(half, &said)).collect();
+    let votes = values_by_voter(case, "votes");
+    let results: Vec<_> = halves(case).iter().map(|half| vote_result(half, &votes)).collect();
     let result = if results.contains(&Some(false)) {
         "VoteLost"
     } else if results.contains(&None) {
@@ -65,8 +65,8 @@ fn vote(case: &Case) -> String {
 }
 
 /// Returns whether the vote is won, or `None` if it is still undecided. An empty set of voters always wins.
-fn vote_of(voters: &[&str], said: &BTreeMap<&str, &str>) -> Option<bool> {
-    let count = |vote| voters.iter().filter(|voter| said.get(**voter).copied() == vote).count();
+fn vote_result(voters: &[&str], votes: &BTreeMap<&str, &str>) -> Option<bool> {
+    let count = |vote| voters.iter().filter(|voter| votes.get(**voter).copied() == vote).count();
     let needed = if voters.is_empty() { 0 } else { majority(voters.len()) };
     if count(Some("y")) >= needed {
         Some(true)

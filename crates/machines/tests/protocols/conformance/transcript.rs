@@ -7,7 +7,7 @@ use std::path::Path;
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
     /// Source location, as `file:line`.
-    pub(crate) at: String,
+    pub(crate) location: String,
     pub(crate) command: String,
     /// Positional arguments of the command.
     pub(crate) words: Vec<String>,
@@ -47,7 +47,7 @@ pub(crate) fn read(path: &Path) -> Vec<Case> {
         while let Some((line, _)) = lines.next_if(|(line, _)| !line.is_empty()) {
             output.push(line.to_owned());
         }
-        cases.push(Case { at: format!("{name}:{number}"), command, words: words.collect(), options, output });
+        cases.push(Case { location: format!("{name}:{number}"), command, words: words.collect(), options, output });
     }
     assert!(!cases.is_empty(), "{name} has no cases");
     cases

@@ -69,7 +69,7 @@ pub(crate) fn krpc(bytes: &[u8]) {
 /// times as large as the input from this address.
 pub(crate) fn dht_node(bytes: &[u8]) {
     let mut node = Host::new(Kademlia::new(Config::new(1)), 1);
-    let (mut now, mut came, mut went) = (Time::ZERO, BTreeMap::new(), BTreeMap::new());
+    let (mut now, mut bytes_in, mut bytes_out) = (Time::ZERO, BTreeMap::new(), BTreeMap::new());
     node.step(now, Input::Started);
     let mut rest = bytes;
     while let Some(([who, wait, length], datagram)) = rest.split_first_chunk::<3>() {
@@ -79,18 +79,18 @@ pub(crate) fn dht_node(bytes: &[u8]) {
         now = now + Duration::from_millis(u64::from(*wait).pow(2));
         node.fire_due(now);
         if let Ok(message) = Message::decode(Bytes::copy_from_slice(datagram)) {
-            *came.entry(from).or_insert(0) += datagram.len();
+            *bytes_in.entry(from).or_insert(0) += datagram.len();
             node.step(now, Input::Received { from, message });
         }
         while let Some(output) = node.next_output() {
             if let Output::Send { to, message } = output {
                 let is_answer = matches!(message.body, Body::Reply(_) | Body::Error(_));
-                *went.entry(to).or_insert(0) += if is_answer { message.encoded_len() } else { 0 };
+                *bytes_out.entry(to).or_insert(0) += if is_answer { message.encoded_len() } else { 0 };
             }
         }
     }
-    for (to, went) in went {
-        let came = came.get(&to).copied().unwrap_or_default();
-        assert!(went <= 40 * came, "{went} bytes of answers to {to}, from where {came} have come");
+    for (to, bytes_out) in bytes_out {
+        let bytes_in = bytes_in.get(&to).copied().unwrap_or_default();
+        assert!(bytes_out <= 40 * bytes_in, "{bytes_out} bytes of answers to {to}, from where {bytes_in} have come");
     }
 }

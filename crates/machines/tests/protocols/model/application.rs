@@ -22,11 +22,11 @@ impl Applied {
         Self { term: entry.position.term.0, payload }
     }
 
-    pub(crate) const fn is_a_proposal(self) -> bool {
+    pub(crate) const fn is_proposal(self) -> bool {
         self.payload > 0 && self.payload < 1 << 63
     }
 
-    pub(crate) const fn is_a_configuration(self) -> bool {
+    pub(crate) const fn is_configuration(self) -> bool {
         self.payload >= 1 << 63
     }
 
@@ -42,14 +42,14 @@ pub(crate) fn last(applied: &[Applied]) -> Option<Position> {
 }
 
 /// Returns chunk `number` of a two-chunk snapshot of `applied`, and whether it is the last chunk.
-pub(crate) fn part(applied: &[Applied], number: u64) -> (Bytes, bool) {
+pub(crate) fn snapshot_chunk(applied: &[Applied], number: u64) -> (Bytes, bool) {
     let (first, second) = applied.split_at(applied.len() / 2);
     let part = if number == 0 { first } else { second };
     (part.iter().copied().flat_map(Applied::to_bytes).collect(), number > 0)
 }
 
 /// Decodes the applied entries from the chunks of a snapshot.
-pub(crate) fn whole(parts: &[Bytes]) -> Vec<Applied> {
+pub(crate) fn restore(parts: &[Bytes]) -> Vec<Applied> {
     let bytes: Vec<u8> = parts.iter().flatten().copied().collect();
     let number = |bytes: &[u8]| u64::from_be_bytes(bytes.try_into().expect("eight bytes"));
     bytes.chunks_exact(16).map(|one| Applied { term: number(&one[..8]), payload: number(&one[8..]) }).collect()

@@ -14,7 +14,7 @@ use netbelt_machines::raft::{
 use stateright::{Model, Property};
 
 use crate::model::application::Applied;
-use crate::model::node::{Node, NodeEvent, Output, fingerprint};
+use crate::model::node::{ModelNode, NodeEvent, Output, fingerprint};
 use crate::model::properties;
 
 /// The time at which all messages arrive, except vote requests.
@@ -31,7 +31,7 @@ pub(crate) struct Scope {
     /// Number of initial voters. The other nodes wait to be added.
     pub(crate) voters: usize,
     /// Initial term, vote and log of each node.
-    pub(crate) nodes: Vec<Beginning>,
+    pub(crate) nodes: Vec<InitialDisk>,
     /// If true, a node runs a pre-vote before each election.
     pub(crate) pre_vote: bool,
     /// If true, an append carries at most one entry.
@@ -53,7 +53,7 @@ pub(crate) struct Scope {
 
 /// The contents of a node's disk at the start of a run. `log` holds the term of each entry.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Beginning {
+pub(crate) struct InitialDisk {
     pub(crate) term: u64,
     pub(crate) vote: Option<usize>,
     pub(crate) log: Vec<u64>,
@@ -79,15 +79,15 @@ pub(crate) struct Budget {
 /// A state of the whole cluster.
 #[derive(Clone)]
 pub(crate) struct State {
-    pub(crate) nodes: Vec<Arc<Node>>,
+    pub(crate) nodes: Vec<Arc<ModelNode>>,
     /// Messages in flight, sorted by fingerprint and without duplicates.
     network: Vec<Arc<Envelope>>,
     /// The budget that remains in this run.
-    pub(crate) left: Budget,
+    pub(crate) remaining: Budget,
     /// The longest sequence of committed entries that any node has reported to its application, past the barrier.
-    pub(crate) told: Arc<Vec<Applied>>,
+    pub(crate) committed: Arc<Vec<Applied>>,
     /// True if a node has reported entries that conflict with `committed`.
-    pub(crate) contradiction: bool,
+    pub(crate) has_conflict: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -104,7 +104,7 @@ pub(crate) enum Action {
     Timeout(usize),
     Heartbeat(usize),
     /// The heartbeat timer fires on a leader that has had no contact with any follower for a long time.
-    Lonely(usize),
+    LateHeartbeat(usize),
     Propose(usize),
     Snapshot(usize),
     /// The leader (first argument) receives a request to add a node (second argument).
@@ -125,7 +125,7 @@ impl Scope {
         Self {
             name: String::new(),
             voters: nodes,
-            nodes: vec![Beginning::default(); nodes],
+            nodes: vec![InitialDisk::default(); nodes],
             pre_vote: false,
             one_by_one: false,
             forgets: false,
@@ -139,11 +139,11 @@ impl Scope {
     }
 
     /// Returns true if this scope allows leaders of two different terms at the same time.
-    pub(crate) fn has_two_leaders(&self) -> bool {
+    pub(crate) fn allows_two_leaders(&self) -> bool {
         self.voters > 2 && self.terms > self.nodes.iter().map(|node| node.term).max().unwrap_or(0) + 1
     }
 
-    fn node(&self, number: usize) -> Arc<Node> {
+    fn node(&self, number: usize) -> Arc<ModelNode> {
         let voters = if number < self.voters { self.voters } else { 0 };
         let usual = Config::new(name(number), 0, []);
         let config = Config {
@@ -157,14 +157,14 @@ impl Scope {
             disk_patience: Duration::MAX,
             ..usual
         };
-        let Beginning { term, vote, log } = &self.nodes[number];
+        let InitialDisk { term, vote, log } = &self.nodes[number];
         let hard_state = HardState { current_term: Term(*term), voted_for: vote.map(name) };
         let entry = |(term, index)| Entry {
             position: Position { term: Term(term), index: Index(index) },
             payload: Payload::Noop,
         };
         let entries = log.iter().copied().zip(1..).map(entry).collect();
-        Node::new(config, self.meanwhile, vec![Record::HardState(hard_state), Record::Append(entries)])
+        ModelNode::new(config, self.meanwhile, vec![Record::HardState(hard_state), Record::Append(entries)])
     }
 }
 
@@ -178,13 +178,13 @@ fn number(id: NodeId) -> usize {
 
 impl State {
     /// Applies `event` to a node, and processes the node's outputs.
-    fn happen(&mut self, node: usize, event: &NodeEvent) {
+    fn apply(&mut self, node: usize, event: &NodeEvent) {
         let (after, outputs) = self.nodes[node].after(event);
         self.nodes[node] = after;
         for output in outputs.iter() {
             match output {
                 Output::Send(to, message) => self.send(Envelope::new(node, number(*to), message.clone())),
-                Output::Told(applied) => self.tell(applied),
+                Output::Committed(applied) => self.record_committed(applied),
             }
         }
     }
@@ -200,14 +200,14 @@ impl State {
         // `mod.rs`).
         let now = if matches!(envelope.message.body, Body::RequestVote { .. }) { LATE } else { SOON };
         let from = name(envelope.from);
-        self.happen(envelope.to, &NodeEvent::Received { now, from, message: envelope.message.clone() });
+        self.apply(envelope.to, &NodeEvent::Received { now, from, message: envelope.message.clone() });
     }
 
-    fn tell(&mut self, applied: &[Applied]) {
-        let known = applied.len().min(self.told.len());
-        self.contradiction |= applied[..known] != self.told[..known];
+    fn record_committed(&mut self, applied: &[Applied]) {
+        let known = applied.len().min(self.committed.len());
+        self.has_conflict |= applied[..known] != self.committed[..known];
         if applied.len() > known {
-            self.told = Arc::new(applied.to_vec());
+            self.committed = Arc::new(applied.to_vec());
         }
     }
 }
@@ -225,20 +225,27 @@ impl Model for Scope {
 
     fn init_states(&self) -> Vec<State> {
         let nodes = (0..self.nodes.len()).map(|number| self.node(number)).collect();
-        vec![State { nodes, network: Vec::new(), left: self.budget, told: Arc::default(), contradiction: false }]
+        vec![State {
+            nodes,
+            network: Vec::new(),
+            remaining: self.budget,
+            committed: Arc::default(),
+            has_conflict: false,
+        }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        let Budget { proposals, crashes, repeats, heartbeats, snapshots, changes, transfers, pre_votes } = state.left;
+        let Budget { proposals, crashes, repeats, heartbeats, snapshots, changes, transfers, pre_votes } =
+            state.remaining;
         for (number, node) in state.nodes.iter().enumerate() {
             if node.timers.contains(&Timer::Election) && (pre_votes > 0 || !self.pre_vote) {
                 actions.push(Action::Timeout(number));
             }
             if node.timers.contains(&Timer::Heartbeat) {
-                actions.push(Action::Lonely(number));
+                actions.push(Action::LateHeartbeat(number));
                 actions.extend((heartbeats > 0).then_some(Action::Heartbeat(number)));
             }
-            if node.leads() {
+            if node.is_leader() {
                 actions.extend((proposals > 0).then_some(Action::Propose(number)));
                 for other in 0..state.nodes.len() {
                     let is_member = node.raft.configuration().contains(name(other));
@@ -267,45 +274,45 @@ impl Model for Scope {
         let mut next = state.clone();
         match action {
             Action::Timeout(number) => {
-                next.left.pre_votes -= u8::from(self.pre_vote);
-                next.happen(number, &NodeEvent::Elapsed(SOON, Timer::Election));
+                next.remaining.pre_votes -= u8::from(self.pre_vote);
+                next.apply(number, &NodeEvent::Elapsed(SOON, Timer::Election));
             }
             Action::Heartbeat(number) => {
-                next.left.heartbeats -= 1;
-                next.happen(number, &NodeEvent::Elapsed(SOON, Timer::Heartbeat));
+                next.remaining.heartbeats -= 1;
+                next.apply(number, &NodeEvent::Elapsed(SOON, Timer::Heartbeat));
             }
-            Action::Lonely(number) => next.happen(number, &NodeEvent::Elapsed(LATE, Timer::Heartbeat)),
+            Action::LateHeartbeat(number) => next.apply(number, &NodeEvent::Elapsed(LATE, Timer::Heartbeat)),
             Action::Propose(number) => {
-                next.left.proposals -= 1;
-                next.happen(number, &NodeEvent::Proposed(next.left.proposals));
+                next.remaining.proposals -= 1;
+                next.apply(number, &NodeEvent::Proposed(next.remaining.proposals));
             }
             Action::Snapshot(number) => {
-                next.left.snapshots -= 1;
-                next.happen(number, &NodeEvent::Snapshot);
+                next.remaining.snapshots -= 1;
+                next.apply(number, &NodeEvent::Snapshot);
             }
             Action::Add(number, node) => {
-                next.left.changes -= 1;
-                next.happen(number, &NodeEvent::Changed(Change::Add { node: name(node), addr: String::new() }));
+                next.remaining.changes -= 1;
+                next.apply(number, &NodeEvent::Changed(Change::Add { node: name(node), addr: String::new() }));
             }
             Action::Remove(number, node) => {
-                next.left.changes -= 1;
-                next.happen(number, &NodeEvent::Changed(Change::Remove { node: name(node) }));
+                next.remaining.changes -= 1;
+                next.apply(number, &NodeEvent::Changed(Change::Remove { node: name(node) }));
             }
             Action::Transfer(number, to) => {
-                next.left.transfers -= 1;
-                next.happen(number, &NodeEvent::Transferred(name(to)));
+                next.remaining.transfers -= 1;
+                next.apply(number, &NodeEvent::Transferred(name(to)));
             }
-            Action::Sync(number) => next.happen(number, &NodeEvent::Synced),
+            Action::Sync(number) => next.apply(number, &NodeEvent::Synced),
             Action::Crash(number) => {
-                next.left.crashes -= 1;
-                next.happen(number, &NodeEvent::Crashed);
+                next.remaining.crashes -= 1;
+                next.apply(number, &NodeEvent::Crashed);
             }
             Action::Deliver(place) => {
                 let envelope = next.network.remove(place);
                 next.deliver(&envelope);
             }
             Action::Repeat(place) => {
-                next.left.repeats -= 1;
+                next.remaining.repeats -= 1;
                 next.deliver(&state.network[place]);
             }
             Action::Lose(place) => {
@@ -327,7 +334,7 @@ impl Model for Scope {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        properties::of(self)
+        properties::for_scope(self)
     }
 }
 
@@ -340,7 +347,7 @@ impl Hash for State {
         for envelope in &self.network {
             hasher.write_u64(envelope.fingerprint);
         }
-        (self.left, &self.told, self.contradiction).hash(hasher);
+        (self.remaining, &self.committed, self.has_conflict).hash(hasher);
     }
 }
 
@@ -360,6 +367,6 @@ impl Debug for State {
         for envelope in &self.network {
             writeln!(f, "  {} -> {} {:?}", name(envelope.from), name(envelope.to), envelope.message)?;
         }
-        writeln!(f, "  told {:?}", self.told)
+        writeln!(f, "  told {:?}", self.committed)
     }
 }

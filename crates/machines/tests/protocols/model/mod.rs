@@ -31,7 +31,7 @@ mod properties;
 
 use std::time::Instant;
 
-use cluster::{Beginning, Budget, Scope};
+use cluster::{Budget, InitialDisk, Scope};
 use stateright::{Checker, HasDiscoveries, Model};
 
 #[test]
@@ -44,10 +44,10 @@ fn everything_that_can_happen_in_small_clusters_is_safe() {
 #[test]
 #[ignore = "millions of states: a minute or two, with --release"]
 fn properties_hold_in_large_scope() {
-    let of_ones_own = std::env::var("NETBELT_MODEL");
-    let bounds = of_ones_own.as_deref().unwrap_or("terms=2 log=2 in_flight=2 crashes=1 proposals=1");
-    let states = check(read(bounds), 2);
-    assert!(of_ones_own.is_ok() || states >= 5_000_000, "{states} states are fewer than it had");
+    let custom_bounds = std::env::var("NETBELT_MODEL");
+    let bounds = custom_bounds.as_deref().unwrap_or("terms=2 log=2 in_flight=2 crashes=1 proposals=1");
+    let states = check(parse_scope(bounds), 2);
+    assert!(custom_bounds.is_ok() || states >= 5_000_000, "{states} states are fewer than it had");
 }
 
 /// Checks the properties in every state of `scope`, and returns the number of states.
@@ -83,7 +83,7 @@ fn small_scopes() -> Vec<Scope> {
         },
         Scope {
             name: "a leader after a leader, and a crash".to_owned(),
-            nodes: vec![after(1, 0, &[1]), after(1, 0, &[1]), after(1, 0, &[])],
+            nodes: vec![voted_in(1, 0, &[1]), voted_in(1, 0, &[1]), voted_in(1, 0, &[])],
             terms: 2,
             budget: Budget { crashes: 1, ..Budget::default() },
             ..three()
@@ -91,14 +91,14 @@ fn small_scopes() -> Vec<Scope> {
         // Figure 8 of the Raft paper, with three nodes. Two former leaders each have an entry that no other node has.
         Scope {
             name: "figure 8".to_owned(),
-            nodes: vec![after(1, 0, &[1]), after(2, 1, &[2]), after(2, 1, &[])],
+            nodes: vec![voted_in(1, 0, &[1]), voted_in(2, 1, &[2]), voted_in(2, 1, &[])],
             one_by_one: true,
             terms: 4,
             ..three()
         },
         Scope {
             name: "pre-votes and a crash".to_owned(),
-            nodes: vec![Beginning::default(); 2],
+            nodes: vec![InitialDisk::default(); 2],
             voters: 2,
             pre_vote: true,
             terms: 2,
@@ -108,7 +108,7 @@ fn small_scopes() -> Vec<Scope> {
         },
         Scope {
             name: "a snapshot, and a crash in the middle".to_owned(),
-            nodes: vec![Beginning::default(); 2],
+            nodes: vec![InitialDisk::default(); 2],
             voters: 2,
             budget: Budget { proposals: 1, crashes: 1, snapshots: 2, ..Budget::default() },
             ..three()
@@ -128,7 +128,7 @@ fn small_scopes() -> Vec<Scope> {
         },
         Scope {
             name: "commits that are noted, and a crash".to_owned(),
-            nodes: vec![Beginning::default(); 2],
+            nodes: vec![InitialDisk::default(); 2],
             voters: 2,
             notes: true,
             log: 3,
@@ -157,7 +157,7 @@ fn small_scopes() -> Vec<Scope> {
         },
         Scope {
             name: "a transfer of leadership".to_owned(),
-            nodes: vec![Beginning::default(); 2],
+            nodes: vec![InitialDisk::default(); 2],
             voters: 2,
             terms: 2,
             log: 3,
@@ -169,12 +169,12 @@ fn small_scopes() -> Vec<Scope> {
 }
 
 /// Returns the disk of a node that voted for `vote` in `term`. `log` holds the term of each entry.
-fn after(term: u64, vote: usize, log: &[u64]) -> Beginning {
-    Beginning { term, vote: Some(vote), log: log.to_vec() }
+fn voted_in(term: u64, vote: usize, log: &[u64]) -> InitialDisk {
+    InitialDisk { term, vote: Some(vote), log: log.to_vec() }
 }
 
 /// Parses bounds such as `nodes=3 terms=2 log=2 in_flight=2 crashes=1`.
-fn read(bounds: &str) -> Scope {
+fn parse_scope(bounds: &str) -> Scope {
     let parts = || bounds.split_whitespace().map(|part| part.split_once('=').expect("bound=number"));
     let number = |value: &str| -> u64 { value.parse().unwrap_or_else(|_| panic!("'{value}' is no number")) };
     let nodes = parts().find(|(key, _)| *key == "nodes").map_or(3, |(_, value)| number(value) as usize);

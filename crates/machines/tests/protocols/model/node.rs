@@ -18,22 +18,22 @@ use crate::model::application::{self, Applied};
 
 /// A node and its fingerprint. States share their nodes, so a step copies and hashes only the node that changes.
 #[derive(Clone, Debug)]
-pub(crate) struct Node {
+pub(crate) struct ModelNode {
     pub(crate) raft: Raft,
     /// Entries that the application has applied or restored from a snapshot.
     pub(crate) applied: Vec<Applied>,
     /// Application state of each snapshot in progress, by recipient. The node's own id stands for a snapshot to its own disk.
     views: BTreeMap<NodeId, Vec<Applied>>,
     /// Snapshot chunks received from a leader.
-    received: Vec<Bytes>,
+    received_chunks: Vec<Bytes>,
     pub(crate) timers: BTreeSet<Timer>,
     /// Unsynced records, and the outputs that wait for them, in order. The first element is always a record.
     waiting: Vec<Waiting>,
     disk: Disk,
     /// If true, `Effect::Meanwhile` messages are sent while the disk is busy. Otherwise they are dropped.
-    leaves_meanwhile: bool,
+    sends_meanwhile: bool,
     /// Hash of the whole configuration. It is needed because the hash of `raft` covers only the node's name from the configuration.
-    config: u64,
+    config_hash: u64,
     pub(crate) fingerprint: u64,
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct Node {
 struct Disk {
     recovery: Recovery,
     /// Records written since the start of an unfinished snapshot.
-    open: Vec<Record>,
+    unfinished_snapshot: Vec<Record>,
     chunks: Vec<Bytes>,
     /// The machine that a restart would recover.
     raft: Raft,
@@ -61,7 +61,7 @@ enum Waiting {
 pub(crate) enum Output {
     Send(NodeId, Message),
     /// All entries that the application has applied so far.
-    Told(Vec<Applied>),
+    Committed(Vec<Applied>),
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -84,31 +84,37 @@ pub(crate) enum NodeEvent {
 }
 
 /// The new state of a node after an event, and the node's outputs.
-pub(crate) type Step = (Arc<Node>, Arc<[Output]>);
+pub(crate) type Step = (Arc<ModelNode>, Arc<[Output]>);
 
 thread_local! {
     /// Caches steps by the fingerprints of the node and the event. This is valid because a step depends on nothing else.
-    static KNOWN: RefCell<HashMap<(u64, u64), Step>> = RefCell::default();
+    static STEP_CACHE: RefCell<HashMap<(u64, u64), Step>> = RefCell::default();
 }
 
-impl Node {
+impl ModelNode {
     /// Creates a node that has just started from a disk with `records`.
-    pub(crate) fn new(config: Config, leaves_meanwhile: bool, records: Vec<Record>) -> Arc<Self> {
+    pub(crate) fn new(config: Config, sends_meanwhile: bool, records: Vec<Record>) -> Arc<Self> {
         let recovery = Recovery::new(config.initial.clone());
         let settings = fingerprint(&format!("{config:?}"));
         let raft = Raft::recover(config, []).expect("the model's configuration works");
-        let disk = Disk { recovery, open: Vec::new(), chunks: Vec::new(), raft: raft.clone(), applied: Vec::new() };
+        let disk = Disk {
+            recovery,
+            unfinished_snapshot: Vec::new(),
+            chunks: Vec::new(),
+            raft: raft.clone(),
+            applied: Vec::new(),
+        };
         let waiting = records.into_iter().map(Waiting::Record).collect();
         let mut node = Self {
             raft,
             applied: Vec::new(),
             views: BTreeMap::new(),
-            received: Vec::new(),
+            received_chunks: Vec::new(),
             timers: BTreeSet::new(),
             waiting,
             disk,
-            leaves_meanwhile,
-            config: settings,
+            sends_meanwhile,
+            config_hash: settings,
             fingerprint: 0,
         };
         while !node.waiting.is_empty() {
@@ -131,10 +137,10 @@ impl Node {
 
     /// Returns true if the node has received part of a snapshot from a leader.
     pub(crate) const fn is_receiving(&self) -> bool {
-        !self.received.is_empty()
+        !self.received_chunks.is_empty()
     }
 
-    pub(crate) fn leads(&self) -> bool {
+    pub(crate) fn is_leader(&self) -> bool {
         self.raft.role() == RoleName::Leader
     }
 
@@ -150,11 +156,11 @@ impl Node {
     /// Returns the node's new state and outputs after `event`, from the cache if possible.
     pub(crate) fn after(&self, event: &NodeEvent) -> Step {
         let key = (self.fingerprint, fingerprint(event));
-        if let Some(known) = KNOWN.with_borrow(|known| known.get(&key).cloned()) {
+        if let Some(known) = STEP_CACHE.with_borrow(|known| known.get(&key).cloned()) {
             return known;
         }
         let step = self.compute(event.clone());
-        KNOWN.with_borrow_mut(|known| known.insert(key, step.clone()));
+        STEP_CACHE.with_borrow_mut(|known| known.insert(key, step.clone()));
         step
     }
 
@@ -174,37 +180,38 @@ impl Node {
             NodeEvent::Transferred(to) => requested(Command::Transfer { ticket, to: Some(to) }),
             NodeEvent::Snapshot => {
                 node.snapshot(&mut outputs);
-                return node.sealed(outputs);
+                return node.finish_step(outputs);
             }
             NodeEvent::Synced => {
                 node.sync(&mut outputs);
-                return node.sealed(outputs);
+                return node.finish_step(outputs);
             }
             NodeEvent::Crashed => {
                 node = Self {
                     raft: self.disk.raft.clone(),
                     applied: self.disk.applied.clone(),
                     views: BTreeMap::new(),
-                    received: Vec::new(),
+                    received_chunks: Vec::new(),
                     timers: BTreeSet::new(),
                     waiting: Vec::new(),
                     disk: self.disk.clone(),
-                    leaves_meanwhile: self.leaves_meanwhile,
-                    config: self.config,
+                    sends_meanwhile: self.sends_meanwhile,
+                    config_hash: self.config_hash,
                     fingerprint: 0,
                 };
                 (Time::ZERO, Input::Started)
             }
         };
         node.step(now, input, &mut outputs);
-        node.sealed(outputs)
+        node.finish_step(outputs)
     }
 
     /// Computes the node's fingerprint and returns the finished step. For the disk, only the recovered state is hashed.
-    fn sealed(mut self, outputs: Vec<Output>) -> Step {
-        let disk = (self.disk.raft.hard_state(), self.disk.raft.log(), &self.disk.applied, &self.disk.open);
-        let application = (&self.applied, &self.views, &self.received);
-        self.fingerprint = fingerprint(&(self.config, &self.raft, application, disk, &self.waiting, &self.timers));
+    fn finish_step(mut self, outputs: Vec<Output>) -> Step {
+        let disk =
+            (self.disk.raft.hard_state(), self.disk.raft.log(), &self.disk.applied, &self.disk.unfinished_snapshot);
+        let application = (&self.applied, &self.views, &self.received_chunks);
+        self.fingerprint = fingerprint(&(self.config_hash, &self.raft, application, disk, &self.waiting, &self.timers));
         (Arc::new(self), outputs.into())
     }
 
@@ -213,7 +220,7 @@ impl Node {
         let mut effects = Effects::new();
         while let Some(input) = inputs.pop() {
             self.raft.step(now, input, &mut effects);
-            self.carry_out(&mut effects, outputs, &mut inputs);
+            self.run_effects(&mut effects, outputs, &mut inputs);
             // The flush timer has zero length, so it fires as soon as all queued inputs have been processed.
             if inputs.is_empty() && self.timers.remove(&Timer::Flush) {
                 inputs.push(Input::Elapsed(Timer::Flush));
@@ -221,7 +228,7 @@ impl Node {
         }
     }
 
-    fn carry_out(&mut self, effects: &mut Effects<Raft>, outputs: &mut Vec<Output>, inputs: &mut Vec<Input<Raft>>) {
+    fn run_effects(&mut self, effects: &mut Effects<Raft>, outputs: &mut Vec<Output>, inputs: &mut Vec<Input<Raft>>) {
         for effect in effects.drain() {
             let output = match effect {
                 Effect::Persist(record) => {
@@ -238,17 +245,17 @@ impl Node {
                     continue;
                 }
                 Effect::Meanwhile { to, message } => {
-                    if !self.waiting.is_empty() && self.leaves_meanwhile {
+                    if !self.waiting.is_empty() && self.sends_meanwhile {
                         outputs.push(Output::Send(to, message));
                     }
                     continue;
                 }
                 Effect::Send { to, message } => Output::Send(to, message),
                 Effect::Emit(event) | Effect::EmitAtOnce(event) => {
-                    if !self.hear(event, inputs) {
+                    if !self.handle_event(event, inputs) {
                         continue;
                     }
-                    Output::Told(self.applied.clone())
+                    Output::Committed(self.applied.clone())
                 }
             };
             if self.waiting.is_empty() {
@@ -260,7 +267,7 @@ impl Node {
     }
 
     /// Passes `event` to the application. Returns true if the application applied entries or restored a snapshot.
-    fn hear(&mut self, event: Event, inputs: &mut Vec<Input<Raft>>) -> bool {
+    fn handle_event(&mut self, event: Event, inputs: &mut Vec<Input<Raft>>) -> bool {
         match event {
             Event::Committed(entries) => {
                 self.applied.extend(entries.iter().map(Applied::of));
@@ -270,18 +277,18 @@ impl Node {
                 if number == 0 {
                     self.views.insert(to, self.applied.clone());
                 }
-                let (data, done) = application::part(&self.views[&to], number);
+                let (data, done) = application::snapshot_chunk(&self.views[&to], number);
                 inputs.push(Input::Requested(Command::OfferChunk { to, number, data, done }));
             }
             Event::ChunksUnwanted { to } => drop(self.views.remove(&to)),
             Event::Chunk { number, data } => {
                 if number == 0 {
-                    self.received.clear();
+                    self.received_chunks.clear();
                 }
-                self.received.push(data);
+                self.received_chunks.push(data);
             }
             Event::Restored { .. } => {
-                self.applied = application::whole(&std::mem::take(&mut self.received));
+                self.applied = application::restore(&std::mem::take(&mut self.received_chunks));
                 return true;
             }
             Event::Proposed { .. }
@@ -301,11 +308,11 @@ impl Node {
         let commands = match self.views.remove(&id) {
             None => {
                 let view = self.applied.clone();
-                let first = application::part(&view, 0).0;
+                let first = application::snapshot_chunk(&view, 0).0;
                 self.views.insert(id, view);
                 [Command::BeginSnapshot, Command::SnapshotChunk(first)]
             }
-            Some(view) => [Command::SnapshotChunk(application::part(&view, 1).0), Command::EndSnapshot],
+            Some(view) => [Command::SnapshotChunk(application::snapshot_chunk(&view, 1).0), Command::EndSnapshot],
         };
         for command in commands {
             self.step(Time::ZERO, Input::Requested(command), outputs);
@@ -326,19 +333,19 @@ impl Node {
 
 impl Disk {
     fn write(&mut self, record: Record, config: &Config) {
-        if !self.open.is_empty() {
-            self.open.push(record.clone());
+        if !self.unfinished_snapshot.is_empty() {
+            self.unfinished_snapshot.push(record.clone());
         }
         match self.recovery.push(record.clone()) {
             Recovered::Nothing => {}
             Recovered::Begun => {
-                self.open = vec![record];
+                self.unfinished_snapshot = vec![record];
                 self.chunks.clear();
             }
             Recovered::Chunk(data) => self.chunks.push(data),
             Recovered::Whole => {
-                self.open.clear();
-                self.applied = application::whole(&std::mem::take(&mut self.chunks));
+                self.unfinished_snapshot.clear();
+                self.applied = application::restore(&std::mem::take(&mut self.chunks));
             }
         }
         self.raft = Raft::recovered(config.clone(), self.recovery.clone()).expect("the records are a whole log");

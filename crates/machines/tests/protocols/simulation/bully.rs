@@ -6,7 +6,7 @@ use netbelt_machines::sim::bully::electors::{Electors, Figures};
 use netbelt_machines::sim::run;
 use netbelt_machines::sim::scenario::Plan;
 
-use super::{nodes_of, seeds};
+use super::{cluster_size, seeds};
 
 /// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
@@ -14,7 +14,7 @@ fn every_seed_of_bully_runs_one_command_at_a_time_and_converges() {
     let seeds = seeds();
     let mut sum = Figures::default();
     for seed in 0..seeds {
-        let nodes = nodes_of(seed);
+        let nodes = cluster_size(seed);
         let report = run::<Electors>(seed, &Plan { nodes, ..Plan::default() })
             .unwrap_or_else(|e| panic!("{e} (netsim bully --seed {seed} --nodes {nodes})"));
         sum += report.figures;

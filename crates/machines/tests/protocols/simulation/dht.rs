@@ -39,7 +39,7 @@ fn same_seed_gives_same_dht_trace() {
 }
 
 /// Returns a network of 500 nodes with no faults and equal round-trip times.
-fn quiet() -> Setup {
+fn healthy() -> Setup {
     Setup {
         seed: 1,
         nodes: 500,
@@ -63,7 +63,7 @@ fn mean(sample: &Sample) -> f64 {
 
 #[test]
 fn lookup_finds_eight_closest_nodes_with_few_messages() {
-    let figures = measure(quiet());
+    let figures = measure(healthy());
     assert_eq!((figures.found, figures.gets, figures.missed), (200, 200, 0));
     assert!(mean(&figures.closest) > 7.8 && mean(&figures.overlap) > 7.6, "{figures:?}");
     assert!(mean(&figures.hops) < 2.2 && figures.messages.percentile(50) <= Some(20.0), "{figures:?}");
@@ -71,7 +71,7 @@ fn lookup_finds_eight_closest_nodes_with_few_messages() {
 
 #[test]
 fn values_are_found_quickly_with_half_of_nodes_dead() {
-    let figures = measure(Setup { dead: 0.5, trips: RoundTrips { spread: 0.6, ..quiet().trips }, ..quiet() });
+    let figures = measure(Setup { dead: 0.5, trips: RoundTrips { spread: 0.6, ..healthy().trips }, ..healthy() });
     assert!(figures.gets > 190 && figures.found == figures.gets, "{figures:?}");
     assert!(
         figures.value_trips.percentile(50) <= Some(2.5) && figures.value_trips.percentile(95) <= Some(5.0),
@@ -81,19 +81,20 @@ fn values_are_found_quickly_with_half_of_nodes_dead() {
 
 #[test]
 fn malicious_nodes_near_target_do_not_hide_value() {
-    let figures = measure(Setup { liars: 0.1, ..quiet() });
+    let figures = measure(Setup { liars: 0.1, ..healthy() });
     assert!(100 * figures.found >= 98 * figures.gets, "{figures:?}");
 }
 
 #[test]
 fn put_and_get_reach_mostly_same_nodes_under_churn() {
     let sessions = Sessions { mean: Duration::from_secs(1800), shape: 0.5 };
-    let figures = measure(Setup { nodes: 200, churn: Some((sessions, Duration::from_secs(1800))), ..quiet() });
+    let figures = measure(Setup { nodes: 200, churn: Some((sessions, Duration::from_secs(1800))), ..healthy() });
     assert!(mean(&figures.overlap) > 6.4, "{figures:?}");
 }
 
 #[test]
 fn same_seed_gives_same_statistics() {
-    let figures = || serde_json::to_string(&measure(Setup { nodes: 100, lookups: 20, dead: 0.3, ..quiet() })).unwrap();
+    let figures =
+        || serde_json::to_string(&measure(Setup { nodes: 100, lookups: 20, dead: 0.3, ..healthy() })).unwrap();
     assert_eq!(figures(), figures());
 }

@@ -8,7 +8,7 @@ use netbelt_machines::sim::run;
 use netbelt_machines::sim::scenario::Plan;
 
 const SEEDS: u64 = 20;
-const FOR: Duration = Duration::from_secs(30);
+const RUN_TIME: Duration = Duration::from_secs(30);
 
 const fn ms(from: u64, to: u64) -> RangeInclusive<Duration> {
     Duration::from_millis(from)..=Duration::from_millis(to)
@@ -16,7 +16,7 @@ const fn ms(from: u64, to: u64) -> RangeInclusive<Duration> {
 
 /// Simulates a cluster with the default timeouts and no faults. `disks` gives the sync latencies of the nodes.
 fn with_disks(seed: u64, nodes: usize, disks: &[RangeInclusive<Duration>]) -> Figures {
-    let plan = Plan { nodes, disks: disks.to_vec(), faults: Some(Vec::new()), faults_for: FOR, ..Plan::default() };
+    let plan = Plan { nodes, disks: disks.to_vec(), faults: Some(Vec::new()), faults_for: RUN_TIME, ..Plan::default() };
     let run = run::<Cluster>(seed, &plan);
     run.unwrap_or_else(|error| panic!("seed {seed}, {nodes} nodes, disks {disks:?}: {error}")).figures
 }
@@ -29,7 +29,7 @@ fn cluster_with_slow_disks_has_stable_leader() {
         for seed in 0..SEEDS {
             let report = with_disks(seed, 3 + 2 * (seed as usize % 2), std::slice::from_ref(&sync));
             leaders += report.leaders;
-            assert!(report.leaders <= 2, "{sync:?}, seed {seed}: {} leaders in {FOR:?}", report.leaders);
+            assert!(report.leaders <= 2, "{sync:?}, seed {seed}: {} leaders in {RUN_TIME:?}", report.leaders);
             assert!(report.committed > 20, "{sync:?}, seed {seed}: {} entries committed", report.committed);
         }
         println!("{sync:?}: {leaders} leaders in {SEEDS} runs");
@@ -44,7 +44,7 @@ fn cluster_with_slow_and_fast_disks_has_stable_leader() {
     for disks in [[fast.clone(), slow.clone(), slow.clone()], [fast.clone(), fast, slow]] {
         for seed in 0..SEEDS {
             let report = with_disks(seed, 3, &disks);
-            assert!(report.leaders <= 3, "{disks:?}, seed {seed}: {} leaders in {FOR:?}", report.leaders);
+            assert!(report.leaders <= 3, "{disks:?}, seed {seed}: {} leaders in {RUN_TIME:?}", report.leaders);
             assert!(report.committed > 20, "{disks:?}, seed {seed}: {} entries committed", report.committed);
         }
     }

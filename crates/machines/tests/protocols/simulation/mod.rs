@@ -16,7 +16,7 @@ use netbelt_machines::sim::raft::cluster::Cluster;
 use netbelt_machines::sim::run;
 use netbelt_machines::sim::scenario::Plan;
 
-const fn nodes_of(seed: u64) -> usize {
+const fn cluster_size(seed: u64) -> usize {
     [5, 3, 5, 4, 5, 3, 5, 2, 5, 1][(seed % 10) as usize]
 }
 
@@ -35,7 +35,7 @@ fn every_seed_of_raft_is_safe_under_faults_and_recovers() {
     let (mut virtual_time, mut answered, mut open, mut leaders, mut committed) = (Duration::ZERO, 0, 0, 0, 0);
     let mut retried = 0;
     for seed in 0..seeds {
-        let nodes = nodes_of(seed);
+        let nodes = cluster_size(seed);
         let report = run::<Cluster>(seed, &Plan { nodes, ..plan.clone() })
             .unwrap_or_else(|e| panic!("{e} (netsim raft --seed {seed} --nodes {nodes})"));
         virtual_time += report.virtual_time;

@@ -4,13 +4,13 @@ use netbelt_machines::sim::replica::cluster::{Cluster, Figures};
 use netbelt_machines::sim::run;
 use netbelt_machines::sim::scenario::Plan;
 
-use super::{nodes_of, seeds};
+use super::{cluster_size, seeds};
 
-fn swept(seeds: u64, choices: &[(&'static str, &str)]) -> Figures {
+fn run_seeds(seeds: u64, choices: &[(&'static str, &str)]) -> Figures {
     let mut sum = Figures::default();
     let words: String = choices.iter().map(|(name, value)| format!(" --{name}={value}")).collect();
     for seed in 0..seeds {
-        let nodes = nodes_of(seed);
+        let nodes = cluster_size(seed);
         let choices = choices.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
         let report = run::<Cluster>(seed, &Plan { nodes, choices, ..Plan::default() })
             .unwrap_or_else(|e| panic!("{e} (netsim replica --seed {seed} --nodes {nodes}{words})"));
@@ -23,7 +23,7 @@ fn swept(seeds: u64, choices: &[(&'static str, &str)]) -> Figures {
 /// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
 fn every_seed_of_replicas_keeps_guarantees_of_rule_and_mode() {
-    let sum = swept(seeds(), &[]);
+    let sum = run_seeds(seeds(), &[]);
     assert!(
         sum.acknowledged > 50 * seeds() && sum.rejected > seeds() && sum.whole_copies > seeds() / 2,
         "the runs must do something: {sum}"
@@ -35,7 +35,7 @@ fn every_seed_of_replicas_keeps_guarantees_of_rule_and_mode() {
 fn every_seed_with_voting_and_majority_copies_loses_no_writes() {
     for mode in ["semi-sync", "sync"] {
         let seeds = seeds() / 2;
-        let sum = swept(seeds, &[("rule", "vote"), ("replication", mode)]);
+        let sum = run_seeds(seeds, &[("rule", "vote"), ("replication", mode)]);
         assert_eq!((sum.lost, sum.seen_and_gone), (0, 0), "{mode}: {sum}");
         assert!(sum.acknowledged > 20 * seeds, "{mode}: the runs must do something: {sum}");
     }
@@ -43,7 +43,7 @@ fn every_seed_with_voting_and_majority_copies_loses_no_writes() {
 
 #[test]
 fn async_replication_without_voting_reports_lost_writes() {
-    let sum = swept(20, &[("rule", "lowest"), ("replication", "async")]);
+    let sum = run_seeds(20, &[("rule", "lowest"), ("replication", "async")]);
     assert!(sum.lost > 100 && sum.seen_and_gone > 20 && sum.rejected > 100, "{sum}");
 }
 

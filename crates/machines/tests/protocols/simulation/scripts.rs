@@ -11,18 +11,18 @@ pub(crate) const SCENARIOS: &str = "crates/machines/tests/protocols/simulation/s
 
 #[test]
 fn scenario_scripts_meet_their_expectations() {
-    assert!(played::<RaftScript>(SCENARIOS, "") >= 8, "the scenarios are there");
+    assert!(play_all::<RaftScript>(SCENARIOS, "") >= 8, "the scenarios are there");
 }
 
 #[test]
 fn scripts_in_docs_meet_their_expectations() {
-    assert!(played::<RaftScript>("docs", "raft-") >= 4, "Raft's pictures are there");
-    assert!(played::<BullyScript>("docs", "bully-") >= 8, "Bully's are, the failures beside their cures");
-    assert!(played::<ReplicaScript>("docs", "replica-") >= 21, "and those of what replicas lose, with their cures");
+    assert!(play_all::<RaftScript>("docs", "raft-") >= 4, "Raft's pictures are there");
+    assert!(play_all::<BullyScript>("docs", "bully-") >= 8, "Bully's are, the failures beside their cures");
+    assert!(play_all::<ReplicaScript>("docs", "replica-") >= 21, "and those of what replicas lose, with their cures");
 }
 
 /// Plays every script in `dir` whose name starts with `prefix`, and returns the number of scripts.
-fn played<S: Scripted>(dir: &str, prefix: &str) -> usize {
+fn play_all<S: Scripted>(dir: &str, prefix: &str) -> usize {
     let dir = crate::in_repository(dir);
     let names = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let mut names: Vec<_> = names.filter(|name| name.starts_with(prefix) && name.ends_with(".netsim")).collect();

@@ -11,10 +11,14 @@
 //!
 //! Errors have the body `{"error": ...}`. Cross-origin browser requests are rejected, see `http::origin`.
 
+mod protocol;
 mod routes;
-mod speech;
 mod status;
 
+pub use protocol::{BullyProtocol, PROTOCOL, name_of};
 pub use routes::Api;
-pub use speech::{BullySpeech, PROTOCOL, name_of};
 pub use status::{CommandState, NodeInfo};
+
+/// Deprecated: renamed to [`BullyProtocol`].
+#[doc(hidden)]
+pub use BullyProtocol as BullySpeech;

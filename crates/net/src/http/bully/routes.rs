@@ -9,23 +9,23 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::speech::BullySpeech;
+use super::protocol::BullyProtocol;
 use super::status::{HEALTHY, NodeInfo};
-use crate::http::machine::look;
+use crate::http::machine::inspect_with_timeout;
 use crate::http::memory::Memory;
 use crate::http::peers::{self, Streams};
 use crate::http::reply::{Refusal, Reply, json, open_metrics};
-use crate::http::roster::Speech;
+use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
-use crate::http::{cut, origin, replace, upgrade};
+use crate::http::{origin, partition, replace, upgrade};
 use crate::net::driver::Handle;
 use netbelt_machines::bully::Bully;
 
 /// The HTTP API of a `bully-elect` node.
 #[derive(Clone)]
-pub struct Api(Arc<Node>);
+pub struct Api(Arc<BullyApi>);
 
-struct Node {
+struct BullyApi {
     handle: Handle<Bully>,
     info: NodeInfo,
     memory: Memory,
@@ -34,7 +34,7 @@ struct Node {
 
 impl Api {
     pub fn new(node: Handle<Bully>, info: NodeInfo) -> Self {
-        Self(Arc::new(Node { handle: node, info, memory: Memory::default(), streams: Arc::default() }))
+        Self(Arc::new(BullyApi { handle: node, info, memory: Memory::default(), streams: Arc::default() }))
     }
 
     /// Starts a task that serves requests on `listener` until `stop` is cancelled. The function is not generic, so the server is compiled
@@ -47,14 +47,14 @@ impl Api {
 impl AsyncHandler for Api {
     async fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> Reply {
         let info = &self.0.info;
-        if let Err(refusal) = origin::check(&request, on_loopback, &info.addr, &info.names, BullySpeech::PROTOCOL) {
+        if let Err(refusal) = origin::check(&request, on_loopback, &info.addr, &info.names, BullyProtocol::PROTOCOL) {
             return refusal.into_reply();
         }
         route(&self.0, request).await.unwrap_or_else(Refusal::into_reply)
     }
 }
 
-async fn route(node: &Node, request: Request<Incoming>) -> Result<Reply, Refusal> {
+async fn route(node: &BullyApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let method = match request.method() {
         &Method::HEAD => Method::GET, // hyper omits the body
         method => method.clone(),
@@ -63,36 +63,36 @@ async fn route(node: &Node, request: Request<Incoming>) -> Result<Reply, Refusal
     match (&method, uri.path()) {
         (&Method::GET, "/status") => {
             let info = node.info.clone();
-            let status = look(&node.handle, move |machine| info.status(machine)).await?;
+            let status = inspect_with_timeout(&node.handle, move |machine| info.status(machine)).await?;
             Ok(json(StatusCode::OK, &status))
         }
         (&Method::GET, "/leader") => {
             let info = node.info.clone();
-            let of = move |machine: &Bully| (info.leads(machine), machine.leader(), machine.term());
-            let (leads, leader, term) = look(&node.handle, of).await?;
-            Ok(json(code(leads), &object!({ "leaderId": leader.map(|leader| leader.0), "term": term.0 })))
+            let of = move |machine: &Bully| (info.is_leader(machine), machine.leader(), machine.term());
+            let (leads, leader, term) = inspect_with_timeout(&node.handle, of).await?;
+            Ok(json(health_status(leads), &object!({ "leaderId": leader.map(|leader| leader.0), "term": term.0 })))
         }
         (&Method::GET, "/health" | "/readyz") => {
             let info = node.info.clone();
-            let health = look(&node.handle, move |machine| info.health(machine)).await?;
-            Ok(json(code(health == HEALTHY), &object!({ "status": health })))
+            let health = inspect_with_timeout(&node.handle, move |machine| info.health(machine)).await?;
+            Ok(json(health_status(health == HEALTHY), &object!({ "status": health })))
         }
         // Liveness does not depend on a leader, because a restart would not help a node without one.
         (&Method::GET, "/livez") => Ok(json(StatusCode::OK, &object!({ "status": HEALTHY }))),
         (&Method::GET, "/metrics") => {
             let info = node.info.clone();
-            Ok(open_metrics(look(&node.handle, move |machine| info.metrics(machine)).await?))
+            Ok(open_metrics(inspect_with_timeout(&node.handle, move |machine| info.metrics(machine)).await?))
         }
         (&Method::POST, "/replace") => {
             let is_alive = async |name: String| {
                 let is_it =
                     move |machine: &Bully| machine.peers().any(|(peer, alive)| alive && peer.to_string() == name);
-                look(&node.handle, is_it).await
+                inspect_with_timeout(&node.handle, is_it).await
             };
             replace::replace(&node.memory, request, node.info.roster.known_peers(), is_alive).await
         }
         (&Method::POST, "/cut") if node.info.may_cut => {
-            cut::cut(&node.memory, request, |peers| node.info.roster.cut(peers)).await
+            partition::cut(&node.memory, request, |peers| node.info.roster.cut(peers)).await
         }
         (&Method::GET, upgrade::PATH) => Ok(peers::accept(request, &node.info.roster, &node.streams, &node.handle)),
         (_, "/replace") => Err(Refusal::method("POST", "use POST /replace {\"id\":3}")),
@@ -104,6 +104,6 @@ async fn route(node: &Node, request: Request<Incoming>) -> Result<Reply, Refusal
     }
 }
 
-const fn code(is_well: bool) -> StatusCode {
-    if is_well { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
+const fn health_status(is_healthy: bool) -> StatusCode {
+    if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }

@@ -7,8 +7,8 @@ use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::speech::{BullySpeech, PROTOCOL, name_of};
-use crate::http::metrics::{self, Numbers, gauge};
+use super::protocol::{BullyProtocol, PROTOCOL, name_of};
+use crate::http::metrics::{self, NodeMetrics, gauge};
 use crate::http::roster::Roster;
 use crate::net::identity::data_dir;
 use crate::net::writer::DiskMetrics;
@@ -26,7 +26,7 @@ pub struct NodeInfo {
     pub addr: String,
     /// Host names that the node accepts on loopback, in addition to `localhost`.
     pub names: Vec<String>,
-    pub roster: Arc<Roster<BullySpeech>>,
+    pub roster: Arc<Roster<BullyProtocol>>,
     /// Whether `POST /cut` is enabled.
     pub may_cut: bool,
     /// The command that this node runs as the leader, while it is running.
@@ -124,14 +124,14 @@ impl NodeInfo {
     }
 
     /// Returns true if this node is the leader and its lease, if any, is still valid. A stalled machine may not have stepped down yet.
-    pub(super) fn leads(&self, machine: &Bully) -> bool {
+    pub(super) fn is_leader(&self, machine: &Bully) -> bool {
         let now = Time::after_epoch(self.epoch.elapsed());
         machine.role() == RoleName::Leader && machine.leads_until().is_none_or(|until| now < until)
     }
 
     /// Returns `ok`, or the reason why the node is unhealthy.
     pub(super) fn health(&self, machine: &Bully) -> String {
-        let stands_still = self.disk.as_ref().and_then(DiskMetrics::stands_still);
+        let stands_still = self.disk.as_ref().and_then(DiskMetrics::stall_reason);
         match (machine.leader(), stands_still) {
             (_, Some(why)) => why,
             (Some(_), None) => HEALTHY.to_owned(),
@@ -149,16 +149,16 @@ impl NodeInfo {
         if let Some(disk) = &self.disk {
             metrics::register_disk(&mut registry, "promise", disk);
         }
-        metrics::text(registry, numbers_of(self, machine))
+        metrics::text(registry, collect_metrics(self, machine))
     }
 }
 
 /// Reads the current metric values from the machine.
-fn numbers_of(info: &NodeInfo, machine: &Bully) -> Numbers {
+fn collect_metrics(info: &NodeInfo, machine: &Bully) -> NodeMetrics {
     let reports = info.roster.reports();
     let links_up = reports.values().filter(|report| report.is_connected).count();
     let is_leader = machine.role() == RoleName::Leader;
-    Numbers {
+    NodeMetrics {
         gauges: vec![
             ("term", "Current term", gauge(machine.term().0)),
             ("is_leader", "1 if this node is the leader, else 0", i64::from(is_leader)),
@@ -176,7 +176,7 @@ fn numbers_of(info: &NodeInfo, machine: &Bully) -> Numbers {
                 reports.values().map(|report| report.dropped).sum(),
             ),
         ],
-        of_peers: vec![(
+        peer_gauges: vec![(
             "peer_alive",
             "1 if a peer sent a message within the timeout, else 0",
             machine.peers().map(|(peer, is_alive)| (peer.to_string(), i64::from(is_alive))).collect(),

@@ -8,7 +8,7 @@ use hyper::header::{HeaderMap, IF_MATCH, IF_NONE_MATCH};
 use serde::Deserialize;
 
 use crate::http::reply::Refusal;
-use crate::http::request::{Parameters, decoded, from_json};
+use crate::http::request::{Parameters, from_json, percent_decode};
 use netbelt_machines::defaults::{LIST_LIMIT, MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_LIST_LIMIT, MAX_VALUE_BYTES};
 use netbelt_machines::kv::command::{Condition, SessionId};
 
@@ -16,7 +16,7 @@ use netbelt_machines::kv::command::{Condition, SessionId};
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
 /// Parses the key, value and condition from the body of a write. `in_headers` is the condition from the headers, if any.
-pub(in crate::http) fn set_in(
+pub(in crate::http) fn parse_set_body(
     body: &[u8],
     in_headers: Option<Condition>,
 ) -> Result<(Bytes, Bytes, Option<Condition>), Refusal> {
@@ -87,7 +87,7 @@ fn checked_value(value: &str) -> Result<Bytes, Refusal> {
 }
 
 pub(in crate::http) fn key_in_path(encoded: &str) -> Result<Bytes, Refusal> {
-    checked_key(&decoded("the key", encoded)?)
+    checked_key(&percent_decode("the key", encoded)?)
 }
 
 /// Parses the condition in `If-Match` or `If-None-Match` (RFC 9110 §13.1). Versions are strong entity tags.

@@ -4,10 +4,10 @@
 //! - `items`: builds the responses.
 //! - `watchers`: registers watchers. `dispatcher` sends the changes to them, and `pages` encodes the changes.
 
+mod dispatcher;
 pub(super) mod items;
 pub(super) mod keys;
 mod pages;
-mod teller;
 pub(super) mod watchers;
 
 pub use keys::IDEMPOTENCY_KEY;

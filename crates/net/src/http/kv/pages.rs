@@ -16,13 +16,13 @@ pub(super) struct Cursor {
     /// All changes up to this version were sent, or do not match the watcher's prefix.
     pub(super) after: u64,
     /// Bytes of the next change's value that were already sent. Non-zero only while a large value is being split across pages.
-    pub(super) inside: usize,
+    pub(super) value_offset: usize,
 }
 
 impl Cursor {
     /// Returns the position directly after the change with `version`.
     pub(super) const fn after(version: u64) -> Self {
-        Self { after: version, inside: 0 }
+        Self { after: version, value_offset: 0 }
     }
 }
 
@@ -37,18 +37,18 @@ pub(super) struct Page {
 
 impl Page {
     /// Encodes the page that starts at `from`. It contains only changes up to version `through` whose keys start with `prefix`.
-    fn of(changes: &Changes, through: u64, prefix: &[u8], from: Cursor) -> Result<Self, Gone> {
+    fn encode(changes: &Changes, through: u64, prefix: &[u8], from: Cursor) -> Result<Self, Gone> {
         let (mut out, mut end) = (BytesMut::new(), from);
         for change in changes.after(from.after)?.take(WATCH_LOOK).take_while(|change| change.version <= through) {
             if change.key.starts_with(prefix) {
-                let told = out.len();
-                let is_small = end.inside == 0 && change.size() <= WATCH_PAGE_BYTES;
+                let len_before = out.len();
+                let is_small = end.value_offset == 0 && change.size() <= WATCH_PAGE_BYTES;
                 if is_small {
                     put(&mut out, change);
                 }
                 if !is_small || out.len() > WATCH_PAGE_BYTES {
-                    out.truncate(told);
-                    if told == 0 {
+                    out.truncate(len_before);
+                    if len_before == 0 {
                         end = put_piece(&mut out, change, end);
                     }
                     break;
@@ -83,13 +83,13 @@ impl Pages {
         shared: bool,
     ) -> Result<Page, Gone> {
         if !shared {
-            return Page::of(changes, through, prefix, from);
+            return Page::encode(changes, through, prefix, from);
         }
         let place = (from, prefix.clone());
         if let Some(page) = self.pages.get(&place) {
             return Ok(page.clone());
         }
-        let page = Page::of(changes, through, prefix, from)?;
+        let page = Page::encode(changes, through, prefix, from)?;
         if !page.bytes.is_empty() {
             self.bytes += page.bytes.len();
             self.oldest_first.push_back(place.clone());
@@ -124,22 +124,22 @@ const STEP: usize = 1 << 10;
 /// Appends the next piece of an event that is larger than a page. Returns the position after the piece.
 fn put_piece(out: &mut BytesMut, change: &Change, mut at: Cursor) -> Cursor {
     let value = change.value.as_deref().unwrap_or_default();
-    if at.inside == 0 {
+    if at.value_offset == 0 {
         let key = serde_json::to_string(&String::from_utf8_lossy(&change.key)).expect("a string");
         out.put_slice(format!("id: {}\nevent: set\ndata: {{\"key\":{key},\"value\":\"", change.version).as_bytes());
     }
-    while at.inside < value.len() {
+    while at.value_offset < value.len() {
         if out.len() + 6 * STEP > WATCH_PAGE_BYTES {
             return at;
         }
-        let mut end = value.len().min(at.inside + STEP);
+        let mut end = value.len().min(at.value_offset + STEP);
         // Move `end` back to a UTF-8 character boundary. A character has at most four bytes.
         for _ in 0..3 {
             end -= usize::from(value.get(end).is_some_and(|byte| byte & 0xc0 == 0x80));
         }
-        let text = serde_json::to_string(&String::from_utf8_lossy(&value[at.inside..end])).expect("a string");
+        let text = serde_json::to_string(&String::from_utf8_lossy(&value[at.value_offset..end])).expect("a string");
         out.put_slice(&text.as_bytes()[1..text.len() - 1]); // strip the quotes
-        at.inside = end;
+        at.value_offset = end;
     }
     out.put_slice(format!("\",\"version\":{}}}\n\n", change.version).as_bytes());
     Cursor::after(change.version)

@@ -7,10 +7,10 @@ use hyper::body::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
+use super::dispatcher::{self, Watcher};
 use super::pages::Cursor;
-use super::teller::{self, Watcher};
 use crate::http::events;
-use crate::http::hangup::{Spent, StreamSlot};
+use crate::http::hangup::{StreamSlot, TimeSpent};
 use crate::http::reply::{Refusal, Reply};
 use crate::net::driver::{Handle, Stopped};
 use netbelt_machines::defaults::MAX_WATCHERS;
@@ -20,11 +20,11 @@ use netbelt_machines::protocol::Protocol;
 /// State that all watchers of a node share.
 #[derive(Debug)]
 pub(in crate::http) struct Watchers {
-    announced: watch::Receiver<u64>,
-    over: CancellationToken,
+    published_version: watch::Receiver<u64>,
+    shutdown: CancellationToken,
     slots: Arc<Semaphore>,
-    joining: mpsc::Sender<Watcher>,
-    spent: Spent,
+    new_watchers: mpsc::Sender<Watcher>,
+    time_spent: TimeSpent,
 }
 
 impl Watchers {
@@ -32,28 +32,28 @@ impl Watchers {
     pub(in crate::http) fn new<P>(
         node: Handle<P>,
         changes_of: fn(&P) -> &Changes,
-        announced: watch::Receiver<u64>,
-        over: CancellationToken,
+        published_version: watch::Receiver<u64>,
+        shutdown: CancellationToken,
     ) -> Self
     where
         P: Protocol<Peer: Send, Message: Send, Command: Send, Timer: Send> + 'static,
     {
-        let (joining, joined) = mpsc::channel(MAX_WATCHERS);
-        let spent = Spent::default();
-        let tell = teller::run(node, changes_of, joined, announced.clone(), spent.clone());
-        let end = over.clone();
+        let (new_watchers, joined) = mpsc::channel(MAX_WATCHERS);
+        let time_spent = TimeSpent::default();
+        let tell = dispatcher::run(node, changes_of, joined, published_version.clone(), time_spent.clone());
+        let end = shutdown.clone();
         tokio::spawn(async move { end.run_until_cancelled(tell).await });
-        Self { announced, over, slots: Arc::new(Semaphore::new(MAX_WATCHERS)), joining, spent }
+        Self { published_version, shutdown, slots: Arc::new(Semaphore::new(MAX_WATCHERS)), new_watchers, time_spent }
     }
 
     /// Returns the latest version that may be sent to watchers.
-    pub(in crate::http) fn announced(&self) -> u64 {
-        *self.announced.borrow()
+    pub(in crate::http) fn published_version(&self) -> u64 {
+        *self.published_version.borrow()
     }
 
     /// Reserves a slot for a new watcher. Fails if the node is stopping or has too many watchers.
-    pub(in crate::http) fn slot(&self) -> Result<OwnedSemaphorePermit, Refusal> {
-        if self.over.is_cancelled() {
+    pub(in crate::http) fn reserve_slot(&self) -> Result<OwnedSemaphorePermit, Refusal> {
+        if self.shutdown.is_cancelled() {
             return Err(Stopped.into());
         }
         let slot = Arc::clone(&self.slots).try_acquire_owned();
@@ -61,7 +61,7 @@ impl Watchers {
     }
 
     /// Returns a response that streams the changes after version `after` to keys that start with `prefix`.
-    pub(in crate::http) async fn tell(
+    pub(in crate::http) async fn subscribe(
         &self,
         prefix: Bytes,
         after: u64,
@@ -69,8 +69,8 @@ impl Watchers {
     ) -> Result<Reply, Refusal> {
         let (parts, body) = mpsc::channel(1);
         let cut = CancellationToken::new();
-        let watcher = Watcher { prefix, at: Cursor::after(after), parts, cut: cut.clone() };
-        self.joining.send(watcher).await.map_err(|_| Stopped)?;
-        Ok(events::reply(body, StreamSlot::new(cut, self.spent.clone(), slot)))
+        let watcher = Watcher { prefix, cursor: Cursor::after(after), parts, abort: cut.clone() };
+        self.new_watchers.send(watcher).await.map_err(|_| Stopped)?;
+        Ok(events::reply(body, StreamSlot::new(cut, self.time_spent.clone(), slot)))
     }
 }

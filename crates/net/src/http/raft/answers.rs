@@ -7,7 +7,7 @@ use netbelt_machines::raft;
 use netbelt_machines::raft_kv::{Answer, RequestError};
 
 /// The machine's response to a request.
-pub(super) type Answered = Result<Answer, RequestError>;
+pub(super) type RequestResult = Result<Answer, RequestError>;
 
 impl From<RequestError> for Refusal {
     fn from(error: RequestError) -> Self {
@@ -19,25 +19,25 @@ impl From<RequestError> for Refusal {
             RequestError::Overloaded => Self::overloaded(),
             RequestError::ViewClosed => refused_with(StatusCode::GONE),
             RequestError::OutcomeUnknown => Self::outcome_unknown(),
-            RequestError::Refused(why) => refused(why),
+            RequestError::Refused(why) => admin_error(why),
         }
     }
 }
 
 /// Converts a rejected membership change or leadership transfer into an error response.
-fn refused(why: raft::Refusal) -> Refusal {
+fn admin_error(why: raft::Refusal) -> Refusal {
     use raft::Refusal as Why;
-    let refused = |status| Refusal::new(status, &why.to_string());
+    let error = |status| Refusal::new(status, &why.to_string());
     match why {
-        Why::NotLeader => refused(StatusCode::SERVICE_UNAVAILABLE).retry_after(1),
-        Why::NotReady | Why::ChangePending => refused(StatusCode::CONFLICT).retry_after(1),
-        Why::AlreadyAMember | Why::LastVoter | Why::CannotLead => refused(StatusCode::CONFLICT),
-        Why::NotAMember => refused(StatusCode::NOT_FOUND),
-        Why::NotTakenOver => refused(StatusCode::GATEWAY_TIMEOUT),
+        Why::NotLeader => error(StatusCode::SERVICE_UNAVAILABLE).retry_after(1),
+        Why::NotReady | Why::ChangePending => error(StatusCode::CONFLICT).retry_after(1),
+        Why::AlreadyAMember | Why::LastVoter | Why::CannotLead => error(StatusCode::CONFLICT),
+        Why::NotAMember => error(StatusCode::NOT_FOUND),
+        Why::NotTakenOver => error(StatusCode::GATEWAY_TIMEOUT),
     }
 }
 
 /// Extracts the payload of type `T` from `answer`. Panics if the answer has another type.
-pub(super) fn expected<T: TryFrom<Answer>>(answer: Answer) -> T {
+pub(super) fn unwrap_answer<T: TryFrom<Answer>>(answer: Answer) -> T {
     T::try_from(answer).ok().expect("each kind of request has its kind of answer")
 }

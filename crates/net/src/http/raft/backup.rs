@@ -13,7 +13,7 @@ use hyper::{Request, Response, StatusCode};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::node::{Node, has_no_data};
+use super::node::{RaftApi, no_data_error};
 use crate::http::reply::{Body, BrokenOff, Refusal, Reply};
 use crate::http::request::Parameters;
 use netbelt_machines::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
@@ -27,9 +27,9 @@ pub const THROUGH: HeaderName = HeaderName::from_static("netbelt-through");
 pub const LAST: HeaderName = HeaderName::from_static("netbelt-last");
 
 /// Handles `GET /snapshot`.
-pub(super) async fn start(node: &Arc<Node>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn start(node: &Arc<RaftApi>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
-    let patience = parameters.timeout()?;
+    let open_timeout = parameters.timeout()?;
     let ask = match parameters.get("consistency") {
         None | Some("linearizable") => Ask::OpenView,
         Some("stale") => Ask::OpenStaleView,
@@ -43,16 +43,16 @@ pub(super) async fn start(node: &Arc<Node>, request: &Request<Incoming>) -> Resu
     // Use a separate task, so that the view is closed even if the client disconnects.
     tokio::spawn(async move {
         let _slot: OwnedSemaphorePermit = slot;
-        match node.ask(ask, patience).await.and_then(|answered| Ok(answered?)) {
+        match node.request(ask, open_timeout).await.and_then(|answered| Ok(answered?)) {
             Ok(OpenedView { id, cluster: None, version: 0, .. }) => {
-                drop(node.ask::<()>(Ask::CloseView(id), REQUEST_TIMEOUT).await);
-                drop(opened.send(Err(has_no_data())));
+                drop(node.request::<()>(Ask::CloseView(id), REQUEST_TIMEOUT).await);
+                drop(opened.send(Err(no_data_error())));
             }
             Ok(OpenedView { id, version, cluster, through, last }) => {
                 let header = Header { cluster, version };
                 drop(opened.send(Ok((header, through, last))));
                 let sent = send(&node, id, header, &parts).await;
-                drop(node.ask::<()>(Ask::CloseView(id), REQUEST_TIMEOUT).await);
+                drop(node.request::<()>(Ask::CloseView(id), REQUEST_TIMEOUT).await);
                 if sent.is_none() {
                     let _ = timeout(CLIENT_STALL, parts.send(Err(BrokenOff))).await;
                 }
@@ -71,12 +71,17 @@ pub(super) async fn start(node: &Arc<Node>, request: &Request<Incoming>) -> Resu
 }
 
 /// Sends the whole backup. Returns `None` if the client disconnects or stalls, or if the view is closed.
-async fn send(node: &Node, id: ViewId, header: Header, parts: &mpsc::Sender<Result<Bytes, BrokenOff>>) -> Option<()> {
+async fn send(
+    node: &RaftApi,
+    id: ViewId,
+    header: Header,
+    parts: &mpsc::Sender<Result<Bytes, BrokenOff>>,
+) -> Option<()> {
     let part = async |bytes| timeout(CLIENT_STALL, parts.send(Ok(bytes))).await.ok()?.ok();
     let (mut writer, begin) = Writer::begin(header);
     part(begin).await?;
     loop {
-        match node.ask::<Option<Bytes>>(Ask::NextChunk(id), REQUEST_TIMEOUT).await {
+        match node.request::<Option<Bytes>>(Ask::NextChunk(id), REQUEST_TIMEOUT).await {
             Ok(Ok(Some(chunk))) => {
                 part(writer.chunk(&chunk)).await?;
                 part(chunk).await?;

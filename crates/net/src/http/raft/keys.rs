@@ -3,29 +3,29 @@
 use hyper::Request;
 use hyper::body::{Bytes, Incoming};
 
-use super::node::Node;
+use super::node::RaftApi;
 use crate::http::kv::items::{deleted, item, listing, not_found, not_written};
-use crate::http::kv::keys::{condition_of, key_in_path, limit_of, session_of, set_in};
+use crate::http::kv::keys::{condition_of, key_in_path, limit_of, parse_set_body, session_of};
 use crate::http::reply::{Refusal, Reply};
 use crate::http::request::Parameters;
 use netbelt_machines::kv::command::{Operation, Outcome, SessionId, SessionRequest, Versioned};
 use netbelt_machines::raft_kv::{Ask, Query};
 
-pub(super) async fn set(node: &Node, request: Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn set(node: &RaftApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["timeout"])?;
     let condition = condition_of(&head.headers)?;
     let session = session_of(&head.headers)?;
     let (body, room) = node.memory.body(body).await?;
-    let (key, value, condition) = set_in(&body, condition)?;
+    let (key, value, condition) = parse_set_body(&body, condition)?;
     let operation = Operation::Set { key: key.clone(), value: value.clone(), condition };
     Ok(match write(node, session, operation, &parameters).await? {
-        Outcome::Set { version } => node.memory.with_room_of(room, item(&key, &value, version)),
+        Outcome::Set { version } => node.memory.reserve_or_reuse(room, item(&key, &value, version)),
         other => not_written(&node.memory, &key, &other),
     })
 }
 
-pub(super) async fn delete(node: &Node, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
+pub(super) async fn delete(node: &RaftApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
     let key = key_in_path(key)?;
     let operation = Operation::Delete { key: key.clone(), condition: condition_of(request.headers())? };
@@ -35,7 +35,7 @@ pub(super) async fn delete(node: &Node, request: &Request<Incoming>, key: &str) 
     })
 }
 
-pub(super) async fn get(node: &Node, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
+pub(super) async fn get(node: &RaftApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
     let key = key_in_path(key)?;
     Ok(match node.read(Query::Get { key: key.clone() }, &parameters).await?? {
@@ -44,7 +44,7 @@ pub(super) async fn get(node: &Node, request: &Request<Incoming>, key: &str) -> 
     })
 }
 
-pub(super) async fn list(node: &Node, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn list(node: &RaftApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let names = ["prefix", "after", "limit", "consistency", "timeout"];
     let parameters = Parameters::parse(request.uri().query(), &names)?;
     let bytes = |name| parameters.get(name).map(|value| Bytes::from(value.to_owned()));
@@ -54,11 +54,11 @@ pub(super) async fn list(node: &Node, request: &Request<Incoming>) -> Result<Rep
 }
 
 async fn write(
-    node: &Node,
+    node: &RaftApi,
     session: Option<SessionId>,
     operation: Operation,
     parameters: &Parameters<'_>,
 ) -> Result<Outcome, Refusal> {
     let request = SessionRequest { session, operation };
-    Ok(node.ask(Ask::Write(request.encode()), parameters.timeout()?).await??)
+    Ok(node.request(Ask::Write(request.encode()), parameters.timeout()?).await??)
 }

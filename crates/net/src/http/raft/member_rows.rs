@@ -28,7 +28,7 @@ pub(super) struct Member {
 }
 
 impl Member {
-    pub(super) fn is_away(&self) -> bool {
+    pub(super) fn is_disconnected(&self) -> bool {
         self.connected == Some(false)
     }
 }

@@ -22,9 +22,9 @@ use hyper::{Method, Request, StatusCode};
 use serde::{Deserialize, Serialize};
 
 use super::member_rows::{Member, rows};
-use super::node::Node;
+use super::node::RaftApi;
 use crate::http::reply::{Refusal, Reply, json};
-use crate::http::request::{Parameters, decoded, from_json, node_id};
+use crate::http::request::{Parameters, from_json, node_id, percent_decode};
 use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::peer_addrs::is_addr;
 use netbelt_machines::node_id::NodeId;
@@ -32,11 +32,11 @@ use netbelt_machines::raft::{Change, Configuration};
 use netbelt_machines::raft_kv::{Administration, Ask, Query, RequestError};
 
 /// Returns true if this module handles `path`.
-pub(super) fn is_theirs(path: &str) -> bool {
+pub(super) fn handles_path(path: &str) -> bool {
     path == "/members" || path == "/leader" || path.starts_with("/members/")
 }
 
-pub(super) async fn route(node: &Node, method: &Method, request: Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn route(node: &RaftApi, method: &Method, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let path = request.uri().path().to_owned();
     match (method, path.as_str(), path.strip_prefix("/members/")) {
         (&Method::GET, "/members", _) => list(node, &request).await,
@@ -59,10 +59,10 @@ pub(super) async fn route(node: &Node, method: &Method, request: Request<Incomin
     }
 }
 
-async fn list(node: &Node, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+async fn list(node: &RaftApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
     if parameters.get("consistency") != Some("stale") {
-        refuse_outside(node).await?;
+        require_cluster(node).await?;
     }
     let _: u64 = node.read(Query::Version, &parameters).await?.map_err(|error| refusal(node, error))?;
     let info = node.info.clone();
@@ -70,14 +70,14 @@ async fn list(node: &Node, request: &Request<Incoming>) -> Result<Reply, Refusal
     Ok(json(StatusCode::OK, &serde_json::json!({ "members": rows })))
 }
 
-async fn add_member(node: &Node, request: Request<Incoming>) -> Result<Reply, Refusal> {
+async fn add_member(node: &RaftApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let timeout = Parameters::parse(head.uri.query(), &["timeout"])?.timeout()?;
     let (body, _room) = node.memory.body(body).await?;
     let Addition { id, addr, incarnation } = from_json(&body)?;
     let id = node_id(&id)?;
     checked_addr(&addr)?;
-    refuse_outside(node).await?;
+    require_cluster(node).await?;
     // This node's configuration may be stale, so perform a linearizable read first.
     barrier(node, timeout).await?;
     let (info, known) = (node.info.clone(), node.info.members.known_peers());
@@ -105,7 +105,7 @@ async fn add_member(node: &Node, request: Request<Incoming>) -> Result<Reply, Re
             MemberAddr { addr, incarnation: incarnation.or(has.incarnation) }
         }
     };
-    if let Some(why) = taken(&configuration, &rows, id, &wanted.addr) {
+    if let Some(why) = address_conflict(&configuration, &rows, id, &wanted.addr) {
         return Err(Refusal::new(StatusCode::CONFLICT, &why));
     }
     let added = Added { id: id.as_str(), addr: &wanted.addr, voter, cluster };
@@ -117,13 +117,14 @@ async fn add_member(node: &Node, request: Request<Incoming>) -> Result<Reply, Re
     Ok(json(if has.is_none() { StatusCode::CREATED } else { StatusCode::OK }, &added))
 }
 
-async fn remove_member(node: &Node, request: &Request<Incoming>, id: &str) -> Result<Reply, Refusal> {
+async fn remove_member(node: &RaftApi, request: &Request<Incoming>, id: &str) -> Result<Reply, Refusal> {
     let timeout = Parameters::parse(request.uri().query(), &["timeout"])?.timeout()?;
     let id = id_in_path(id)?;
-    refuse_outside(node).await?;
+    require_cluster(node).await?;
     barrier(node, timeout).await?;
     let info = node.info.clone();
-    let needed = node.machine.inspect(move |machine| needed(&rows(machine, &info.members, &info.addr), id)).await?;
+    let needed =
+        node.machine.inspect(move |machine| removal_conflict(&rows(machine, &info.members, &info.addr), id)).await?;
     if let Some(why) = needed {
         return Err(Refusal::new(StatusCode::CONFLICT, &why).retry_after(1));
     }
@@ -133,7 +134,7 @@ async fn remove_member(node: &Node, request: &Request<Incoming>, id: &str) -> Re
 
 /// Makes this node accept the next data directory that connects under the name `id`. This needs no leader, because the cluster may be
 /// unable to elect one until an operator vouches.
-fn vouch(node: &Node, id: &str) -> Result<Reply, Refusal> {
+fn vouch(node: &RaftApi, id: &str) -> Result<Reply, Refusal> {
     let id = id_in_path(id)?;
     match node.info.members.known_peers().vouch(id.as_str()) {
         Ok(true) => {
@@ -149,13 +150,13 @@ fn vouch(node: &Node, id: &str) -> Result<Reply, Refusal> {
     }
 }
 
-async fn change_leader(node: &Node, request: Request<Incoming>) -> Result<Reply, Refusal> {
+async fn change_leader(node: &RaftApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let timeout = Parameters::parse(head.uri.query(), &["timeout"])?.timeout()?;
     let (body, _room) = node.memory.body(body).await?;
     let Transfer { to } = if body.is_empty() { Transfer { to: None } } else { from_json(&body)? };
     let to = to.map(|to| node_id(&to)).transpose()?;
-    refuse_outside(node).await?;
+    require_cluster(node).await?;
     administer(node, Administration::Transfer(to), timeout).await?;
     // The transfer has succeeded, so report success even if the node stops before the new leader can be read.
     let leader = node.machine.inspect(|machine| machine.raft().leader()).await.unwrap_or(to);
@@ -163,18 +164,18 @@ async fn change_leader(node: &Node, request: Request<Incoming>) -> Result<Reply,
 }
 
 /// Requests a membership change or a leadership transfer from the leader.
-pub(super) async fn administer(node: &Node, what: Administration, timeout: Duration) -> Result<(), Refusal> {
-    node.ask(Ask::Administer(what), timeout).await?.map_err(|error| refusal(node, error))
+pub(super) async fn administer(node: &RaftApi, what: Administration, timeout: Duration) -> Result<(), Refusal> {
+    node.request(Ask::Administer(what), timeout).await?.map_err(|error| refusal(node, error))
 }
 
 /// Waits until this node has applied all entries that were committed before the call.
-async fn barrier(node: &Node, timeout: Duration) -> Result<(), Refusal> {
-    let read = node.ask::<u64>(Ask::Read(Query::Version), timeout).await?;
+async fn barrier(node: &RaftApi, timeout: Duration) -> Result<(), Refusal> {
+    let read = node.request::<u64>(Ask::Read(Query::Version), timeout).await?;
     read.map(drop).map_err(|error| refusal(node, error))
 }
 
 /// Converts `error` into a response. A "no leader" error includes any known cause, for example that this node was removed.
-fn refusal(node: &Node, error: RequestError) -> Refusal {
+fn refusal(node: &RaftApi, error: RequestError) -> Refusal {
     match (error, node.info.members.known_peers().refusal()) {
         (RequestError::NoLeader, Some(why)) => {
             Refusal::new(StatusCode::SERVICE_UNAVAILABLE, &format!("no leader: {why}")).retry_after(1)
@@ -184,7 +185,7 @@ fn refusal(node: &Node, error: RequestError) -> Refusal {
 }
 
 /// Fails immediately if this node is not in a cluster, because waiting for a leader would be pointless.
-async fn refuse_outside(node: &Node) -> Result<(), Refusal> {
+async fn require_cluster(node: &RaftApi) -> Result<(), Refusal> {
     let info = node.info.clone();
     match node.machine.inspect(move |machine| info.outside(machine)).await? {
         Some(why) => Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, &why).retry_after(1)),
@@ -215,7 +216,7 @@ struct Added<'a> {
 }
 
 /// Returns an error message if another member has the address `addr`, or if `id` is a connected member at a different address.
-fn taken(configuration: &Configuration, rows: &[Member], id: NodeId, addr: &str) -> Option<String> {
+fn address_conflict(configuration: &Configuration, rows: &[Member], id: NodeId, addr: &str) -> Option<String> {
     let is_anywhere = |addr: &str| addr.parse::<SocketAddr>().is_ok_and(|addr| addr.ip().is_unspecified());
     let addrs = configuration.members().iter().map(|(id, member)| (id.as_str(), MemberAddr::of(&member.addr).addr));
     let places = addrs.chain(rows.iter().map(|row| (row.id.as_str(), row.addr.clone())));
@@ -237,7 +238,7 @@ fn taken(configuration: &Configuration, rows: &[Member], id: NodeId, addr: &str)
 
 /// Returns an error message if removing `id` would leave the connected voters without a majority. The cluster could then commit nothing,
 /// not even a change that undoes the removal.
-fn needed(rows: &[Member], id: NodeId) -> Option<String> {
+fn removal_conflict(rows: &[Member], id: NodeId) -> Option<String> {
     let (stay, go): (Vec<_>, Vec<_>) = rows.iter().filter(|row| row.voter).partition(|row| row.id != id.as_str());
     let away: Vec<_> = stay.iter().filter(|row| row.connected == Some(false)).map(|row| row.id.as_str()).collect();
     let is_majority = 2 * (stay.len() - away.len()) > stay.len();
@@ -251,7 +252,7 @@ fn needed(rows: &[Member], id: NodeId) -> Option<String> {
 }
 
 fn id_in_path(id: &str) -> Result<NodeId, Refusal> {
-    node_id(&decoded("the name", id)?)
+    node_id(&percent_decode("the name", id)?)
 }
 
 fn checked_addr(addr: &str) -> Result<(), Refusal> {

@@ -22,7 +22,7 @@ pub struct Members {
     known_peers: Arc<KnownPeers>,
     links: Links<NodeId>,
     /// The address that this node advertised to the peer that it dialled most recently.
-    reached: Mutex<Option<String>>,
+    advertised_addr: Mutex<Option<String>>,
     view: watch::Sender<View>,
 }
 
@@ -55,7 +55,7 @@ impl Members {
             leaving: BTreeMap::new(),
             versions: BTreeMap::new(),
         });
-        let members = Self { id, known_peers, links, reached: Mutex::default(), view };
+        let members = Self { id, known_peers, links, advertised_addr: Mutex::default(), view };
         members.set_configuration(configuration)?;
         Ok(members)
     }
@@ -115,28 +115,28 @@ impl Members {
     }
 
     /// Waits until `POST /cut` disconnects this node from `id`.
-    pub(super) async fn cut_off(&self, id: NodeId) {
+    pub(super) async fn wait_until_cut(&self, id: NodeId) {
         let _ = self.view.subscribe().wait_for(|view| view.addrs.is_cut(id)).await; // cannot fail: `self` owns the sender
     }
 
     /// Records the address that an accepted peer has advertised.
-    pub(super) fn note_addr(&self, from: NodeId, addr: &str) {
+    pub(super) fn record_addr(&self, from: NodeId, addr: &str) {
         self.view.send_if_modified(|view| view.addrs.called(from, addr));
     }
 
     /// Records the address that this node advertised to a peer.
     pub fn reached_at(&self, addr: String) {
-        *self.reached.lock().unwrap_or_else(PoisonError::into_inner) = Some(addr);
+        *self.advertised_addr.lock().unwrap_or_else(PoisonError::into_inner) = Some(addr);
     }
 
     /// Returns the address that this node last advertised, or the listening address `own_addr` if it has not advertised any.
     pub(super) fn own_addr(&self, own_addr: &str) -> String {
-        let reached = self.reached.lock().unwrap_or_else(PoisonError::into_inner);
+        let reached = self.advertised_addr.lock().unwrap_or_else(PoisonError::into_inner);
         reached.clone().unwrap_or_else(|| own_addr.to_owned())
     }
 
     /// Records the netbelt version of peer `id`.
-    pub(super) fn note_version(&self, id: NodeId, version: Option<Version>) {
+    pub(super) fn record_version(&self, id: NodeId, version: Option<Version>) {
         self.view.send_if_modified(|view| {
             match version {
                 Some(version) => _ = view.versions.insert(id, version),
@@ -171,7 +171,7 @@ impl Members {
     }
 
     /// Waits until `id` is a member, and then until `id` has been removed and its grace period has ended.
-    pub(super) async fn removed(&self, id: NodeId) {
+    pub(super) async fn wait_until_removed(&self, id: NodeId) {
         let mut views = self.view.subscribe();
         for stays in [true, false] {
             let here = |view: &View| view.configuration.contains(id) || view.leaving.contains_key(&id);

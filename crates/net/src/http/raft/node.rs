@@ -6,11 +6,11 @@ use std::time::Duration;
 use hyper::StatusCode;
 use tokio::sync::Semaphore;
 
-use super::answers::{Answered, expected};
+use super::answers::{RequestResult, unwrap_answer};
 use super::status::NodeInfo;
 use super::subscribers::Subscribers;
 use crate::http::kv::watchers::Watchers;
-use crate::http::machine::{Halted, Machine, MayHave};
+use crate::http::machine::{Halted, Machine, SideEffect};
 use crate::http::memory::Memory;
 use crate::http::peers::Streams;
 use crate::http::reply::Refusal;
@@ -20,13 +20,13 @@ use netbelt_machines::defaults::MAX_BACKUPS;
 use netbelt_machines::raft_kv::{Answer, Ask, Command, Query, RaftKv, RequestError, RequestId};
 
 /// Returns the error for a stale read or backup on a node that never joined a cluster. An empty result could be mistaken for real data.
-pub(super) fn has_no_data() -> Refusal {
+pub(super) fn no_data_error() -> Refusal {
     let why = "this node has no data, because it has not joined its cluster: /health shows the reason";
     Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).retry_after(1)
 }
 
-pub(super) struct Node {
-    pub(super) machine: Machine<RaftKv, Answered>,
+pub(super) struct RaftApi {
+    pub(super) machine: Machine<RaftKv, RequestResult>,
     pub(super) info: NodeInfo,
     pub(super) watchers: Watchers,
     pub(super) backups: Arc<Semaphore>,
@@ -34,7 +34,7 @@ pub(super) struct Node {
     pub(super) peer_streams: Arc<Streams>,
 }
 
-impl Node {
+impl RaftApi {
     pub(super) fn new(
         handle: Handle<RaftKv>,
         info: NodeInfo,
@@ -42,9 +42,9 @@ impl Node {
         first_request: u64,
         halted: Halted,
     ) -> Self {
-        let Subscribers { requests, announced, over } = subscribers;
+        let Subscribers { requests, published_version, shutdown } = subscribers;
         Self {
-            watchers: Watchers::new(handle.clone(), RaftKv::changes, announced.subscribe(), over),
+            watchers: Watchers::new(handle.clone(), RaftKv::changes, published_version.subscribe(), shutdown),
             machine: Machine::new(handle, requests, first_request, halted, info.disk.clone()),
             info,
             backups: Arc::new(Semaphore::new(MAX_BACKUPS)),
@@ -54,23 +54,23 @@ impl Node {
     }
 
     /// Sends a request to the machine and extracts a result of type `T`.
-    pub(super) async fn ask<T: TryFrom<Answer>>(
+    pub(super) async fn request<T: TryFrom<Answer>>(
         &self,
         ask: Ask,
         timeout: Duration,
     ) -> Result<Result<T, RequestError>, Refusal> {
         let may_have = match ask {
-            Ask::Write(_) | Ask::Administer(_) => MayHave::Changed,
-            Ask::Snapshot => MayHave::Saved,
+            Ask::Write(_) | Ask::Administer(_) => SideEffect::StateChange,
+            Ask::Snapshot => SideEffect::DiskWrite,
             Ask::Read(_)
             | Ask::ReadStale(_)
             | Ask::OpenView
             | Ask::OpenStaleView
             | Ask::NextChunk(_)
-            | Ask::CloseView(_) => MayHave::Read,
+            | Ask::CloseView(_) => SideEffect::ReadOnly,
         };
         let command = |id| Command { id: RequestId(id), ask, timeout };
-        Ok(self.machine.ask(command, may_have, timeout).await?.map(expected))
+        Ok(self.machine.request(command, may_have, timeout).await?.map(unwrap_answer))
     }
 
     /// Runs `query` with the `consistency` and `timeout` from `parameters`.
@@ -83,7 +83,7 @@ impl Node {
             None | Some("linearizable") => Ask::Read(query),
             Some("stale") => {
                 // Try to read durable state directly, so that a stale read does not wait behind unrelated disk writes.
-                let (announced, read) = (self.watchers.announced(), query.clone());
+                let (announced, read) = (self.watchers.published_version(), query.clone());
                 let durable = self.machine.inspect(move |machine| {
                     // Also check the store version, because the first write can precede the cluster id.
                     let state = machine.state();
@@ -91,11 +91,11 @@ impl Node {
                         state.cluster().is_some() || state.store().version() > 0 || matches!(read, Query::Version);
                     has_data.then(|| machine.read_durable(&read, announced))
                 });
-                let Some(durable) = durable.await? else { return Err(has_no_data()) };
+                let Some(durable) = durable.await? else { return Err(no_data_error()) };
                 match durable {
                     Some(answer) => {
                         self.info.stale_reads.inc();
-                        return Ok(Ok(expected(answer)));
+                        return Ok(Ok(unwrap_answer(answer)));
                     }
                     None => Ask::ReadStale(query),
                 }
@@ -104,6 +104,6 @@ impl Node {
                 return Err(Refusal::new(StatusCode::BAD_REQUEST, "consistency is linearizable or stale"));
             }
         };
-        self.ask(ask, parameters.timeout()?).await
+        self.request(ask, parameters.timeout()?).await
     }
 }

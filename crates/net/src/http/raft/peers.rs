@@ -9,13 +9,13 @@ use hyper::header::HeaderMap;
 use tokio::net::TcpStream;
 
 use super::members_table::Members;
+use crate::http::handshake::{self, Handshake};
 use crate::http::hello::hello_in;
-use crate::http::meeting::{self, Meeting};
 use crate::http::peers::{self, Call, Verdict};
 use crate::http::reply::{Reply, error};
 use crate::http::upgrade::{Admission, DialError, PeerProtocol, Version};
+use crate::net::advertise::ServerAddress;
 use crate::net::identity::known_peers::{Hello, PeerRejected};
-use crate::net::place::Place;
 use crate::net::session::Session;
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::raft_kv::PROTOCOL;
@@ -26,7 +26,7 @@ pub struct Dialler {
     /// The name of this node.
     pub id: NodeId,
     /// The address at which peers can dial this node.
-    pub place: Place,
+    pub place: ServerAddress,
     pub members: Arc<Members>,
 }
 
@@ -37,33 +37,33 @@ pub struct Dialler {
 /// Fails if no node responds, if the responding node is not `to`, or if it rejects this node.
 pub async fn dial(addr: &str, from: &Dialler, to: NodeId) -> Result<Option<(TcpStream, Session)>, DialError> {
     let known = from.members.known_peers();
-    let call = Patient { from, meeting: Meeting::new(known, to), to };
+    let call = RaftCall { from, handshake: Handshake::new(known, to), to };
     let dialled = peers::dial(addr, Members::PROTOCOL, (from.id, &from.place), to, call).await;
-    if meeting::note(known, to, &dialled) { Ok(None) } else { dialled }
+    if handshake::record_dial(known, to, &dialled) { Ok(None) } else { dialled }
 }
 
 /// One attempt to dial a Raft peer, including the identity handshake.
-struct Patient<'a> {
+struct RaftCall<'a> {
     from: &'a Dialler,
     to: NodeId,
-    meeting: Meeting<'a>,
+    handshake: Handshake<'a>,
 }
 
-impl Call for Patient<'_> {
+impl Call for RaftCall<'_> {
     fn introduce(&self, headers: &mut HeaderMap) {
-        self.meeting.introduce(headers);
+        self.handshake.introduce(headers);
     }
 
     fn judge(&mut self, status: StatusCode, headers: &HeaderMap) -> Verdict {
         let members = &self.from.members;
-        let verdict = self.meeting.judge(status, headers, members.member_addr(self.to).as_ref());
-        if verdict == Verdict::Take {
-            members.note_version(self.to, Version::in_headers(headers));
+        let verdict = self.handshake.judge(status, headers, members.member_addr(self.to).as_ref());
+        if verdict == Verdict::Accept {
+            members.record_version(self.to, Version::in_headers(headers));
         }
         verdict
     }
 
-    fn reached_at(&self, own: String) {
+    fn on_addr_advertised(&self, own: String) {
         self.from.members.reached_at(own);
     }
 }
@@ -84,7 +84,7 @@ impl Admission for Members {
     }
 
     fn hello_in(headers: &HeaderMap) -> Result<Hello, &'static str> {
-        hello_in(headers).ok_or(meeting::NO_HELLO)
+        hello_in(headers).ok_or(handshake::NO_HELLO)
     }
 
     fn admit(
@@ -100,29 +100,29 @@ impl Admission for Members {
             return Err(refuse(StatusCode::FORBIDDEN, &format!("{id} ignores {from}, as POST /cut asked")));
         }
         let known = self.known_peers();
-        if let Err(rejected) = meeting::meet(known, from, hello, self.member_addr(from).as_ref()) {
+        if let Err(rejected) = handshake::verify_peer(known, from, hello, self.member_addr(from).as_ref()) {
             if matches!(rejected, PeerRejected::NotAMember { .. }) && self.is_empty() {
                 // Members often dial a new node before it has received the configuration. This is normal and temporary.
                 let why = format!("{id} does not know its cluster yet");
                 return Err(refuse(StatusCode::SERVICE_UNAVAILABLE, &why));
             }
-            return Err(meeting::turn_away(known, from, hello, &rejected));
+            return Err(handshake::reject(known, from, hello, &rejected));
         }
-        self.note_version(from, version);
+        self.record_version(from, version);
         if let Some(addr) = addr {
-            self.note_addr(from, addr);
+            self.record_addr(from, addr);
         }
-        meeting::welcome(known, id, from, hello)
+        handshake::accept(known, id, from, hello)
     }
 
-    async fn until_unwanted(&self, from: NodeId) {
+    async fn wait_until_revoked(&self, from: NodeId) {
         tokio::select! {
-            () = self.cut_off(from) => tracing::info!("disconnected {from}, as POST /cut asks"),
-            () = self.removed(from) => tracing::info!("disconnected {from}, which was removed from the cluster"),
+            () = self.wait_until_cut(from) => tracing::info!("disconnected {from}, as POST /cut asks"),
+            () = self.wait_until_removed(from) => tracing::info!("disconnected {from}, which was removed from the cluster"),
         }
     }
 
-    fn hung_up(&self, from: NodeId, why: &str, was_there: bool) {
-        self.known_peers().hung_up(from.as_str(), why, was_there);
+    fn on_receive_error(&self, from: NodeId, why: &str, was_there: bool) {
+        self.known_peers().log_disconnect(from.as_str(), why, was_there);
     }
 }

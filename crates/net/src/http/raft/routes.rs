@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::members_table::Members;
-use super::node::Node;
+use super::node::RaftApi;
 use super::status::{HEALTHY, NodeInfo};
 use super::subscribers::Subscribers;
 use super::{backup, keys, members, watch};
@@ -19,7 +19,7 @@ use crate::http::reply::{Refusal, Reply, json, open_metrics};
 use crate::http::request::Parameters;
 use crate::http::server::{self, AsyncHandler};
 use crate::http::upgrade::{self, Admission};
-use crate::http::{cut, origin, peers};
+use crate::http::{origin, partition, peers};
 use crate::net::driver::{Handle, Stopped};
 use netbelt_machines::defaults::REQUEST_TIMEOUT;
 use netbelt_machines::mutant;
@@ -28,7 +28,7 @@ use netbelt_machines::raft_kv::{Administration, Ask, RaftKv};
 
 /// The HTTP API of a Raft node.
 #[derive(Clone)]
-pub struct Api(pub(super) Arc<Node>);
+pub struct Api(pub(super) Arc<RaftApi>);
 
 impl Api {
     /// Creates the API of `node`. `first_request` must exceed every request id from earlier boots of this node.
@@ -39,7 +39,7 @@ impl Api {
         first_request: u64,
         halted: Halted,
     ) -> Self {
-        Self(Arc::new(Node::new(node, info, subscribers, first_request, halted)))
+        Self(Arc::new(RaftApi::new(node, info, subscribers, first_request, halted)))
     }
 
     /// Transfers the leadership to another voter if this node is the leader. Waits at most `timeout`.
@@ -66,7 +66,7 @@ impl Api {
     /// # Errors
     /// Fails if the node has stopped or halted.
     pub async fn compact(&self) -> Result<bool, Stopped> {
-        match self.0.ask::<()>(Ask::Snapshot, REQUEST_TIMEOUT).await {
+        match self.0.request::<()>(Ask::Snapshot, REQUEST_TIMEOUT).await {
             Ok(answered) => Ok(answered.is_ok()),
             Err(_) if self.0.machine.halted.get().is_some() => Err(Stopped),
             // The snapshot may just be slower than the request timeout. Return false; the next call shows the result.
@@ -94,11 +94,11 @@ impl AsyncHandler for Api {
         if !may_refuse && !mutant!("refused_after_proposal") {
             return reply;
         }
-        node.memory.with_room(reply).unwrap_or_else(|| Refusal::overloaded().into_reply())
+        node.memory.try_reserve(reply).unwrap_or_else(|| Refusal::overloaded().into_reply())
     }
 }
 
-async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Refusal> {
+async fn route(node: &Arc<RaftApi>, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let method = match request.method() {
         &Method::HEAD => Method::GET, // hyper omits the body
         method => method.clone(),
@@ -109,9 +109,9 @@ async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Re
         (&Method::GET, "/kv") => keys::list(node, &request).await,
         (&Method::GET, path) if let Some(key) = path.strip_prefix("/kv/") => keys::get(node, &request, key).await,
         (&Method::DELETE, path) if let Some(key) = path.strip_prefix("/kv/") => keys::delete(node, &request, key).await,
-        (_, path) if members::is_theirs(path) => members::route(node, &method, request).await,
+        (_, path) if members::handles_path(path) => members::route(node, &method, request).await,
         (&Method::POST, "/cut") if node.info.may_cut => {
-            cut::cut(&node.memory, request, |peers| node.info.members.cut(peers)).await
+            partition::cut(&node.memory, request, |peers| node.info.members.cut(peers)).await
         }
         (&Method::GET, "/snapshot") => backup::start(node, &request).await,
         (&Method::GET, "/watch") => watch::start(node, &request).await,
@@ -148,22 +148,22 @@ async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Re
     }
 }
 
-async fn snapshot(node: &Node, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+async fn snapshot(node: &RaftApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
-    node.ask::<()>(Ask::Snapshot, parameters.timeout()?).await??;
+    node.request::<()>(Ask::Snapshot, parameters.timeout()?).await??;
     // The snapshot is saved, so report success even if the node stops before its index can be read.
     let index = node.machine.inspect(|machine| machine.raft().snapshot().index.0).await.ok();
     Ok(json(StatusCode::OK, &serde_json::json!({ "snapshotIndex": index })))
 }
 
-async fn status(node: &Node, with_store: bool) -> Result<Reply, Refusal> {
+async fn status(node: &RaftApi, with_store: bool) -> Result<Reply, Refusal> {
     let info = node.info.clone();
     let halted = node.machine.halted.get().cloned();
     let status = node.machine.inspect(move |machine| info.status(machine, halted.as_deref(), with_store)).await?;
     Ok(json(StatusCode::OK, &status))
 }
 
-async fn health(node: &Node) -> Result<Reply, Refusal> {
+async fn health(node: &RaftApi) -> Result<Reply, Refusal> {
     let halted = node.machine.halted.get().cloned();
     let info = node.info.clone();
     let health = node.machine.inspect(move |machine| info.health(machine, halted.as_deref())).await?;
@@ -171,7 +171,7 @@ async fn health(node: &Node) -> Result<Reply, Refusal> {
     Ok(json(code, &serde_json::json!({ "status": health })))
 }
 
-async fn metrics(node: &Node) -> Result<Reply, Refusal> {
+async fn metrics(node: &RaftApi) -> Result<Reply, Refusal> {
     let info = node.info.clone();
     let text = node.machine.inspect(move |machine| info.metrics(machine)).await?;
     Ok(open_metrics(text))

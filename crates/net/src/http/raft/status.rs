@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::member_rows::{Member, rows};
 use super::members_table::Members;
-use crate::http::metrics::{self, Numbers, gauge};
+use crate::http::metrics::{self, NodeMetrics, gauge};
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
 use crate::net::identity::random_id::RandomId;
@@ -126,7 +126,7 @@ impl NodeInfo {
             disk.snapshots,
         );
         registry.register("fsync_entries", "Log entries made durable by one fdatasync", disk.batch_entries);
-        metrics::text(registry, numbers_of(self, machine))
+        metrics::text(registry, collect_metrics(self, machine))
     }
 
     /// Returns the reason why this node is not in a cluster, or `None` if it is a member or knows a leader.
@@ -139,14 +139,14 @@ impl NodeInfo {
         Some(match self.members.known_peers().refusal() {
             Some(refusal) => format!("{id} is not in a cluster: {refusal}"),
             None if raft.configuration().members().is_empty() => {
-                format!("{id} is not in a cluster yet: {}", self.lacks())
+                format!("{id} is not in a cluster yet: {}", self.join_hint())
             }
             None => format!("{id} was removed from the cluster"),
         })
     }
 
     /// Returns advice for a node that has not received a configuration yet.
-    fn lacks(&self) -> String {
+    fn join_hint(&self) -> String {
         match self.members.known_peers().cluster() {
             Some(cluster) => format!(
                 "the leader of cluster {cluster} has not connected to {}. If the others cannot reach this address, start the node \
@@ -166,8 +166,8 @@ impl NodeInfo {
             match (refusals.get(id), turned_away.get(id)) {
                 (Some(why), _) => Some(format!("{id} at {addr} refuses this node: {why}")),
                 // Ignore the rejection if the member is connected: the rejected process was a different one with the same name.
-                (None, Some(why)) if member.is_away() => Some(format!("{id} at {addr} is refused: {why}")),
-                (None, _) if member.is_away() => Some(format!("{id} at {addr} is not connected")),
+                (None, Some(why)) if member.is_disconnected() => Some(format!("{id} at {addr} is refused: {why}")),
+                (None, _) if member.is_disconnected() => Some(format!("{id} at {addr} is not connected")),
                 (None, _) => None,
             }
         };
@@ -181,14 +181,14 @@ impl NodeInfo {
     /// Returns `ok`, or the reason why the node cannot serve requests.
     pub fn health(&self, machine: &RaftKv, halted: Option<&str>) -> String {
         let configuration = machine.raft().configuration();
-        let stands_still = self.disk.stands_still();
+        let stands_still = self.disk.stall_reason();
         match (halted.or(stands_still.as_deref()), machine.raft().leader()) {
             (Some(why), _) => why.to_owned(),
             (None, Some(_)) => HEALTHY.to_owned(),
             (None, None) => match self.members.known_peers().refusal() {
                 Some(refusal) => refusal,
                 None if configuration.members().is_empty() => {
-                    format!("not a member of a cluster yet: {}", self.lacks())
+                    format!("not a member of a cluster yet: {}", self.join_hint())
                 }
                 None if !configuration.contains(self.id) => format!("{} was removed from the cluster", self.id),
                 None => "no leader".to_owned(),
@@ -214,13 +214,13 @@ fn store_of(machine: &RaftKv) -> (BTreeMap<String, String>, bool) {
 }
 
 /// Reads the current metric values from the machine.
-fn numbers_of(info: &NodeInfo, machine: &RaftKv) -> Numbers {
+fn collect_metrics(info: &NodeInfo, machine: &RaftKv) -> NodeMetrics {
     let raft = machine.raft();
     let is_leader = raft.role() == netbelt_machines::raft::RoleName::Leader;
     let links = info.members.links().states();
     let links_up = links.values().filter(|link| link.is_up).count();
     let followers = raft.progress().into_iter().flatten();
-    Numbers {
+    NodeMetrics {
         gauges: vec![
             ("term", "Current term", gauge(raft.hard_state().current_term.0)),
             ("is_leader", "1 on the leader, else 0", i64::from(is_leader)),
@@ -260,7 +260,7 @@ fn numbers_of(info: &NodeInfo, machine: &RaftKv) -> Numbers {
             ),
         ],
         role: raft.role().as_str(),
-        of_peers: vec![(
+        peer_gauges: vec![(
             "match_index",
             "How far a follower's log is known to match, on the leader",
             followers.map(|(id, progress)| (id.to_string(), gauge(progress.match_index.0))).collect(),

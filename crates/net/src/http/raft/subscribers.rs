@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::answers::Answered;
+use super::answers::RequestResult;
 use crate::http::pending::PendingRequests;
 use netbelt_machines::raft::RoleName;
 use netbelt_machines::raft_kv::Event;
@@ -13,11 +13,11 @@ use netbelt_machines::raft_kv::Event;
 /// Receives the driver's events and forwards them to pending requests and watchers. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Subscribers {
-    pub(super) requests: Arc<PendingRequests<Answered>>,
+    pub(super) requests: Arc<PendingRequests<RequestResult>>,
     /// The latest version that may be sent to watchers.
-    pub(super) announced: Arc<watch::Sender<u64>>,
+    pub(super) published_version: Arc<watch::Sender<u64>>,
     /// Cancelled when no more changes will be published.
-    pub(super) over: CancellationToken,
+    pub(super) shutdown: CancellationToken,
 }
 
 impl Subscribers {
@@ -31,7 +31,7 @@ impl Subscribers {
                     "cannot read the snapshot of {from}: {why}. This node stays behind until it restarts or another node leads"
                 );
             }
-            Event::Changed { through } => drop(self.announced.send_replace(through)),
+            Event::Changed { through } => drop(self.published_version.send_replace(through)),
             Event::RoleChanged { role, term, leader } => match (role, leader) {
                 (RoleName::PreCandidate, _) => tracing::info!("asks for pre-votes, still in term {}", term.0),
                 (_, Some(leader)) => tracing::info!("{} in term {}, leader {leader}", role.as_str(), term.0),
@@ -42,12 +42,12 @@ impl Subscribers {
 
     /// Fails all pending requests and ends all watch streams.
     pub fn give_up(&self) {
-        self.requests.give_up();
+        self.requests.abandon_all();
         self.dismiss_watchers();
     }
 
     /// Ends all watch streams, so that the clients reconnect to another node.
     pub fn dismiss_watchers(&self) {
-        self.over.cancel();
+        self.shutdown.cancel();
     }
 }

@@ -20,6 +20,7 @@ use crate::http::client::{Client, Response};
 use crate::http::kv::IDEMPOTENCY_KEY;
 use crate::http::machine::Halted;
 use crate::http::server;
+use crate::net::advertise::ServerAddress;
 use crate::net::disk::{Log, Options};
 use crate::net::driver::{Driver, Handle};
 use crate::net::identity::boot_history::BootHistory;
@@ -27,7 +28,6 @@ use crate::net::identity::known_peers::KnownPeers;
 use crate::net::identity::random_id::RandomId;
 use crate::net::link::{self, Outbox};
 use crate::net::links::Links;
-use crate::net::place::Place;
 use crate::net::writer::{DiskMetrics, RecordKind, Writer};
 use netbelt_machines::defaults::{MAX_ANSWER_MEMORY, MAX_BODY_MEMORY, MAX_REQUESTS};
 use netbelt_machines::kv::changes::Change;
@@ -36,10 +36,10 @@ use netbelt_machines::raft::{Config, Configuration, Record};
 use netbelt_machines::raft_kv::RaftKv;
 use netbelt_machines::raft_kv::{self, Ask, Event, Query, RequestId};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A node that is assembled in the same way as in `raft-node`.
-struct Node {
+struct TestNode {
     id: NodeId,
     addr: SocketAddr,
     api: Api,
@@ -51,7 +51,7 @@ struct Node {
     _dir: TempDir,
 }
 
-impl Node {
+impl TestNode {
     fn start(number: u64, listener: TcpListener, addrs: &BTreeMap<NodeId, SocketAddr>) -> Self {
         let (id, dir) = (NodeId::numbered(number as usize), tempfile::tempdir().unwrap());
         let config = Config {
@@ -100,7 +100,7 @@ impl Node {
         });
         let started = handle.clone();
         tokio::spawn(async move { started.start().await.unwrap() });
-        let dialler = Dialler { id, place: Place::Listening(addrs[&id]), members: members.clone() };
+        let dialler = Dialler { id, place: ServerAddress::Listening(addrs[&id]), members: members.clone() };
         tokio::spawn(async move {
             let keep_up = |to: NodeId, addr: String, outbox: Arc<Outbox>| {
                 let dialler = dialler.clone();
@@ -120,22 +120,22 @@ impl Node {
         let addrs = places.map(|(at, l)| (NodeId::numbered(at + 1), l.local_addr().unwrap())).collect();
         let nodes: Vec<_> = listeners.into_iter().zip(1..).map(|(l, number)| Self::start(number, l, &addrs)).collect();
         for node in &nodes {
-            node.answers(Method::GET, "/kv", "").await;
+            node.request_until_ok(Method::GET, "/kv", "").await;
         }
         nodes
     }
 
-    async fn ask(&self, method: Method, path: &str, body: &str, name: Option<&str>) -> Option<Response> {
+    async fn request(&self, method: Method, path: &str, body: &str, name: Option<&str>) -> Option<Response> {
         let mut client = Client::connect(&self.addr.to_string(), "raft-node").await.ok()?;
         let name: Vec<_> = name.map(|name| (IDEMPOTENCY_KEY, name.to_owned())).into_iter().collect();
-        client.ask(method, path, Bytes::from(body.to_owned()), &name, PATIENCE).await.ok()
+        client.ask(method, path, Bytes::from(body.to_owned()), &name, TIMEOUT).await.ok()
     }
 
     /// Repeats the request until it succeeds, and returns the JSON body.
-    async fn answers(&self, method: Method, path: &str, body: &str) -> Value {
-        let asked = tokio::time::timeout(PATIENCE, async {
+    async fn request_until_ok(&self, method: Method, path: &str, body: &str) -> Value {
+        let asked = tokio::time::timeout(TIMEOUT, async {
             loop {
-                match self.ask(method.clone(), path, body, None).await {
+                match self.request(method.clone(), path, body, None).await {
                     Some(answer) if answer.status.is_success() => {
                         return serde_json::from_slice(&answer.body).unwrap();
                     }
@@ -152,8 +152,8 @@ impl Node {
     }
 
     /// Reserves all remaining memory of the response budget or of the request body budget.
-    fn take(&self, memory: Memory) -> Option<OwnedSemaphorePermit> {
-        let (bodies, answers) = self.api.0.memory.all();
+    fn exhaust(&self, memory: Memory) -> Option<OwnedSemaphorePermit> {
+        let (bodies, answers) = self.api.0.memory.budgets();
         let (all, size) = match memory {
             Memory::Answers => (answers, MAX_ANSWER_MEMORY),
             Memory::Bodies => (bodies, MAX_BODY_MEMORY),
@@ -171,7 +171,7 @@ enum Memory {
 
 /// A write request. The number is unique, so the write can be found in the history.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Deed {
+enum TestWrite {
     Set(u64),
     Delete(u64),
     AddMember(u64),
@@ -179,12 +179,12 @@ enum Deed {
 
 /// An HTTP request and the response to each attempt to send it.
 #[derive(Debug)]
-struct Asked {
+struct RequestLog {
     method: Method,
     path: String,
     body: String,
-    name: Option<String>,
-    answers: Vec<Option<Response>>,
+    idempotency_key: Option<String>,
+    responses: Vec<Option<Response>>,
 }
 
 /// The changes and the members of a cluster, merged from its nodes.
@@ -199,7 +199,7 @@ impl History {
     }
 
     /// Adds the changes that `node` has, and copies its current members.
-    async fn gather(&mut self, node: &Node) {
+    async fn gather(&mut self, node: &TestNode) {
         let seen = node.handle.inspect(|machine| {
             let changes = machine.changes();
             // A node that installed a snapshot lacks the older changes, but another node has them.
@@ -211,35 +211,35 @@ impl History {
         self.members = members.into_iter().collect();
     }
 
-    fn has(&self, deed: &Deed) -> usize {
+    fn count(&self, deed: &TestWrite) -> usize {
         let sets = |number: u64, change: &Change| {
             change.value.as_ref().is_some_and(|value| value.starts_with(format!("{number}:").as_bytes()))
         };
         match deed {
-            Deed::Set(number) => self.changes.values().filter(|change| sets(*number, change)).count(),
-            Deed::Delete(number) => {
+            TestWrite::Set(number) => self.changes.values().filter(|change| sets(*number, change)).count(),
+            TestWrite::Delete(number) => {
                 let key = format!("d{number}");
                 self.changes.values().filter(|change| change.key == key.as_bytes() && change.value.is_none()).count()
             }
-            Deed::AddMember(number) => usize::from(self.members.contains(&format!("m{number}").parse().unwrap())),
+            TestWrite::AddMember(number) => usize::from(self.members.contains(&format!("m{number}").parse().unwrap())),
         }
     }
 }
 
-fn is_done(answer: &Response) -> bool {
+fn is_acknowledged(answer: &Response) -> bool {
     answer.status.is_success()
 }
 
 /// Returns true if the response guarantees that the request had no effect and never will.
-fn is_refused(answer: &Response) -> bool {
-    !is_done(answer) && answer.status != StatusCode::GATEWAY_TIMEOUT
+fn is_rejected(answer: &Response) -> bool {
+    !is_acknowledged(answer) && answer.status != StatusCode::GATEWAY_TIMEOUT
 }
 
 /// Sends random requests to a cluster with injected faults, and records the responses.
 struct Chaos {
-    nodes: Vec<Node>,
+    nodes: Vec<TestNode>,
     rng: ChaCha8Rng,
-    asked: BTreeMap<Deed, Asked>,
+    requests: BTreeMap<TestWrite, RequestLog>,
     /// The kinds of responses seen so far, each as the status code and the first two words of the error.
     kinds: BTreeSet<String>,
     next: u64,
@@ -247,8 +247,8 @@ struct Chaos {
 
 impl Chaos {
     async fn new(seed: u64) -> Self {
-        let nodes = Node::cluster(3).await;
-        Self { nodes, rng: ChaCha8Rng::seed_from_u64(seed), asked: BTreeMap::new(), kinds: BTreeSet::new(), next: 0 }
+        let nodes = TestNode::cluster(3).await;
+        Self { nodes, rng: ChaCha8Rng::seed_from_u64(seed), requests: BTreeMap::new(), kinds: BTreeSet::new(), next: 0 }
     }
 
     fn below(&mut self, end: usize) -> usize {
@@ -256,21 +256,27 @@ impl Chaos {
     }
 
     /// Generates a new, unique request.
-    fn fresh(&mut self) -> (Deed, Asked) {
+    fn fresh(&mut self) -> (TestWrite, RequestLog) {
         let number = self.next;
         self.next += 1;
         let timeout = ["1ms", "20ms", "200ms", "1s"][self.below(4)];
         let name = (self.below(3) == 0).then(|| format!("client-{number}:1"));
         let asked = |method, path: &str, body: Value| {
             let body = if body.is_null() { String::new() } else { body.to_string() };
-            Asked { method, path: format!("{path}?timeout={timeout}"), body, name: name.clone(), answers: Vec::new() }
+            RequestLog {
+                method,
+                path: format!("{path}?timeout={timeout}"),
+                body,
+                idempotency_key: name.clone(),
+                responses: Vec::new(),
+            }
         };
         if number.is_multiple_of(16) {
             let body = json!({ "id": format!("m{number}"), "addr": format!("127.0.0.1:{}", number + 1) });
-            return (Deed::AddMember(number), asked(Method::POST, "/members", body));
+            return (TestWrite::AddMember(number), asked(Method::POST, "/members", body));
         }
         if number.is_multiple_of(4) {
-            return (Deed::Delete(number), asked(Method::DELETE, &format!("/kv/d{number}"), Value::Null));
+            return (TestWrite::Delete(number), asked(Method::DELETE, &format!("/kv/d{number}"), Value::Null));
         }
         // Vary the value size to cover small bodies, bodies that need a memory reservation, and large responses.
         let value = format!("{number}:{}", "\u{1}".repeat([1, 5 << 10, 40 << 10][self.below(3)]));
@@ -281,23 +287,23 @@ impl Chaos {
             2 => body["value"] = json!("v".repeat(2 << 20)),
             _ => {}
         }
-        (Deed::Set(number), asked(Method::POST, "/kv", body))
+        (TestWrite::Set(number), asked(Method::POST, "/kv", body))
     }
 
     /// Sends a few concurrent requests to random nodes. Some of the requests are retries.
-    async fn ask_some(&mut self) {
+    async fn send_batch(&mut self) {
         let mut batch = Vec::new();
         for _ in 0..4 {
-            let known: Vec<_> = self.asked.keys().cloned().collect();
+            let known: Vec<_> = self.requests.keys().cloned().collect();
             let deed = if !known.is_empty() && self.below(4) == 0 {
                 known[self.below(known.len())].clone() // without an idempotency key, a retry may be applied twice
             } else {
                 let (deed, asked) = self.fresh();
-                if let Deed::Delete(number) = deed {
+                if let TestWrite::Delete(number) = deed {
                     let body = json!({ "key": format!("d{number}"), "value": "x" }).to_string();
-                    self.nodes[0].ask(Method::POST, "/kv?timeout=2s", &body, None).await;
+                    self.nodes[0].request(Method::POST, "/kv?timeout=2s", &body, None).await;
                 }
-                self.asked.insert(deed.clone(), asked);
+                self.requests.insert(deed.clone(), asked);
                 deed
             };
             if !batch.iter().any(|(other, _)| *other == deed) {
@@ -305,26 +311,26 @@ impl Chaos {
             }
         }
         let ask = batch.iter().map(|(deed, at)| {
-            let Asked { method, path, body, name, .. } = &self.asked[deed];
-            self.nodes[*at].ask(method.clone(), path, body, name.as_deref())
+            let RequestLog { method, path, body, idempotency_key, .. } = &self.requests[deed];
+            self.nodes[*at].request(method.clone(), path, body, idempotency_key.as_deref())
         });
         let answers = join_all(ask).await;
         for ((deed, _), answer) in batch.into_iter().zip(answers) {
             if let Some(answer) = &answer {
-                self.note(answer);
+                self.record_kind(answer);
             }
-            self.asked.get_mut(&deed).unwrap().answers.push(answer);
+            self.requests.get_mut(&deed).unwrap().responses.push(answer);
         }
     }
 
     /// Sends a POST request to node `at` and records only the kind of its response.
-    async fn ask_one(&mut self, at: usize, path: &str, body: &str) {
-        let answer = self.nodes[at].ask(Method::POST, path, body, None).await.expect("an answer");
-        self.note(&answer);
+    async fn send_untracked(&mut self, at: usize, path: &str, body: &str) {
+        let answer = self.nodes[at].request(Method::POST, path, body, None).await.expect("an answer");
+        self.record_kind(&answer);
     }
 
     /// Triggers the memory and size errors that the random requests may have missed.
-    async fn refuse_for_want_of_memory(&mut self) {
+    async fn trigger_memory_errors(&mut self) {
         let set = |value: &str, more: Value| {
             let mut body = json!({ "key": "large", "value": value });
             body.as_object_mut().unwrap().extend(more.as_object().cloned().unwrap_or_default());
@@ -333,22 +339,23 @@ impl Chaos {
         let number = self.next;
         self.next += 1;
         let large = format!("{number}:{}", "\u{1}".repeat(40 << 10));
-        self.nodes[0].answers(Method::GET, "/kv", "").await;
-        let answers = self.nodes[0].take(Memory::Answers);
+        self.nodes[0].request_until_ok(Method::GET, "/kv", "").await;
+        let answers = self.nodes[0].exhaust(Memory::Answers);
         // The write is applied although no memory is left for its response. The response must not report a failure.
         let (method, path, body) = (Method::POST, "/kv?timeout=5s".to_owned(), set(&large, Value::Null));
-        let told = vec![self.nodes[0].ask(method.clone(), &path, &body, None).await];
-        self.asked.insert(Deed::Set(number), Asked { method, path, body, name: None, answers: told });
-        self.ask_one(0, "/kv", &set("other", json!({ "if_value": null }))).await;
+        let told = vec![self.nodes[0].request(method.clone(), &path, &body, None).await];
+        self.requests
+            .insert(TestWrite::Set(number), RequestLog { method, path, body, idempotency_key: None, responses: told });
+        self.send_untracked(0, "/kv", &set("other", json!({ "if_value": null }))).await;
         drop(answers);
-        self.ask_one(0, "/kv", &set("other", json!({ "if_value": null }))).await;
-        let bodies = self.nodes[0].take(Memory::Bodies);
-        self.ask_one(0, "/kv", &set(&large, Value::Null)).await;
+        self.send_untracked(0, "/kv", &set("other", json!({ "if_value": null }))).await;
+        let bodies = self.nodes[0].exhaust(Memory::Bodies);
+        self.send_untracked(0, "/kv", &set(&large, Value::Null)).await;
         drop(bodies);
-        self.ask_one(0, "/kv", &set(&"v".repeat(2 << 20), Value::Null)).await;
+        self.send_untracked(0, "/kv", &set(&"v".repeat(2 << 20), Value::Null)).await;
     }
 
-    fn note(&mut self, answer: &Response) {
+    fn record_kind(&mut self, answer: &Response) {
         let body: Value = serde_json::from_slice(&answer.body).unwrap();
         let error = body["error"].as_str().unwrap_or_default();
         let omitted = if body["omitted"] == json!(true) { ", omitted" } else { "" };
@@ -358,23 +365,23 @@ impl Chaos {
 
     /// Checks that all recorded responses are consistent with `history`.
     fn check(&self, history: &History) {
-        for (deed, asked) in &self.asked {
-            let Asked { path, name, answers, .. } = asked;
-            let (told, times) = (answers.iter().flatten(), history.has(deed));
+        for (deed, asked) in &self.requests {
+            let RequestLog { path, idempotency_key, responses, .. } = asked;
+            let (told, times) = (responses.iter().flatten(), history.count(deed));
             let said: Vec<_> = told.clone().map(|answer| String::from_utf8_lossy(&answer.body).into_owned()).collect();
             let said = said.iter().map(|said| said.chars().take(200).collect::<String>()).collect::<Vec<_>>();
             let about = format!(
-                "{deed:?} by {} {path} ({name:?}) is {times} times in the history; answers: {said:#?}",
+                "{deed:?} by {} {path} ({idempotency_key:?}) is {times} times in the history; answers: {said:#?}",
                 asked.method
             );
-            if told.clone().count() == answers.len() && told.clone().all(is_refused) {
+            if told.clone().count() == responses.len() && told.clone().all(is_rejected) {
                 assert_eq!(times, 0, "refused, and done: {about}");
             }
-            let is_deletion_of_nothing = matches!(deed, Deed::Delete(_));
-            if told.clone().any(is_done) && !is_deletion_of_nothing {
+            let is_deletion_of_nothing = matches!(deed, TestWrite::Delete(_));
+            if told.clone().any(is_acknowledged) && !is_deletion_of_nothing {
                 assert!(times > 0, "acknowledged, and not done: {about}");
             }
-            if name.is_some() || answers.len() == 1 {
+            if idempotency_key.is_some() || responses.len() == 1 {
                 assert!(times <= 1, "done more than once: {about}");
             }
         }
@@ -410,7 +417,7 @@ async fn rejected_writes_never_take_effect() {
         for at in 0..3 {
             for memory in [Memory::Answers, Memory::Bodies] {
                 if chaos.below(3) == 0 {
-                    held.extend(chaos.nodes[at].take(memory));
+                    held.extend(chaos.nodes[at].exhaust(memory));
                 }
             }
         }
@@ -422,34 +429,34 @@ async fn rejected_writes_never_take_effect() {
         if chaos.below(6) == 0 {
             let (at, to) = (chaos.below(3), chaos.below(3));
             let body = json!({ "to": ids[to].as_str() }).to_string();
-            chaos.nodes[at].ask(Method::POST, "/leader?timeout=200ms", &body, None).await;
+            chaos.nodes[at].request(Method::POST, "/leader?timeout=200ms", &body, None).await;
         }
-        chaos.ask_some().await;
+        chaos.send_batch().await;
     }
     chaos.nodes.iter().for_each(|node| node.cut([]));
 
-    chaos.refuse_for_want_of_memory().await;
+    chaos.trigger_memory_errors().await;
 
     // Overload a node, so that it rejects requests.
     let overloaded = &chaos.nodes[0];
     overloaded.cut([ids[1], ids[2]]);
     wait_until(overloaded, |machine| machine.raft().leader().is_none()).await;
-    chaos.ask_one(0, "/kv?timeout=1ms", &json!({ "key": "a", "value": "1" }).to_string()).await;
+    chaos.send_untracked(0, "/kv?timeout=1ms", &json!({ "key": "a", "value": "1" }).to_string()).await;
     let overloaded = &chaos.nodes[0];
     for number in 0..MAX_REQUESTS as u64 {
         let id = RequestId(u64::MAX - number);
         let command = raft_kv::Command { id, ask: Ask::Read(Query::Version), timeout: Duration::from_secs(2) };
         overloaded.handle.request(command).await.unwrap();
     }
-    chaos.ask_some().await;
-    chaos.ask_some().await;
+    chaos.send_batch().await;
+    chaos.send_batch().await;
     chaos.nodes[0].cut([]);
 
     // Provoke more rejections: halt one node as if its disk were full, and stop another node during a batch.
     chaos.nodes[1].halted.set("no space".to_owned()).unwrap();
-    chaos.ask_some().await;
-    chaos.ask_some().await;
-    let leader = chaos.nodes[2].answers(Method::GET, "/kv", "").await;
+    chaos.send_batch().await;
+    chaos.send_batch().await;
+    let leader = chaos.nodes[2].request_until_ok(Method::GET, "/kv", "").await;
     assert!(leader["items"].is_array());
     let (stop, subscribers) = (chaos.nodes[2].stop.clone(), chaos.nodes[2].subscribers.clone());
     let stopping = async {
@@ -457,14 +464,14 @@ async fn rejected_writes_never_take_effect() {
         stop.cancel();
         subscribers.give_up();
     };
-    tokio::join!(chaos.ask_some(), stopping);
-    chaos.ask_some().await;
+    tokio::join!(chaos.send_batch(), stopping);
+    chaos.send_batch().await;
 
     let mut history = History::new();
     for node in &chaos.nodes[..2] {
-        node.answers(Method::GET, "/status", "").await;
+        node.request_until_ok(Method::GET, "/status", "").await;
     }
-    chaos.nodes[0].answers(Method::GET, "/kv", "").await;
+    chaos.nodes[0].request_until_ok(Method::GET, "/kv", "").await;
     history.gather(&chaos.nodes[1]).await;
     history.gather(&chaos.nodes[0]).await;
     let latest = chaos.nodes[0].handle.inspect(|machine| machine.store().version()).await.unwrap();
@@ -487,8 +494,8 @@ async fn rejected_writes_never_take_effect() {
     }
 }
 
-async fn wait_until(node: &Node, holds: impl Fn(&RaftKv) -> bool + Clone + Send + 'static) {
-    let waiting = tokio::time::timeout(PATIENCE, async {
+async fn wait_until(node: &TestNode, holds: impl Fn(&RaftKv) -> bool + Clone + Send + 'static) {
+    let waiting = tokio::time::timeout(TIMEOUT, async {
         while !node.handle.inspect(holds.clone()).await.unwrap() {
             tokio::task::yield_now().await;
         }

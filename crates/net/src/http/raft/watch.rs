@@ -31,25 +31,25 @@
 use hyper::body::{Bytes, Incoming};
 use hyper::{Request, StatusCode};
 
-use super::node::Node;
+use super::node::RaftApi;
 use crate::http::events;
 use crate::http::reply::{Refusal, Reply};
 use crate::http::request::Parameters;
 use netbelt_machines::raft_kv::Query;
 
 /// Handles `GET /watch`.
-pub(super) async fn start(node: &Node, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn start(node: &RaftApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["prefix", "after", "timeout"])?;
-    let slot = node.watchers.slot()?;
-    if events::was_told_gone(request.headers()) {
-        return Ok(events::enough());
+    let slot = node.watchers.reserve_slot()?;
+    if events::is_reconnect_after_gone(request.headers()) {
+        return Ok(events::stop_reconnecting());
     }
     let after = match events::resume_after(request.headers(), parameters.get("after"))? {
         Some(version) => version,
         None => node.read(Query::Version, &parameters).await??,
     };
     // Reject a future version: it comes from another cluster or from before a restore. Waiting for it would hide all changes until then.
-    if after > node.watchers.announced() {
+    if after > node.watchers.published_version() {
         let latest: u64 = node.read(Query::Version, &parameters).await??;
         if after > latest {
             let message =
@@ -58,5 +58,5 @@ pub(super) async fn start(node: &Node, request: &Request<Incoming>) -> Result<Re
         }
     }
     let prefix = Bytes::from(parameters.get("prefix").unwrap_or_default().to_owned());
-    node.watchers.tell(prefix, after, slot).await
+    node.watchers.subscribe(prefix, after, slot).await
 }

@@ -3,19 +3,19 @@
 use hyper::StatusCode;
 use serde_json::{Value, json};
 
-use super::node::Node;
+use super::node::ReplicaApi;
 use crate::http::reply::Refusal;
 use netbelt_machines::replica::RequestError;
 
-impl Node {
+impl ReplicaApi {
     /// Builds the error response for a request that failed or did not complete.
     pub(super) fn refusal(&self, error: &RequestError) -> Refusal {
-        let said = |code, more: Value| {
+        let with_fields = |code, more: Value| {
             let mut body = json!({ "error": error.to_string() });
             if let (Some(body), Value::Object(more)) = (body.as_object_mut(), more) {
                 body.extend(more);
             }
-            Refusal::with(code, &body)
+            Refusal::with_body(code, &body)
         };
         let unavailable = StatusCode::SERVICE_UNAVAILABLE;
         match error {
@@ -23,32 +23,32 @@ impl Node {
                 let addr = leader.and_then(|leader| self.info.addr_of(leader));
                 let leader = leader.map(|leader| leader.as_str().to_owned());
                 let body = json!({ "currentRole": role.as_str(), "leaderId": leader, "leaderAddr": addr });
-                said(unavailable, body).retry_after(1)
+                with_fields(unavailable, body).retry_after(1)
             }
             RequestError::TermMoved { current, leader, .. } => {
                 let leader = leader.map(|leader| leader.as_str().to_owned());
-                said(StatusCode::CONFLICT, json!({ "term": current.0, "leaderId": leader }))
+                with_fields(StatusCode::CONFLICT, json!({ "term": current.0, "leaderId": leader }))
             }
-            RequestError::HandingOver => said(unavailable, json!({})).retry_after(1),
-            RequestError::Unheard(_) => said(StatusCode::CONFLICT, json!({})),
+            RequestError::HandingOver => with_fields(unavailable, json!({})).retry_after(1),
+            RequestError::Unheard(_) => with_fields(StatusCode::CONFLICT, json!({})),
             RequestError::TooFewReplicas { close, needed } => {
-                said(unavailable, json!({ "close": close, "needed": needed })).retry_after(1)
+                with_fields(unavailable, json!({ "close": close, "needed": needed })).retry_after(1)
             }
             RequestError::NotEnoughCopies { offset, term, acks, needed } => {
                 let body = json!({ "term": term.0, "offset": offset.0, "acks": acks, "needed": needed });
-                said(StatusCode::GATEWAY_TIMEOUT, body)
+                with_fields(StatusCode::GATEWAY_TIMEOUT, body)
             }
             RequestError::OutcomeUnknown
             | RequestError::NoSuccessor
             | RequestError::NoMajority
-            | RequestError::TooLate => said(StatusCode::GATEWAY_TIMEOUT, json!({})),
+            | RequestError::TooLate => with_fields(StatusCode::GATEWAY_TIMEOUT, json!({})),
             RequestError::Overloaded => Refusal::overloaded(),
-            RequestError::NotThere { at, .. } => said(StatusCode::GATEWAY_TIMEOUT, json!({ "offset": at.0 })),
-            RequestError::Resyncing => said(unavailable, json!({})).retry_after(1),
+            RequestError::NotThere { at, .. } => with_fields(StatusCode::GATEWAY_TIMEOUT, json!({ "offset": at.0 })),
+            RequestError::Resyncing => with_fields(unavailable, json!({})).retry_after(1),
             RequestError::Behind { ahead, entries } => {
-                said(StatusCode::CONFLICT, json!({ "ahead": ahead.as_str(), "entries": entries }))
+                with_fields(StatusCode::CONFLICT, json!({ "ahead": ahead.as_str(), "entries": entries }))
             }
-            RequestError::NoSuchPeer(_) => said(StatusCode::NOT_FOUND, json!({})),
+            RequestError::NoSuchPeer(_) => with_fields(StatusCode::NOT_FOUND, json!({})),
         }
     }
 }

@@ -16,7 +16,7 @@ const READ: [&str; 3] = ["GET", "HEAD", "OPTIONS"];
 const MAX_AGE: &str = "600";
 
 /// Returns true if the request is a read, or if its origin is in `allowed`.
-pub(super) fn may<B>(request: &Request<B>, allowed: &[String]) -> bool {
+pub(super) fn permits<B>(request: &Request<B>, allowed: &[String]) -> bool {
     matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS) || is_allowed(request.headers(), allowed)
 }
 
@@ -28,7 +28,7 @@ fn is_allowed(headers: &HeaderMap, allowed: &[String]) -> bool {
 }
 
 /// Adds the headers that let a cross-origin page read the response.
-pub(super) fn open(reply: &mut Reply) {
+pub(super) fn add_headers(reply: &mut Reply) {
     let headers = reply.headers_mut();
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
     headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("etag, retry-after"));
@@ -81,8 +81,8 @@ mod tests {
     fn any_origin_may_read_but_only_allowed_origins_may_write() {
         let named = ["http://app.example:3000".to_owned()];
         let (page, other) = ("http://app.example:3000", "http://other.example");
-        assert!(may(&request("GET", other, None), &named) && may(&request("PUT", page, None), &named));
-        assert!(!may(&request("PUT", other, None), &named) && !may(&request("PUT", page, None), &[]));
+        assert!(permits(&request("GET", other, None), &named) && permits(&request("PUT", page, None), &named));
+        assert!(!permits(&request("PUT", other, None), &named) && !permits(&request("PUT", page, None), &[]));
         let key = "DELETE, GET, HEAD, OPTIONS, PUT";
         let asked = |origin, method, path| options(&request("OPTIONS", origin, Some(method)), &named, path).ok();
         assert!(asked(other, "GET", key).is_some() && asked(other, "PUT", key).is_none());

@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::node::Node;
+use super::node::ReplicaApi;
 use super::values::{json_of, text};
 use crate::http::reply::{Body, BrokenOff, Refusal, Reply};
 use crate::http::request::Parameters;
@@ -24,7 +24,7 @@ struct Item<'a> {
 }
 
 /// Handles `GET /keys`.
-pub(super) async fn start(node: &Node, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn start(node: &ReplicaApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["prefix"])?;
     let prefix = parameters.get("prefix").unwrap_or_default().to_owned();
     let slot = Arc::clone(&node.dumps).try_acquire_owned();

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::http::events;
-use crate::http::hangup::{Spent, StreamSlot};
+use crate::http::hangup::{StreamSlot, TimeSpent};
 use crate::http::reply::{BrokenOff, Refusal, Reply};
 use crate::http::request::Parameters;
 use crate::net::driver::Stopped;
@@ -34,9 +34,9 @@ use netbelt_machines::wire::sse;
 pub struct Feed {
     latest: Arc<Mutex<Latest>>,
     /// Id of the latest event.
-    told: Arc<watch::Sender<u64>>,
-    places: Arc<Semaphore>,
-    over: CancellationToken,
+    last_id: Arc<watch::Sender<u64>>,
+    slots: Arc<Semaphore>,
+    shutdown: CancellationToken,
 }
 
 #[derive(Debug)]
@@ -54,9 +54,9 @@ impl Feed {
     pub fn new(first: u64) -> Self {
         Self {
             latest: Arc::new(Mutex::new(Latest { first, events: VecDeque::new() })),
-            told: Arc::new(watch::Sender::new(first.saturating_sub(1))),
-            places: Arc::new(Semaphore::new(MAX_WATCHERS)),
-            over: CancellationToken::new(),
+            last_id: Arc::new(watch::Sender::new(first.saturating_sub(1))),
+            slots: Arc::new(Semaphore::new(MAX_WATCHERS)),
+            shutdown: CancellationToken::new(),
         }
     }
 
@@ -72,30 +72,30 @@ impl Feed {
             latest.first += 1;
         }
         drop(latest);
-        self.told.send_replace(id);
+        self.last_id.send_replace(id);
     }
 
     /// Ends all event streams and rejects new ones.
     pub fn end(&self) {
-        self.over.cancel();
+        self.shutdown.cancel();
     }
 
     /// Handles `GET /events`.
     pub(super) fn start(&self, request: &Request<Incoming>) -> Result<Reply, Refusal> {
         let parameters = Parameters::parse(request.uri().query(), &["after"])?;
-        if self.over.is_cancelled() {
+        if self.shutdown.is_cancelled() {
             return Err(Stopped.into());
         }
-        let place = Arc::clone(&self.places).try_acquire_owned();
+        let place = Arc::clone(&self.slots).try_acquire_owned();
         let place = place.map_err(|_| {
             Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many clients follow the events of this node")
                 .retry_after(5)
         })?;
-        if events::was_told_gone(request.headers()) {
-            return Ok(events::enough());
+        if events::is_reconnect_after_gone(request.headers()) {
+            return Ok(events::stop_reconnecting());
         }
         let after = events::resume_after(request.headers(), parameters.get("after"))?;
-        let after = after.unwrap_or_else(|| *self.told.borrow());
+        let after = after.unwrap_or_else(|| *self.last_id.borrow());
         Ok(self.stream(after, place))
     }
 
@@ -104,17 +104,17 @@ impl Feed {
         let cut = CancellationToken::new();
         let (feed, slow) = (self.clone(), cut.clone());
         tokio::spawn(async move {
-            let over = feed.over.clone();
+            let over = feed.shutdown.clone();
             let told = over.run_until_cancelled(feed.run(after, &parts)).await;
-            if told == Some(Ended::Slow) {
+            if told == Some(StreamEnd::Stalled) {
                 slow.cancel();
             }
         });
-        events::reply(body, StreamSlot::new(cut, Spent::default(), place))
+        events::reply(body, StreamSlot::new(cut, TimeSpent::default(), place))
     }
 
-    async fn run(&self, mut after: u64, parts: &mpsc::Sender<Result<Bytes, BrokenOff>>) -> Ended {
-        let mut told = self.told.subscribe();
+    async fn run(&self, mut after: u64, parts: &mpsc::Sender<Result<Bytes, BrokenOff>>) -> StreamEnd {
+        let mut told = self.last_id.subscribe();
         loop {
             told.borrow_and_update();
             let (part, is_last) = match self.after(after) {
@@ -127,18 +127,18 @@ impl Feed {
             if !part.is_empty() {
                 match timeout(CLIENT_STALL, parts.send(Ok(part))).await {
                     Ok(Ok(())) if !is_last => {}
-                    Ok(_) => return Ended::Told,
-                    Err(_) => return Ended::Slow,
+                    Ok(_) => return StreamEnd::Closed,
+                    Err(_) => return StreamEnd::Stalled,
                 }
             }
             tokio::select! {
-                news = told.changed() => if news.is_err() { return Ended::Told },
-                () = parts.closed() => return Ended::Told,
+                news = told.changed() => if news.is_err() { return StreamEnd::Closed },
+                () = parts.closed() => return StreamEnd::Closed,
                 () = tokio::time::sleep(WATCH_KEEP_ALIVE) => {
                     let mut alive = BytesMut::new();
                     sse::put_id(&mut alive, after);
                     if timeout(CLIENT_STALL, parts.send(Ok(alive.freeze()))).await.is_err() {
-                        return Ended::Slow;
+                        return StreamEnd::Stalled;
                     }
                 }
             }
@@ -164,10 +164,10 @@ impl Feed {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Ended {
-    Told,
+enum StreamEnd {
+    Closed,
     /// The client stopped reading.
-    Slow,
+    Stalled,
 }
 
 fn gone() -> Bytes {

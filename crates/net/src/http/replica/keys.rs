@@ -7,7 +7,7 @@ use hyper::{Request, StatusCode};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use super::node::Node;
+use super::node::ReplicaApi;
 use super::values::{json_of, text};
 use crate::http::kv::items::with_tag;
 use crate::http::kv::keys::{condition_of, key_in_path};
@@ -18,7 +18,7 @@ use netbelt_machines::kv::command::{Operation, Outcome, SessionRequest, Versione
 use netbelt_machines::replica::{Answer, Ask, Offset, Term};
 
 /// Handles `PUT /key/KEY`.
-pub(super) async fn put(node: &Node, request: Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
+pub(super) async fn put(node: &ReplicaApi, request: Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["term", "timeout"])?;
     let (key, term, condition) = (key_in_path(key)?, term_of(&parameters)?, condition_of(&head.headers)?);
@@ -37,11 +37,11 @@ pub(super) async fn put(node: &Node, request: Request<Incoming>, key: &str) -> R
         offset,
         acks,
     };
-    Ok(node.memory.with_room_of(room, with_tag(json(StatusCode::OK, &written), version)))
+    Ok(node.memory.reserve_or_reuse(room, with_tag(json(StatusCode::OK, &written), version)))
 }
 
 /// Handles `DELETE /key/KEY`.
-pub(super) async fn delete(node: &Node, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
+pub(super) async fn delete(node: &ReplicaApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["term", "timeout"])?;
     let (key, term) = (key_in_path(key)?, term_of(&parameters)?);
     let operation = Operation::Delete { key: key.clone(), condition: condition_of(request.headers())? };
@@ -56,12 +56,12 @@ pub(super) async fn delete(node: &Node, request: &Request<Incoming>, key: &str) 
 }
 
 /// Handles `GET /key/KEY`.
-pub(super) async fn get(node: &Node, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
+pub(super) async fn get(node: &ReplicaApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["after", "timeout"])?;
     let key = key_in_path(key)?;
     let after = number(&parameters, "after", "an offset, such as the one in the answer to a write")?.map(Offset);
     let read = Ask::Read { key: key.clone(), after };
-    let Answer::Value { value, version, role, offset, lag } = node.ask(read, parameters.timeout()?).await? else {
+    let Answer::Value { value, version, role, offset, lag } = node.request(read, parameters.timeout()?).await? else {
         unreachable!("each kind of request has its kind of answer")
     };
     let Some(value) = value else { return Ok(not_found(&key)) };
@@ -84,13 +84,13 @@ struct Write {
 }
 
 async fn write(
-    node: &Node,
+    node: &ReplicaApi,
     operation: Operation,
     term: Option<Term>,
     parameters: &Parameters<'_>,
 ) -> Result<Write, Refusal> {
     let request = SessionRequest::once(operation).encode();
-    match node.ask(Ask::Write { request, term }, parameters.timeout()?).await? {
+    match node.request(Ask::Write { request, term }, parameters.timeout()?).await? {
         Answer::Written { outcome, term, offset, acks } => Ok(Write { outcome, term: term.0, offset: offset.0, acks }),
         Answer::Value { .. }
         | Answer::HandedOver { .. }
@@ -104,7 +104,7 @@ async fn write(
 fn value_in(body: &[u8]) -> Result<&RawValue, Refusal> {
     let value: &RawValue = serde_json::from_slice(body).map_err(|error| {
         let why = serde_json::json!({ "error": "Invalid JSON", "detail": error.to_string() });
-        Refusal::with(StatusCode::BAD_REQUEST, &why)
+        Refusal::with_body(StatusCode::BAD_REQUEST, &why)
     })?;
     match value.get().len() {
         0..=MAX_VALUE_BYTES => Ok(value),

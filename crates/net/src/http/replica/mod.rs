@@ -19,35 +19,45 @@
 //! or 503, the request had no effect. After 504, a write may still take effect. A node that is not the leader names the leader in its
 //! error. Cross-origin pages may read, but may write only if `--allow-origin` lists them, see `cors`.
 
+mod admin;
 mod answers;
 mod cors;
 mod dump;
+pub mod event_json;
 pub mod feed;
 mod keys;
 mod node;
-mod operate;
 mod pages;
 pub mod rejected;
 mod routes;
 mod status;
 mod subscribers;
-pub mod told;
 mod values;
 
 pub use routes::Api;
-pub use status::{NodeInfo, SEMI_SYNC_WITHOUT_VOTE, goes_on_alone};
+pub use status::{NodeInfo, SEMI_SYNC_WITHOUT_VOTE, minority_leader_warning};
 pub use subscribers::Subscribers;
 
-use super::roster::Speech;
+#[deprecated = "renamed to `event_json`"]
+pub mod told {
+    pub use super::event_json::*;
+}
+netbelt_machines::renamed!(goes_on_alone(rule: netbelt_machines::replica::Rule, leads: bool, living: usize, nodes: usize) -> Option<String> => minority_leader_warning);
+
+use super::roster::RosterProtocol;
 use super::upgrade::PeerProtocol;
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::replica::PROTOCOL;
 
 /// The peer protocol of replica nodes.
 #[derive(Debug)]
-pub struct ReplicaSpeech;
+pub struct ReplicaProtocol;
 
-impl Speech for ReplicaSpeech {
+/// Deprecated: renamed to [`ReplicaProtocol`].
+#[doc(hidden)]
+pub use ReplicaProtocol as ReplicaSpeech;
+
+impl RosterProtocol for ReplicaProtocol {
     const PROTOCOL: PeerProtocol = PeerProtocol { name: "netbelt-replica", number: PROTOCOL };
 
     type Peer = NodeId;

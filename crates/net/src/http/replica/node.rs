@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 use super::status::NodeInfo;
-use super::subscribers::{Answered, Subscribers};
-use crate::http::machine::{Halted, Machine, MayHave};
+use super::subscribers::{RequestResult, Subscribers};
+use crate::http::machine::{Halted, Machine, SideEffect};
 use crate::http::memory::Memory;
 use crate::http::peers::Streams;
 use crate::http::reply::Refusal;
@@ -15,8 +15,8 @@ use crate::net::driver::Handle;
 use netbelt_machines::defaults::MAX_BACKUPS;
 use netbelt_machines::replica::{Answer, Ask, Command, Replica, RequestId};
 
-pub(super) struct Node {
-    pub(super) machine: Machine<Replica, Answered>,
+pub(super) struct ReplicaApi {
+    pub(super) machine: Machine<Replica, RequestResult>,
     pub(super) info: NodeInfo,
     pub(super) subscribers: Subscribers,
     pub(super) memory: Memory,
@@ -25,7 +25,7 @@ pub(super) struct Node {
     pub(super) dumps: Arc<Semaphore>,
 }
 
-impl Node {
+impl ReplicaApi {
     pub(super) fn new(
         handle: Handle<Replica>,
         info: NodeInfo,
@@ -45,13 +45,13 @@ impl Node {
     }
 
     /// Sends a request to the machine, and converts a failure into an error response.
-    pub(super) async fn ask(&self, ask: Ask, timeout: Duration) -> Result<Answer, Refusal> {
+    pub(super) async fn request(&self, ask: Ask, timeout: Duration) -> Result<Answer, Refusal> {
         let may_have = match ask {
-            Ask::Write { .. } | Ask::StepDown { .. } | Ask::Promote { .. } => MayHave::Changed,
-            Ask::Snapshot => MayHave::Saved,
-            Ask::Read { .. } | Ask::Verify => MayHave::Read,
+            Ask::Write { .. } | Ask::StepDown { .. } | Ask::Promote { .. } => SideEffect::StateChange,
+            Ask::Snapshot => SideEffect::DiskWrite,
+            Ask::Read { .. } | Ask::Verify => SideEffect::ReadOnly,
         };
         let command = |id| Command::Ask { id: RequestId(id), ask, timeout };
-        self.machine.ask(command, may_have, timeout).await?.map_err(|error| self.refusal(&error))
+        self.machine.request(command, may_have, timeout).await?.map_err(|error| self.refusal(&error))
     }
 }

@@ -6,8 +6,8 @@ use std::io::ErrorKind;
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
 
-use super::node::Node;
-use super::rejected::{Cursor, NoCursor};
+use super::node::ReplicaApi;
+use super::rejected::{Cursor, InvalidCursor};
 use crate::http::kv::keys::limit_of;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
@@ -15,13 +15,13 @@ use crate::threads;
 use netbelt_machines::defaults::LIST_LIMIT;
 
 /// Handles `GET /rejected`.
-pub(super) async fn list(node: &Node, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn list(node: &ReplicaApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["after", "limit"])?;
     let limit = if parameters.get("limit").is_some() { limit_of(&parameters)? } else { LIST_LIMIT };
     let after: Option<Cursor> = match parameters.get("after") {
         None => None,
         Some(text) => {
-            let bad = |NoCursor| {
+            let bad = |InvalidCursor| {
                 Refusal::new(StatusCode::BAD_REQUEST, "after must be the value of next in an earlier answer")
             };
             Some(text.parse().map_err(bad)?)

@@ -22,7 +22,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::told;
+use super::event_json;
 use super::values::{json_of, text};
 use netbelt_machines::defaults::REJECTED_PAGE_BYTES;
 use netbelt_machines::kv::command::Operation;
@@ -30,7 +30,7 @@ use netbelt_machines::replica::{Epoch, Offset, Position, Rejected, RejectedWrite
 
 /// The subdirectory of the data directory that contains the rejected writes.
 const FOLDER: &str = "rejected";
-const WHOLE: &str = ".jsonl";
+const FINAL: &str = ".jsonl";
 const SAVING: &str = ".saving";
 const PART: &str = ".part";
 
@@ -66,14 +66,14 @@ struct Line<'a> {
 
 /// The fields of a line that identify the write, and its acknowledgement state.
 #[derive(Deserialize)]
-struct Which {
+struct LineSummary {
     term: u64,
     offset: u64,
     history: String,
     acknowledged: Option<bool>,
 }
 
-impl Which {
+impl LineSummary {
     fn position(&self) -> Option<Position> {
         let history = u64::from_str_radix(&self.history, 16).ok()?;
         Some(Position { epoch: Epoch { term: Term(self.term), history }, offset: Offset(self.offset) })
@@ -88,7 +88,7 @@ struct Incomplete<'a> {
     note: &'a str,
 }
 
-const LACKS: &str =
+const INCOMPLETE_NOTE: &str =
     "some rejected writes after the fork are missing here, because a snapshot had already replaced them in the log";
 
 impl RejectedFiles {
@@ -176,17 +176,17 @@ impl RejectedFiles {
     /// # Errors
     /// Returns any I/O error.
     pub fn files(&self) -> io::Result<Vec<PathBuf>> {
-        Ok(self.whole()?.into_iter().map(|name| self.dir.join(name)).collect())
+        Ok(self.final_names()?.into_iter().map(|name| self.dir.join(name)).collect())
     }
 
     /// Returns `TERM-OFFSET.jsonl`, or `TERM-OFFSET-HISTORY.jsonl` if the writes of another leader in the same term already use that name.
     fn name_for(&self, fork: Position, first: Option<Position>) -> io::Result<String> {
         let first = first.unwrap_or(Position { offset: fork.offset.next(), ..fork });
         let stem = format!("{}-{}", first.epoch.term.0, first.offset.0);
-        let usual = format!("{stem}{WHOLE}");
+        let usual = format!("{stem}{FINAL}");
         let path = self.dir.join(&usual);
         let is_other = path.try_exists()? && first_of(&path)?.is_some_and(|there| there != first);
-        Ok(if is_other { format!("{stem}-{}{WHOLE}", told::history(first)) } else { usual })
+        Ok(if is_other { format!("{stem}-{}{FINAL}", event_json::history(first)) } else { usual })
     }
 
     fn names(&self) -> io::Result<Vec<String>> {
@@ -199,7 +199,7 @@ impl RejectedFiles {
     }
 
     /// Returns the names of the final files, sorted numerically by term and offset.
-    fn whole(&self) -> io::Result<Vec<String>> {
+    fn final_names(&self) -> io::Result<Vec<String>> {
         let mut names = self.names()?;
         names.retain(|name| key_of(name).is_some());
         names.sort_by_key(|name| (key_of(name), name.clone()));
@@ -208,7 +208,7 @@ impl RejectedFiles {
 
     /// Returns the page that starts at `after`, with at most `limit` lines and about [`REJECTED_PAGE_BYTES`] bytes.
     pub(super) fn page(&self, after: Option<&Cursor>, limit: usize) -> io::Result<Page> {
-        let names = self.whole()?;
+        let names = self.final_names()?;
         let mut page = Page { files: names.len(), writes: Vec::new(), more: false, next: None };
         let mut bytes = 0;
         for name in names {
@@ -244,18 +244,18 @@ pub(super) struct Cursor {
 }
 
 impl FromStr for Cursor {
-    type Err = NoCursor;
+    type Err = InvalidCursor;
 
-    fn from_str(text: &str) -> Result<Self, NoCursor> {
-        let (file, at) = text.rsplit_once(':').ok_or(NoCursor)?;
-        key_of(file).ok_or(NoCursor)?;
-        Ok(Self { file: file.to_owned(), at: at.parse().map_err(|_| NoCursor)? })
+    fn from_str(text: &str) -> Result<Self, InvalidCursor> {
+        let (file, at) = text.rsplit_once(':').ok_or(InvalidCursor)?;
+        key_of(file).ok_or(InvalidCursor)?;
+        Ok(Self { file: file.to_owned(), at: at.parse().map_err(|_| InvalidCursor)? })
     }
 }
 
 /// Error: the text is not a valid page cursor.
 #[derive(Debug)]
-pub(super) struct NoCursor;
+pub(super) struct InvalidCursor;
 
 /// One page of rejected writes, which is the body of `GET /rejected`.
 #[derive(Serialize)]
@@ -268,7 +268,7 @@ pub(super) struct Page {
 
 /// Parses the term and the offset from the name of a final file.
 fn key_of(name: &str) -> Option<(u64, u64)> {
-    let mut parts = name.strip_suffix(WHOLE)?.split('-');
+    let mut parts = name.strip_suffix(FINAL)?.split('-');
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
 }
 
@@ -279,7 +279,7 @@ fn lines(file: impl BufRead) -> impl Iterator<Item = io::Result<String>> {
 /// Returns the position of the first write in a file.
 fn first_of(path: &Path) -> io::Result<Option<Position>> {
     for line in lines(BufReader::new(File::open(path)?)).take(2) {
-        if let Ok(which) = serde_json::from_str::<Which>(&line?) {
+        if let Ok(which) = serde_json::from_str::<LineSummary>(&line?) {
             return Ok(which.position());
         }
     }
@@ -291,13 +291,14 @@ fn write_all(out: &mut impl Write, rejected: &Rejected, earlier: &[String]) -> i
     let mut known = BTreeMap::new();
     for line in earlier {
         if let Some((position, which)) =
-            serde_json::from_str::<Which>(line).ok().and_then(|it| Some((it.position()?, it)))
+            serde_json::from_str::<LineSummary>(line).ok().and_then(|it| Some((it.position()?, it)))
         {
             known.insert((position.offset, position.epoch), (which.acknowledged, line));
         }
     }
     if !rejected.complete {
-        let header = Incomplete { complete: false, fork: told::place(rejected.fork), note: LACKS };
+        let header =
+            Incomplete { complete: false, fork: event_json::position_json(rejected.fork), note: INCOMPLETE_NOTE };
         serde_json::to_writer(&mut *out, &header)?;
         out.write_all(b"\n")?;
     }
@@ -323,7 +324,7 @@ fn put(out: &mut impl Write, write: &RejectedWrite, acknowledged: Option<bool>) 
     let line = Line {
         term: write.position.epoch.term.0,
         offset: write.position.offset.0,
-        history: &told::history(write.position),
+        history: &event_json::history(write.position),
         key: &text(key),
         value: value.as_deref(),
         deleted: value.is_none(),
@@ -418,7 +419,7 @@ mod tests {
         loop {
             let page = files.page(after.as_ref(), 2).unwrap();
             seen.extend(page.writes.iter().map(|line| {
-                let which: Which = serde_json::from_str(line.get()).unwrap();
+                let which: LineSummary = serde_json::from_str(line.get()).unwrap();
                 (which.term, which.offset)
             }));
             assert_eq!(page.more, page.next.is_some());

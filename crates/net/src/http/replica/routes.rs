@@ -11,22 +11,22 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::node::Node;
-use super::status::{HEALTHY, NodeInfo, code};
+use super::node::ReplicaApi;
+use super::status::{HEALTHY, NodeInfo, health_status};
 use super::subscribers::Subscribers;
-use super::{ReplicaSpeech, cors, dump, keys, operate, pages};
-use crate::http::machine::{Halted, MayHave};
+use super::{ReplicaProtocol, admin, cors, dump, keys, pages};
+use crate::http::machine::{Halted, SideEffect};
 use crate::http::reply::{Refusal, Reply, json, open_metrics};
-use crate::http::roster::Speech;
+use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
-use crate::http::{cut, origin, peers, replace, upgrade};
+use crate::http::{origin, partition, peers, replace, upgrade};
 use crate::net::driver::{Handle, Stopped};
 use netbelt_machines::defaults::REQUEST_TIMEOUT;
 use netbelt_machines::replica::{Ask, Command, Replica, RequestId, RoleName};
 
 /// The HTTP API of a replica node.
 #[derive(Clone)]
-pub struct Api(Arc<Node>);
+pub struct Api(Arc<ReplicaApi>);
 
 impl Api {
     /// Creates the API of `node`. `first_request` must exceed every request id from earlier boots of this node.
@@ -37,7 +37,7 @@ impl Api {
         first_request: u64,
         halted: Halted,
     ) -> Self {
-        Self(Arc::new(Node::new(node, info, subscribers, first_request, halted)))
+        Self(Arc::new(ReplicaApi::new(node, info, subscribers, first_request, halted)))
     }
 
     /// Transfers the leadership if this node is the leader and a peer is alive. Waits at most `timeout`.
@@ -49,7 +49,7 @@ impl Api {
         let leads =
             machine.handle.inspect(|machine| machine.role() == RoleName::Leader && machine.peers().any(|peer| peer.1));
         if leads.await.unwrap_or(false) {
-            match self.0.ask(Ask::StepDown { to: None }, timeout).await {
+            match self.0.request(Ask::StepDown { to: None }, timeout).await {
                 Ok(_) => tracing::info!("another node is the leader"),
                 Err(_) => {
                     tracing::warn!(
@@ -67,7 +67,7 @@ impl Api {
     pub async fn compact(&self) -> Result<bool, Stopped> {
         let machine = &self.0.machine;
         let command = |id| Command::Ask { id: RequestId(id), ask: Ask::Snapshot, timeout: REQUEST_TIMEOUT };
-        match machine.ask(command, MayHave::Saved, REQUEST_TIMEOUT).await {
+        match machine.request(command, SideEffect::DiskWrite, REQUEST_TIMEOUT).await {
             Ok(answered) => Ok(answered.is_ok()),
             Err(_) if machine.halted.get().is_some() => Err(Stopped),
             // The snapshot may just be slower than the request timeout. Return false; the next call shows the result.
@@ -86,13 +86,13 @@ impl AsyncHandler for Api {
     async fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> Reply {
         let Self(node) = self;
         let info = &node.info;
-        let is_open = cors::may(&request, &info.allow_origin);
+        let allows_cross_origin = cors::permits(&request, &info.allow_origin);
         // Responses to `OPTIONS` get CORS headers even if the request has no `Origin`.
-        let is_asked = request.headers().contains_key(ORIGIN) || *request.method() == Method::OPTIONS;
-        let checked = if is_open {
-            origin::check_host(&request, on_loopback, &info.addr, &info.names, ReplicaSpeech::PROTOCOL)
+        let needs_cors_headers = request.headers().contains_key(ORIGIN) || *request.method() == Method::OPTIONS;
+        let checked = if allows_cross_origin {
+            origin::check_host(&request, on_loopback, &info.addr, &info.names, ReplicaProtocol::PROTOCOL)
         } else {
-            origin::check(&request, on_loopback, &info.addr, &info.names, ReplicaSpeech::PROTOCOL)
+            origin::check(&request, on_loopback, &info.addr, &info.names, ReplicaProtocol::PROTOCOL)
         };
         // Only reads may be rejected for lack of response memory, because a write has already taken effect by then.
         let may_refuse = matches!(*request.method(), Method::GET | Method::HEAD);
@@ -101,18 +101,18 @@ impl AsyncHandler for Api {
             Err(refusal) => refusal.into_reply(),
         };
         let mut reply = if may_refuse {
-            node.memory.with_room(reply).unwrap_or_else(|| Refusal::overloaded().into_reply())
+            node.memory.try_reserve(reply).unwrap_or_else(|| Refusal::overloaded().into_reply())
         } else {
             reply
         };
-        if is_asked && is_open {
-            cors::open(&mut reply);
+        if needs_cors_headers && allows_cross_origin {
+            cors::add_headers(&mut reply);
         }
         reply
     }
 }
 
-async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Refusal> {
+async fn route(node: &Arc<ReplicaApi>, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let method = match request.method() {
         &Method::HEAD => Method::GET, // hyper omits the body
         method => method.clone(),
@@ -130,11 +130,11 @@ async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Re
         }
         (&Method::GET, "/keys") => dump::start(node, &request).await,
         (&Method::GET, "/status") => status(node).await,
-        (&Method::GET, "/leader") => operate::leader(node).await,
-        (&Method::GET, "/replica") => operate::replica(node, &request).await,
-        (&Method::POST, "/step-down") => operate::step_down(node, request).await,
-        (&Method::POST, "/promote") => operate::promote(node, request).await,
-        (&Method::POST, "/verify") => operate::verify(node, &request).await,
+        (&Method::GET, "/leader") => admin::leader(node).await,
+        (&Method::GET, "/replica") => admin::replica(node, &request).await,
+        (&Method::POST, "/step-down") => admin::step_down(node, request).await,
+        (&Method::POST, "/promote") => admin::promote(node, request).await,
+        (&Method::POST, "/verify") => admin::verify(node, &request).await,
         (&Method::GET, "/rejected") => pages::list(node, &request).await,
         (&Method::GET, "/events") => node.subscribers.feed.start(&request),
         (&Method::GET, "/health" | "/readyz") => health(node).await,
@@ -153,7 +153,7 @@ async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Re
             replace::replace(&node.memory, request, node.info.roster.known_peers(), is_alive).await
         }
         (&Method::POST, "/cut") if node.info.may_cut => {
-            cut::cut(&node.memory, request, |peers| node.info.roster.cut(peers)).await
+            partition::cut(&node.memory, request, |peers| node.info.roster.cut(peers)).await
         }
         (&Method::GET, upgrade::PATH) => {
             Ok(peers::accept(request, &node.info.roster, &node.streams, &node.machine.handle))
@@ -165,7 +165,7 @@ async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Re
                 Err(Refusal::method(allowed, does))
             }
             Some(allowed) => {
-                let does = if allowed == ORDER { "POST" } else { "GET" };
+                let does = if allowed == ACTION_METHODS { "POST" } else { "GET" };
                 Err(Refusal::method(allowed, &format!("use {does} {path}")))
             }
             None => Err(Refusal::new(StatusCode::NOT_FOUND, "Not found")),
@@ -174,9 +174,9 @@ async fn route(node: &Arc<Node>, request: Request<Incoming>) -> Result<Reply, Re
 }
 
 /// The methods allowed on read-only paths.
-const QUESTION: &str = "GET, HEAD, OPTIONS";
+const READ_METHODS: &str = "GET, HEAD, OPTIONS";
 /// The methods allowed on paths that trigger an action.
-const ORDER: &str = "OPTIONS, POST";
+const ACTION_METHODS: &str = "OPTIONS, POST";
 
 /// Returns the methods allowed on `path`, or `None` if the path does not exist.
 fn methods(path: &str, may_cut: bool) -> Option<&'static str> {
@@ -191,22 +191,22 @@ fn methods(path: &str, may_cut: bool) -> Option<&'static str> {
         | "/livez"
         | "/readyz"
         | "/metrics"
-        | upgrade::PATH => Some(QUESTION),
-        "/step-down" | "/promote" | "/verify" | "/replace" => Some(ORDER),
-        "/cut" if may_cut => Some(ORDER),
+        | upgrade::PATH => Some(READ_METHODS),
+        "/step-down" | "/promote" | "/verify" | "/replace" => Some(ACTION_METHODS),
+        "/cut" if may_cut => Some(ACTION_METHODS),
         path if path.starts_with("/key/") => Some("DELETE, GET, HEAD, OPTIONS, PUT"),
         _ => None,
     }
 }
 
-async fn status(node: &Node) -> Result<Reply, Refusal> {
+async fn status(node: &ReplicaApi) -> Result<Reply, Refusal> {
     let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
     let status = node.machine.inspect(move |machine| info.status(machine, halted.as_deref())).await?;
     Ok(json(StatusCode::OK, &status))
 }
 
-async fn health(node: &Node) -> Result<Reply, Refusal> {
+async fn health(node: &ReplicaApi) -> Result<Reply, Refusal> {
     let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
     let health = node.machine.inspect(move |machine| info.health(machine, halted.as_deref())).await?;
-    Ok(json(code(health == HEALTHY), &object!({ "status": health })))
+    Ok(json(health_status(health == HEALTHY), &object!({ "status": health })))
 }

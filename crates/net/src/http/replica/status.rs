@@ -9,10 +9,10 @@ use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::ReplicaSpeech;
+use super::ReplicaProtocol;
 use super::rejected::RejectedFiles;
 use super::values::text;
-use crate::http::metrics::{self, Number, Numbers, gauge};
+use crate::http::metrics::{self, Metric, NodeMetrics, gauge};
 use crate::http::roster::Roster;
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
@@ -26,8 +26,8 @@ use netbelt_machines::replica::{FollowerStatus, PROTOCOL, Replica, Replication, 
 /// The health status of a node that can serve requests.
 pub(super) const HEALTHY: &str = "ok";
 
-pub(super) const fn code(is_well: bool) -> StatusCode {
-    if is_well { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
+pub(super) const fn health_status(is_healthy: bool) -> StatusCode {
+    if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }
 
 /// A clock that returns the time since the machine's epoch.
@@ -48,7 +48,7 @@ pub struct NodeInfo {
     pub addr: String,
     /// Host names that the node accepts on loopback, in addition to `localhost`.
     pub names: Vec<String>,
-    pub roster: Arc<Roster<ReplicaSpeech>>,
+    pub roster: Arc<Roster<ReplicaProtocol>>,
     /// Whether `POST /cut` is enabled.
     pub may_cut: bool,
     /// The origins whose web pages may write as well as read.
@@ -151,7 +151,7 @@ fn name(id: NodeId) -> String {
 }
 
 /// Returns a split-brain warning if this node is the leader under a rule without votes and is not connected to a majority.
-pub fn goes_on_alone(rule: Rule, leads: bool, living: usize, nodes: usize) -> Option<String> {
+pub fn minority_leader_warning(rule: Rule, leads: bool, living: usize, nodes: usize) -> Option<String> {
     if rule == Rule::Vote || !leads || living + 1 >= majority(nodes) {
         return None;
     }
@@ -224,7 +224,7 @@ impl NodeInfo {
             peers: self.peers(machine),
             rejected_writes: machine.counters().rejected,
             health: self.health(machine, halted),
-            warning: self.alone(machine),
+            warning: self.minority_warning(machine),
             warnings: self.warnings(machine),
         }
     }
@@ -243,15 +243,15 @@ impl NodeInfo {
         named.chain(unnamed).collect()
     }
 
-    fn alone(&self, machine: &Replica) -> Option<String> {
+    fn minority_warning(&self, machine: &Replica) -> Option<String> {
         let living = machine.peers().filter(|(_, alive)| *alive).count();
         let config = machine.config();
-        goes_on_alone(config.rule, machine.role() == RoleName::Leader, living, config.nodes())
+        minority_leader_warning(config.rule, machine.role() == RoleName::Leader, living, config.nodes())
     }
 
     /// Returns `ok`, or the reason why the node cannot serve requests.
     pub(super) fn health(&self, machine: &Replica, halted: Option<&str>) -> String {
-        let stands_still = self.disk.stands_still();
+        let stands_still = self.disk.stall_reason();
         if let Some(why) = halted.or(stands_still.as_deref()) {
             return why.to_owned();
         }
@@ -263,19 +263,21 @@ impl NodeInfo {
                 "this node is receiving a full copy, because its data differs from that of its leader".to_owned()
             }
             Some(_) => HEALTHY.to_owned(),
-            None => self.roster.refusal().or_else(|| self.asks()).unwrap_or_else(|| "no leader".to_owned()),
+            None => {
+                self.roster.refusal().or_else(|| self.unnamed_peers_message()).unwrap_or_else(|| "no leader".to_owned())
+            }
         }
     }
 
     /// Returns a health message that lists the peers whose names are unknown, if there are any.
-    fn asks(&self) -> Option<String> {
+    fn unnamed_peers_message(&self) -> Option<String> {
         let unnamed: Vec<_> = self.roster.unnamed().into_keys().collect();
         (!unnamed.is_empty())
             .then(|| format!("no leader, and the node at {} has not reported its name", unnamed.join(", ")))
     }
 
     pub(super) fn warnings(&self, machine: &Replica) -> Vec<String> {
-        let mut warnings: Vec<_> = self.alone(machine).into_iter().collect();
+        let mut warnings: Vec<_> = self.minority_warning(machine).into_iter().collect();
         warnings.extend(self.roster.reports().into_values().filter_map(|report| report.trouble));
         let unnamed = self.roster.unnamed().into_iter().map(|(addr, why)| match why {
             Some(why) => format!("the node at {addr} has not reported its name: {why}"),
@@ -300,7 +302,7 @@ impl NodeInfo {
         registry.register("fsync_entries", "Log entries that one fdatasync made durable", disk.batch_entries);
         registry.register("log_segments", "Segment files of the log", disk.segments);
         registry.register("snapshots", "Snapshots that this node has made durable", disk.snapshots);
-        metrics::text(registry, numbers_of(self, machine))
+        metrics::text(registry, collect_metrics(self, machine))
     }
 }
 
@@ -311,13 +313,13 @@ pub const SEMI_SYNC_WITHOUT_VOTE: &str = "--replication semi-sync can lose ackno
                                           that does not have such a write can become the leader";
 
 /// Reads the current metric values from the machine.
-fn numbers_of(info: &NodeInfo, machine: &Replica) -> Numbers {
+fn collect_metrics(info: &NodeInfo, machine: &Replica) -> NodeMetrics {
     let reports = info.roster.reports();
     let links_up = reports.values().filter(|report| report.is_connected).count();
     let (counters, now) = (machine.counters(), info.clock().read());
     let is_leader = machine.role() == RoleName::Leader;
     let lag_ms = machine.lag(now).map_or(-1, |lag| gauge(ms(lag)));
-    let of_followers: [Number<PeerGauge>; 4] = [
+    let of_followers: [Metric<PeerGauge>; 4] = [
         ("follower_lag_entries", "On the leader: log entries that a follower does not have", |follower| {
             follower.entries
         }),
@@ -335,7 +337,7 @@ fn numbers_of(info: &NodeInfo, machine: &Replica) -> Numbers {
         (name, help, followers.iter().map(|follower| (follower.id.to_string(), gauge(of(follower)))).collect())
     });
     let of_peers = [("peer_alive", "1 if a peer sent a message within the election timeout, else 0", alive)];
-    Numbers {
+    NodeMetrics {
         gauges: vec![
             ("term", "Current term", gauge(machine.term().0)),
             ("is_leader", "1 if this node is the leader, else 0", i64::from(is_leader)),
@@ -398,7 +400,7 @@ fn numbers_of(info: &NodeInfo, machine: &Replica) -> Numbers {
                 reports.values().map(|report| report.dropped).sum(),
             ),
         ],
-        of_peers: of_peers.into_iter().chain(of_followers).collect(),
+        peer_gauges: of_peers.into_iter().chain(of_followers).collect(),
         roles: [RoleName::Follower, RoleName::Candidate, RoleName::Leader].map(RoleName::as_str).to_vec(),
         role: machine.role().as_str(),
     }
@@ -411,13 +413,19 @@ mod tests {
     #[test]
     fn only_unelected_leader_without_majority_gets_warning() {
         assert!(
-            goes_on_alone(Rule::Lowest, true, 0, 3)
+            minority_leader_warning(Rule::Lowest, true, 0, 3)
                 .is_some_and(|said| said.contains("connected to none of its 2 peers"))
         );
         assert!(
-            goes_on_alone(Rule::Lowest, true, 1, 3).is_none() && goes_on_alone(Rule::Lowest, false, 0, 3).is_none()
+            minority_leader_warning(Rule::Lowest, true, 1, 3).is_none()
+                && minority_leader_warning(Rule::Lowest, false, 0, 3).is_none()
         );
-        assert!(goes_on_alone(Rule::Vote, true, 0, 3).is_none() && goes_on_alone(Rule::Highest, true, 0, 1).is_none());
-        assert!(goes_on_alone(Rule::Highest, true, 1, 5).is_some_and(|said| said.contains("1 of its 4 peers")));
+        assert!(
+            minority_leader_warning(Rule::Vote, true, 0, 3).is_none()
+                && minority_leader_warning(Rule::Highest, true, 0, 1).is_none()
+        );
+        assert!(
+            minority_leader_warning(Rule::Highest, true, 1, 5).is_some_and(|said| said.contains("1 of its 4 peers"))
+        );
     }
 }

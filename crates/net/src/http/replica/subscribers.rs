@@ -7,12 +7,12 @@ use crate::http::pending::PendingRequests;
 use netbelt_machines::replica::{Answer, RequestError, RequestId};
 
 /// The machine's response to a request.
-pub(super) type Answered = Result<Answer, RequestError>;
+pub(super) type RequestResult = Result<Answer, RequestError>;
 
 /// The pending requests and the event feed of a node. Cheap to clone.
 #[derive(Clone)]
 pub struct Subscribers {
-    pub(super) requests: Arc<PendingRequests<Answered>>,
+    pub(super) requests: Arc<PendingRequests<RequestResult>>,
     pub feed: Feed,
 }
 
@@ -29,7 +29,7 @@ impl Subscribers {
 
     /// Fails all pending requests and ends all event streams.
     pub fn give_up(&self) {
-        self.requests.give_up();
+        self.requests.abandon_all();
         self.feed.end();
     }
 }

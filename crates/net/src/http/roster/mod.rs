@@ -31,19 +31,19 @@ mod settings;
 
 use self::settings::NAMES;
 pub use self::settings::{CHANGES, Settings};
-use super::came::{Came, DUPLICATE, OTHER_SETTINGS, STRANGER, duplicate_in, refusal_in};
+use super::dial_outcome::{DUPLICATE, DialOutcome, OTHER_SETTINGS, UNKNOWN_NODE, duplicate_in, rejection_in};
+use super::handshake::{self, Handshake};
 use super::hello::hello_in;
-use super::meeting::{self, Meeting};
 use super::peers::{self, Call, Verdict};
 use super::reply::{Reply, error, json};
 use super::upgrade::{self, Admission, DialError, PeerProtocol, Version};
-use crate::net::identity::cluster::{Cluster, Word};
+use crate::net::advertise::ServerAddress;
+use crate::net::identity::cluster::{Cluster, ClusterInfo};
 use crate::net::identity::known_peers::{Hello, KnownPeers};
 use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::link::{self, Outbox};
 use crate::net::links::Links;
 use crate::net::peer_addrs::PeerAddrs;
-use crate::net::place::Place;
 use crate::net::session::Session;
 use netbelt_machines::defaults::DUPLICATE_PATIENCE;
 use netbelt_machines::node_id::NodeId;
@@ -58,7 +58,7 @@ const REACH_TIMEOUT: Duration = Duration::from_secs(10);
 const REACH_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The peer protocol that the nodes of a roster use.
-pub trait Speech: Send + Sync + 'static {
+pub trait RosterProtocol: Send + Sync + 'static {
     const PROTOCOL: PeerProtocol;
 
     /// The protocol's type for peer ids.
@@ -68,9 +68,13 @@ pub trait Speech: Send + Sync + 'static {
     fn peer(name: NodeId) -> Self::Peer;
 }
 
+/// Deprecated: renamed to [`RosterProtocol`].
+#[doc(hidden)]
+pub use RosterProtocol as Speech;
+
 /// The peers of a node, and the links to them.
 #[derive(Debug)]
-pub struct Roster<S: Speech> {
+pub struct Roster<S: RosterProtocol> {
     id: NodeId,
     settings: Settings,
     boot: RandomId,
@@ -80,10 +84,10 @@ pub struct Roster<S: Speech> {
     cluster: Option<Arc<Cluster>>,
     links: Links<S::Peer>,
     /// Whether the settings include the number and the names of the nodes.
-    are_counted: bool,
+    has_node_settings: bool,
     view: watch::Sender<View>,
-    state: Mutex<BTreeMap<NodeId, Peer>>,
-    speech: PhantomData<S>,
+    state: Mutex<BTreeMap<NodeId, PeerState>>,
+    protocol: PhantomData<S>,
 }
 
 /// The part of the roster's state that tasks watch for changes.
@@ -94,35 +98,35 @@ struct View {
     /// Addresses of the peers whose names are unknown, each with the error of the last name query.
     unnamed: BTreeMap<String, Option<String>>,
     /// Whether the first round of name queries has finished.
-    were_asked: bool,
+    is_name_query_done: bool,
     addrs: PeerAddrs<NodeId>,
     /// The boot id that each peer returned when this node last dialled it.
-    answered: BTreeMap<NodeId, RandomId>,
+    dialled_boots: BTreeMap<NodeId, RandomId>,
     /// Outcome of the latest dial to each peer.
-    calls: BTreeMap<NodeId, Came>,
+    outcomes: BTreeMap<NodeId, DialOutcome>,
     has_started: bool,
 }
 
 impl View {
-    fn says_no(&self, peer: NodeId, why: &str) -> String {
+    fn rejection_message(&self, peer: NodeId, why: &str) -> String {
         let addr = self.peers.get(&peer).map_or("an unknown place", String::as_str);
         format!("{peer} at {addr} refuses this node: {why}")
     }
 }
 
 #[derive(Clone, Debug, Default)]
-struct Peer {
+struct PeerState {
     /// The boot id that the peer sent on its latest accepted incoming connection.
-    heard: Option<RandomId>,
+    incoming_boot: Option<RandomId>,
     /// The reason why the peer rejects this node, if it does.
-    refuses: Option<String>,
+    remote_rejection: Option<String>,
     /// The reason why this node rejects the peer, if it does.
-    refused: Option<String>,
+    local_rejection: Option<String>,
 }
 
 /// The result of querying the name of the node at an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Told {
+pub enum NameLookup {
     /// The address belongs to a new peer with this name.
     Name(NodeId),
     /// The address belongs to this node.
@@ -134,6 +138,10 @@ pub enum Told {
     /// The server at the address rejected the name query.
     Other { status: StatusCode, why: String },
 }
+
+/// Deprecated: renamed to [`NameLookup`].
+#[doc(hidden)]
+pub use NameLookup as Told;
 
 /// The state of a peer, for status reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -147,7 +155,7 @@ pub struct PeerReport {
     pub trouble: Option<String>,
 }
 
-impl<S: Speech> Roster<S> {
+impl<S: RosterProtocol> Roster<S> {
     /// Creates the roster of node `id` with the peers in `addrs`. `boot` is the random id of this boot. `known` is `None` if the node has
     /// no data directory.
     pub fn new(
@@ -158,17 +166,28 @@ impl<S: Speech> Roster<S> {
         known: Option<Arc<KnownPeers>>,
         links: Links<S::Peer>,
     ) -> Self {
-        let state = Mutex::new(addrs.keys().map(|peer| (*peer, Peer::default())).collect());
+        let state = Mutex::new(addrs.keys().map(|peer| (*peer, PeerState::default())).collect());
         let view = watch::Sender::new(View {
             peers: addrs,
             unnamed: BTreeMap::new(),
-            were_asked: true,
+            is_name_query_done: true,
             addrs: PeerAddrs::given(BTreeMap::new()),
-            answered: BTreeMap::new(),
-            calls: BTreeMap::new(),
+            dialled_boots: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
             has_started: false,
         });
-        Self { id, settings, boot, known, cluster: None, links, are_counted: false, view, state, speech: PhantomData }
+        Self {
+            id,
+            settings,
+            boot,
+            known,
+            cluster: None,
+            links,
+            has_node_settings: false,
+            view,
+            state,
+            protocol: PhantomData,
+        }
     }
 
     /// Adds peers whose names are not known yet, by address. The roster accepts no connection until [`Roster::were_asked`] is called.
@@ -176,9 +195,9 @@ impl<S: Speech> Roster<S> {
     pub fn and_unnamed(self, unnamed: impl IntoIterator<Item = String>) -> Self {
         self.view.send_modify(|view| {
             view.unnamed = unnamed.into_iter().map(|addr| (addr, None)).collect();
-            view.were_asked = false;
+            view.is_name_query_done = false;
         });
-        Self { are_counted: true, ..self }
+        Self { has_node_settings: true, ..self }
     }
 
     /// Restricts the roster to peers that belong to `cluster`.
@@ -188,32 +207,32 @@ impl<S: Speech> Roster<S> {
     }
 
     /// Queries the cluster id of `peer`. `place` is this node's address.
-    pub async fn cluster_of(&self, peer: NodeId, place: &Place) -> Option<Word> {
+    pub async fn cluster_of(&self, peer: NodeId, place: &ServerAddress) -> Option<ClusterInfo> {
         let addr = self.peers().remove(&peer).filter(|_| !self.view.borrow().addrs.is_cut(peer))?;
-        upgrade::ask(&addr, S::PROTOCOL, (self.id, place)).await.ok().and_then(|(_, said)| cluster_in(&said))
+        upgrade::query_name(&addr, S::PROTOCOL, (self.id, place)).await.ok().and_then(|(_, said)| cluster_in(&said))
     }
 
     /// Sends one name query to each unnamed peer. `place` is this node's address. The caller must pass each result to the machine first,
     /// and only then to [`Roster::name`] or [`Roster::forget`].
-    pub async fn ask_names(&self, place: &Place) -> Vec<(String, Told)> {
+    pub async fn ask_names(&self, place: &ServerAddress) -> Vec<(String, NameLookup)> {
         let mut asked = JoinSet::new();
         for addr in self.unnamed().into_keys() {
             let (id, place) = (self.id, place.clone());
-            asked.spawn(async move { (upgrade::ask(&addr, S::PROTOCOL, (id, &place)).await, addr) });
+            asked.spawn(async move { (upgrade::query_name(&addr, S::PROTOCOL, (id, &place)).await, addr) });
         }
         let mut names: BTreeSet<_> = self.view.borrow().peers.keys().copied().collect();
         let (mut told, mut answers) = (Vec::new(), asked.join_all().await);
         answers.sort_by(|(_, a), (_, b)| a.cmp(b));
         for (answer, addr) in answers {
             let what = match answer {
-                Ok((name, said)) if name == self.id && boot_in(&said) == Some(self.boot) => Told::Own,
-                Ok((name, _)) if name == self.id => Told::Duplicate,
-                Ok((name, _)) if !names.insert(name) => Told::Again(name),
-                Ok((name, _)) => Told::Name(name),
+                Ok((name, said)) if name == self.id && boot_in(&said) == Some(self.boot) => NameLookup::Own,
+                Ok((name, _)) if name == self.id => NameLookup::Duplicate,
+                Ok((name, _)) if !names.insert(name) => NameLookup::Again(name),
+                Ok((name, _)) => NameLookup::Name(name),
                 Err(error) => {
-                    self.note_silence(&addr, error.to_string());
+                    self.record_query_error(&addr, error.to_string());
                     match error {
-                        DialError::Refused { status, reason, .. } => Told::Other { status, why: reason },
+                        DialError::Refused { status, reason, .. } => NameLookup::Other { status, why: reason },
                         DialError::Connect { .. } | DialError::Http { .. } | DialError::TimedOut { .. } => continue,
                     }
                 }
@@ -225,7 +244,7 @@ impl<S: Speech> Roster<S> {
 
     /// Marks the first round of name queries as finished. The number of nodes is then known.
     pub fn were_asked(&self) {
-        self.view.send_modify(|view| view.were_asked = true);
+        self.view.send_modify(|view| view.is_name_query_done = true);
     }
 
     /// Records that the peer at `addr` is called `name`.
@@ -252,7 +271,7 @@ impl<S: Speech> Roster<S> {
         self.view.borrow().peers.clone()
     }
 
-    fn note_silence(&self, addr: &str, why: String) {
+    fn record_query_error(&self, addr: &str, why: String) {
         self.view.send_if_modified(|view| {
             if let Some(said) = view.unnamed.get_mut(addr) {
                 *said = Some(why);
@@ -267,7 +286,7 @@ impl<S: Speech> Roster<S> {
     }
 
     /// Maintains a link to every peer and never returns. `place` is this node's address.
-    pub async fn follow(self: Arc<Self>, place: Place) {
+    pub async fn follow(self: Arc<Self>, place: ServerAddress) {
         let mut views = self.view.subscribe();
         loop {
             let to_dial = {
@@ -291,18 +310,18 @@ impl<S: Speech> Roster<S> {
     ///
     /// # Errors
     /// Returns the reason why this node must not start: a peer has other settings, or knows another node with this name.
-    pub async fn may_start(&self, patience: Duration) -> Result<(), String> {
+    pub async fn may_start(&self, timeout: Duration) -> Result<(), String> {
         let mut views = self.view.subscribe();
-        let (begun, mut deadline) = (Instant::now(), Instant::now() + patience);
+        let (begun, mut deadline) = (Instant::now(), Instant::now() + timeout);
         loop {
             let view = views.borrow_and_update().clone();
-            let calls = &view.calls;
+            let calls = &view.outcomes;
             let mut duplicate = None;
             for (peer, came) in calls {
                 match came {
-                    Came::Well => {}
-                    Came::Otherwise(why) => return Err(view.says_no(*peer, why)),
-                    Came::Duplicate(why) => duplicate = Some(view.says_no(*peer, why)),
+                    DialOutcome::NoConflict => {}
+                    DialOutcome::Misconfigured(why) => return Err(view.rejection_message(*peer, why)),
+                    DialOutcome::Duplicate(why) => duplicate = Some(view.rejection_message(*peer, why)),
                 }
             }
             match duplicate {
@@ -323,8 +342,9 @@ impl<S: Speech> Roster<S> {
     /// connections from the previous boot close. Unreachable peers do not count.
     pub async fn until_duplicate(&self) -> String {
         let mut views = self.view.subscribe();
-        let says =
-            |view: &View| view.calls.iter().find_map(|(peer, came)| Some(view.says_no(*peer, came.duplicate()?)));
+        let says = |view: &View| {
+            view.outcomes.iter().find_map(|(peer, came)| Some(view.rejection_message(*peer, came.duplicate()?)))
+        };
         loop {
             let _ = views.wait_for(|view| says(view).is_some()).await; // cannot fail: `self` owns the sender
             let patience = tokio::time::timeout(DUPLICATE_PATIENCE, views.wait_for(|view| says(view).is_none()));
@@ -354,10 +374,10 @@ impl<S: Speech> Roster<S> {
         let report = |(name, addr): (&NodeId, &String)| {
             let link = links.get(&S::peer(*name));
             let is_connected = link.is_some_and(|link| link.is_up);
-            let Peer { refuses, refused, .. } = state.get(name).cloned().unwrap_or_default();
-            let refuses = refuses.or_else(|| known.0.get(name.as_str()).cloned());
-            let refused = refused.or_else(|| known.1.get(name.as_str()).cloned());
-            let trouble = match (refuses, refused) {
+            let PeerState { remote_rejection, local_rejection, .. } = state.get(name).cloned().unwrap_or_default();
+            let remote_rejection = remote_rejection.or_else(|| known.0.get(name.as_str()).cloned());
+            let local_rejection = local_rejection.or_else(|| known.1.get(name.as_str()).cloned());
+            let trouble = match (remote_rejection, local_rejection) {
                 (Some(why), _) => Some(format!("{name} at {addr} refuses this node: {why}")),
                 (None, Some(why)) if !is_connected => Some(format!("{name} is refused: {why}")),
                 (None, _) if !is_connected => Some(format!("{name} at {addr} is not connected")),
@@ -372,7 +392,9 @@ impl<S: Speech> Roster<S> {
     /// Returns the reason why this node cannot take part yet or why a peer rejects it, if known.
     pub fn refusal(&self) -> Option<String> {
         let of_known = self.known.as_ref().and_then(|known| known.refusal());
-        let refused = |(name, peer): (&NodeId, &Peer)| Some(format!("refused by {name}: {}", peer.refuses.as_ref()?));
+        let refused = |(name, peer): (&NodeId, &PeerState)| {
+            Some(format!("refused by {name}: {}", peer.remote_rejection.as_ref()?))
+        };
         of_known.or_else(|| self.state().iter().find_map(refused))
     }
 
@@ -381,7 +403,7 @@ impl<S: Speech> Roster<S> {
         let value = |text: String| HeaderValue::try_from(text).expect("names and numbers are a header's value");
         headers.insert(SETTINGS, value(self.settings().to_string()));
         headers.insert(BOOT, value(self.boot.to_string()));
-        if let Some(word) = self.cluster.as_ref().and_then(|cluster| cluster.word()) {
+        if let Some(word) = self.cluster.as_ref().and_then(|cluster| cluster.info()) {
             headers.insert(CLUSTER, value(word.to_string()));
         }
         if self.known.is_none() {
@@ -390,9 +412,9 @@ impl<S: Speech> Roster<S> {
     }
 
     /// Adopts the cluster id of an accepted peer if the peer has data, and this node has no data or no cluster id.
-    fn takes(&self, theirs: Option<Word>) {
+    fn adopt_cluster_id(&self, theirs: Option<ClusterInfo>) {
         if let (Some(cluster), Some(theirs)) = (&self.cluster, theirs)
-            && let Err(error) = cluster.meets(theirs)
+            && let Err(error) = cluster.adopt_from_peer(theirs)
         {
             tracing::warn!("{error}. The id of the cluster is not stored");
         }
@@ -400,7 +422,7 @@ impl<S: Speech> Roster<S> {
 
     fn settings(&self) -> Settings {
         let mut settings = self.settings.clone();
-        if self.are_counted {
+        if self.has_node_settings {
             let view = self.view.borrow();
             settings.0.push(("nodes", (view.peers.len() + view.unnamed.len() + 1).to_string()));
             if view.unnamed.is_empty() {
@@ -414,34 +436,34 @@ impl<S: Speech> Roster<S> {
     }
 
     /// Returns true if this node is connected to a process named `peer` whose boot id differs from `boot`.
-    fn is_other_there(&self, peer: NodeId, boot: RandomId) -> bool {
-        let answered = self.view.borrow().answered.get(&peer).copied();
+    fn is_duplicate(&self, peer: NodeId, boot: RandomId) -> bool {
+        let answered = self.view.borrow().dialled_boots.get(&peer).copied();
         answered.is_some_and(|there| there != boot) && self.links.is_up(S::peer(peer))
     }
 
-    fn called(&self, peer: NodeId, came: Came) {
-        self.view.send_if_modified(|view| view.calls.insert(peer, came.clone()) != Some(came));
+    fn record_outcome(&self, peer: NodeId, came: DialOutcome) {
+        self.view.send_if_modified(|view| view.outcomes.insert(peer, came.clone()) != Some(came));
     }
 
-    fn note(&self, peer: NodeId, note: impl FnOnce(&mut Peer)) {
+    fn update_peer(&self, peer: NodeId, note: impl FnOnce(&mut PeerState)) {
         if let Some(peer) = self.state().get_mut(&peer) {
             note(peer);
         }
     }
 
     /// Builds a 409 response for `peer`. Logs the reason only when it changes, because rejected peers keep retrying.
-    fn refuse(&self, peer: NodeId, code: Option<&str>, why: String) -> Box<Reply> {
-        let is_news = self.state().get(&peer).is_some_and(|peer| peer.refused.as_ref() != Some(&why));
+    fn reject(&self, peer: NodeId, code: Option<&str>, why: String) -> Box<Reply> {
+        let is_news = self.state().get(&peer).is_some_and(|peer| peer.local_rejection.as_ref() != Some(&why));
         if is_news {
             tracing::warn!("refused {peer}: {why}");
         }
         let refusal = Box::new(json(StatusCode::CONFLICT, &serde_json::json!({ "error": why, "code": code })));
-        self.note(peer, |peer| peer.refused = Some(why));
+        self.update_peer(peer, |peer| peer.local_rejection = Some(why));
         refusal
     }
 
     /// Builds the 503 response of a node that has not started yet. `own` contains additional identity headers.
-    fn not_yet(&self, own: HeaderMap) -> Box<Reply> {
+    fn not_started_error(&self, own: HeaderMap) -> Box<Reply> {
         let why = format!("{} is about to start", self.id);
         let mut refusal = Box::new(error(StatusCode::SERVICE_UNAVAILABLE, &why));
         refusal.headers_mut().extend(own);
@@ -449,7 +471,7 @@ impl<S: Speech> Roster<S> {
         refusal
     }
 
-    fn state(&self) -> MutexGuard<'_, BTreeMap<NodeId, Peer>> {
+    fn state(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerState>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -460,64 +482,65 @@ impl<S: Speech> Roster<S> {
 }
 
 /// Dials peer `to` at `addr`. Returns `None` if either node has not started yet.
-async fn dial<S: Speech>(
+async fn dial<S: RosterProtocol>(
     addr: &str,
     roster: &Roster<S>,
-    place: &Place,
+    place: &ServerAddress,
     to: NodeId,
 ) -> Result<Option<(TcpStream, Session)>, DialError> {
-    let meeting = roster.known.as_ref().map(|known| Meeting::new(known, to));
-    let call = Caller { roster, to, meeting };
+    let handshake = roster.known.as_ref().map(|known| Handshake::new(known, to));
+    let call = Caller { roster, to, handshake };
     let dialled = peers::dial(addr, S::PROTOCOL, (roster.id, place), to, call).await;
-    let is_known_as_new = roster.known.as_ref().is_some_and(|known| meeting::note(known, to, &dialled));
+    let is_known_as_new = roster.known.as_ref().is_some_and(|known| handshake::record_dial(known, to, &dialled));
     let is_new = roster.known.as_ref().is_some_and(|known| known.is_new());
-    let refuses = refusal_in(&dialled);
-    let came = Came::of(refuses, is_new || is_known_as_new);
-    let is_against = came != Came::Well;
-    roster.called(to, came);
+    let refuses = rejection_in(&dialled);
+    let came = DialOutcome::classify(refuses, is_new || is_known_as_new);
+    let is_against = came != DialOutcome::NoConflict;
+    roster.record_outcome(to, came);
     if dialled.is_ok() || refuses.is_some() {
-        roster.note(to, |peer| peer.refuses = refuses.map(|refused| refused.why.to_owned()));
+        roster.update_peer(to, |peer| peer.remote_rejection = refuses.map(|refused| refused.why.to_owned()));
     }
     // Suppress errors that are reported elsewhere: a starting node exits with the conflict, and a new node logs why it is waiting.
     let is_said_elsewhere = if is_against { !roster.view.borrow().has_started } else { is_known_as_new };
     if is_said_elsewhere { Ok(None) } else { dialled }
 }
 
-struct Caller<'a, S: Speech> {
+struct Caller<'a, S: RosterProtocol> {
     roster: &'a Roster<S>,
     to: NodeId,
-    meeting: Option<Meeting<'a>>,
+    handshake: Option<Handshake<'a>>,
 }
 
-impl<S: Speech> Call for Caller<'_, S> {
+impl<S: RosterProtocol> Call for Caller<'_, S> {
     fn introduce(&self, headers: &mut HeaderMap) {
         self.roster.introduce(headers);
-        if let Some(meeting) = &self.meeting {
+        if let Some(meeting) = &self.handshake {
             meeting.introduce(headers);
         }
     }
 
     fn judge(&mut self, status: StatusCode, headers: &HeaderMap) -> Verdict {
-        let Self { roster, to, meeting } = self;
+        let Self { roster, to, handshake } = self;
         let is_taken = status == StatusCode::SWITCHING_PROTOCOLS;
-        let verdict = match meeting {
-            Some(meeting) => meeting.judge(status, headers, roster.member(*to).as_ref()),
-            None if is_taken => Verdict::Take,
-            None if status == StatusCode::SERVICE_UNAVAILABLE && boot_in(headers).is_some() => Verdict::Leave,
-            None => Verdict::Refused,
+        let verdict = match handshake {
+            Some(handshake) => handshake.judge(status, headers, roster.member(*to).as_ref()),
+            None if is_taken => Verdict::Accept,
+            None if status == StatusCode::SERVICE_UNAVAILABLE && boot_in(headers).is_some() => Verdict::Skip,
+            None => Verdict::RejectedByPeer,
         };
         // A 503 response with a boot id means that the peer has not started yet.
-        if status == StatusCode::SERVICE_UNAVAILABLE && boot_in(headers).is_some() && verdict == Verdict::Refused {
-            return Verdict::Leave;
+        if status == StatusCode::SERVICE_UNAVAILABLE && boot_in(headers).is_some() && verdict == Verdict::RejectedByPeer
+        {
+            return Verdict::Skip;
         }
         match (verdict, boot_in(headers)) {
-            (Verdict::Take, Some(boot)) => {
-                roster.view.send_if_modified(|view| view.answered.insert(*to, boot) != Some(boot));
-                roster.takes(cluster_in(headers));
-                Verdict::Take
+            (Verdict::Accept, Some(boot)) => {
+                roster.view.send_if_modified(|view| view.dialled_boots.insert(*to, boot) != Some(boot));
+                roster.adopt_cluster_id(cluster_in(headers));
+                Verdict::Accept
             }
-            (Verdict::Take, None) => {
-                Verdict::Refuse("it does not say which of its starts it is: run the same version everywhere")
+            (Verdict::Accept, None) => {
+                Verdict::Reject("it does not say which of its starts it is: run the same version everywhere")
             }
             (verdict, _) => verdict,
         }
@@ -528,7 +551,7 @@ fn boot_in(headers: &HeaderMap) -> Option<RandomId> {
     headers.get(BOOT)?.to_str().ok()?.parse().ok()
 }
 
-fn cluster_in(headers: &HeaderMap) -> Option<Word> {
+fn cluster_in(headers: &HeaderMap) -> Option<ClusterInfo> {
     headers.get(CLUSTER)?.to_str().ok()?.parse().ok()
 }
 
@@ -537,12 +560,12 @@ fn cluster_in(headers: &HeaderMap) -> Option<Word> {
 pub(super) struct Introduction {
     settings: String,
     boot: RandomId,
-    cluster: Option<Word>,
+    cluster: Option<ClusterInfo>,
     /// Present only if the peer has a data directory.
     hello: Option<Hello>,
 }
 
-impl<S: Speech> Admission for Roster<S> {
+impl<S: RosterProtocol> Admission for Roster<S> {
     const PROTOCOL: PeerProtocol = S::PROTOCOL;
 
     type Hello = Introduction;
@@ -570,7 +593,7 @@ impl<S: Speech> Admission for Roster<S> {
     fn admit(
         &self,
         from: NodeId,
-        said: &Introduction,
+        intro: &Introduction,
         _addr: Option<&str>,
         _version: Option<Version>,
     ) -> Result<HeaderMap, Box<Reply>> {
@@ -578,8 +601,8 @@ impl<S: Speech> Admission for Roster<S> {
         if self.view.borrow().addrs.is_cut(from) {
             return Err(Box::new(error(StatusCode::FORBIDDEN, &format!("{id} ignores {from}, as POST /cut asked"))));
         }
-        if !self.view.borrow().were_asked {
-            return Err(self.not_yet(HeaderMap::new()));
+        if !self.view.borrow().is_name_query_done {
+            return Err(self.not_started_error(HeaderMap::new()));
         }
         let (peers, unnamed) = (self.peers(), self.unnamed());
         if !peers.contains_key(&from) && !unnamed.is_empty() {
@@ -592,54 +615,54 @@ impl<S: Speech> Admission for Roster<S> {
             let names: Vec<_> = peers.keys().map(NodeId::as_str).collect();
             let why =
                 format!("{from} is none of the peers of {id}, which are {}: check --peer of both", names.join(", "));
-            return Err(self.refuse(from, Some(STRANGER), why));
+            return Err(self.reject(from, Some(UNKNOWN_NODE), why));
         }
-        let differ = self.settings().differ(&said.settings);
+        let differ = self.settings().differences(&intro.settings);
         if !differ.is_empty() {
             let why = format!(
                 "the settings of {from} are not those of {id}: {}; give all nodes the same, and restart them",
                 differ.join(", ")
             );
-            return Err(self.refuse(from, Some(OTHER_SETTINGS), why));
+            return Err(self.reject(from, Some(OTHER_SETTINGS), why));
         }
-        if self.is_other_there(from, said.boot) {
+        if self.is_duplicate(from, intro.boot) {
             let why = format!(
                 "there are two nodes {from}: one answers at {}, and this is another: give every node an id of its own, or stop one of \
                  the two",
                 peers[&from]
             );
-            return Err(self.refuse(from, Some(DUPLICATE), why));
+            return Err(self.reject(from, Some(DUPLICATE), why));
         }
-        if let Some(Err(why)) = self.cluster.as_ref().map(|own| own.check(id.as_str(), from.as_str(), said.cluster)) {
-            return Err(self.refuse(from, None, why));
+        if let Some(Err(why)) = self.cluster.as_ref().map(|own| own.check(id.as_str(), from.as_str(), intro.cluster)) {
+            return Err(self.reject(from, None, why));
         }
-        let mut own = match (&self.known, &said.hello) {
+        let mut own = match (&self.known, &intro.hello) {
             (None, _) => HeaderMap::new(),
-            (Some(_), None) => return Err(Box::new(error(StatusCode::BAD_REQUEST, meeting::NO_HELLO))),
+            (Some(_), None) => return Err(Box::new(error(StatusCode::BAD_REQUEST, handshake::NO_HELLO))),
             (Some(known), Some(hello)) => {
-                meeting::meet(known, from, hello, self.member(from).as_ref())
-                    .map_err(|rejected| meeting::turn_away(known, from, hello, &rejected))?;
-                meeting::welcome(known, id, from, hello)?
+                handshake::verify_peer(known, from, hello, self.member(from).as_ref())
+                    .map_err(|rejected| handshake::reject(known, from, hello, &rejected))?;
+                handshake::accept(known, id, from, hello)?
             }
         };
         if !self.view.borrow().has_started {
-            return Err(self.not_yet(own));
+            return Err(self.not_started_error(own));
         }
-        self.takes(said.cluster);
+        self.adopt_cluster_id(intro.cluster);
         self.introduce(&mut own);
-        self.note(from, |peer| {
-            peer.heard = Some(said.boot);
-            peer.refused = None;
+        self.update_peer(from, |peer| {
+            peer.incoming_boot = Some(intro.boot);
+            peer.local_rejection = None;
         });
         // Forget the boot id from the last dial if it differs. It belongs to an earlier boot of the peer, whose link is down.
-        self.view.send_if_modified(|view| match view.answered.get(&from) {
-            Some(there) if *there != said.boot => view.answered.remove(&from).is_some(),
+        self.view.send_if_modified(|view| match view.dialled_boots.get(&from) {
+            Some(there) if *there != intro.boot => view.dialled_boots.remove(&from).is_some(),
             Some(_) | None => false,
         });
         Ok(own)
     }
 
-    fn introduction(&self) -> Option<HeaderMap> {
+    fn name_query_headers(&self) -> Option<HeaderMap> {
         let mut own = HeaderMap::new();
         self.introduce(&mut own);
         Some(own)
@@ -647,7 +670,7 @@ impl<S: Speech> Admission for Roster<S> {
 
     /// Leaves the messages of `from` in the socket until this node has connected to `from`. A node that can send but cannot be reached must
     /// not become the leader, because it would receive no responses.
-    async fn until_reached(&self, from: NodeId) -> bool {
+    async fn wait_until_connected(&self, from: NodeId) -> bool {
         let reached = async {
             while !self.links.is_up(S::peer(from)) {
                 tokio::time::sleep(REACH_INTERVAL).await;
@@ -663,11 +686,11 @@ impl<S: Speech> Admission for Roster<S> {
         is_reached
     }
 
-    async fn until_unwanted(&self, from: NodeId) {
-        let heard = self.state().get(&from).and_then(|peer| peer.heard);
+    async fn wait_until_revoked(&self, from: NodeId) {
+        let heard = self.state().get(&from).and_then(|peer| peer.incoming_boot);
         let mut views = self.view.subscribe();
         let is_unwanted = |view: &View| {
-            let is_other = view.answered.get(&from).is_some_and(|there| Some(*there) != heard);
+            let is_other = view.dialled_boots.get(&from).is_some_and(|there| Some(*there) != heard);
             view.addrs.is_cut(from) || is_other
         };
         let view = views.wait_for(is_unwanted).await.map(|view| view.addrs.is_cut(from)); // `self` owns the sender

@@ -24,7 +24,7 @@ impl fmt::Display for Settings {
 
 impl Settings {
     /// Describes each difference between these settings and those of another node.
-    pub(super) fn differ(&self, theirs: &str) -> Vec<String> {
+    pub(super) fn differences(&self, theirs: &str) -> Vec<String> {
         let theirs: BTreeMap<_, _> =
             theirs.split(';').map(str::trim).map(|one| one.split_once('=').unwrap_or((one, ""))).collect();
         let changes = self.0.iter().any(|(name, _)| *name == CHANGES) || theirs.contains_key(CHANGES);

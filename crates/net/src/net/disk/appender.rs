@@ -19,28 +19,28 @@ pub(super) struct Appender {
     direct: Option<File>,
     blocks: Blocks,
     /// Number of bytes at the start of `blocks` that are already on the disk.
-    kept: usize,
+    durable_bytes: usize,
 }
 
 impl Appender {
     /// Creates an appender that continues at `offset` of `segment`.
     pub(super) fn new(segment: &Segment, offset: u64) -> Result<Appender, Error> {
         let mut direct = open_direct(&segment.path, segment.size).map_err(Error::io("open", &segment.path))?;
-        let kept = (offset % BLOCK as u64) as usize;
+        let durable_bytes = (offset % BLOCK as u64) as usize;
         let mut blocks = Blocks::default();
         let block = blocks.first(BLOCK);
-        let read = segment.file.read_exact_at(&mut block[..kept], offset - kept as u64);
+        let read = segment.file.read_exact_at(&mut block[..durable_bytes], offset - durable_bytes as u64);
         read.map_err(Error::io("read", &segment.path))?;
         // Some file systems accept `O_DIRECT` on open but reject writes. Test this by rewriting the block unchanged.
         if let Some(file) = &direct
-            && kept > 0
+            && durable_bytes > 0
         {
-            match file.write_all_at(block, offset - kept as u64) {
+            match file.write_all_at(block, offset - durable_bytes as u64) {
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => direct = None,
                 written => written.map_err(Error::io("write to", &segment.path))?,
             }
         }
-        Ok(Appender { direct, blocks, kept })
+        Ok(Appender { direct, blocks, durable_bytes })
     }
 
     /// Returns true if the appender uses direct I/O.
@@ -52,15 +52,15 @@ impl Appender {
     /// Writes `bytes` durably at `offset`, which must be where the previous append ended.
     pub(super) fn append(&mut self, segment: &Segment, bytes: &[u8], offset: u64) -> Result<(), Error> {
         let Some(file) = &self.direct else { return segment.write_durably(bytes, offset) };
-        let end = self.kept + bytes.len();
+        let end = self.durable_bytes + bytes.len();
         let blocks = self.blocks.first(end.next_multiple_of(BLOCK));
-        blocks[self.kept..end].copy_from_slice(bytes);
+        blocks[self.durable_bytes..end].copy_from_slice(bytes);
         blocks[end..].fill(0); // unused space in a segment must stay zero
-        let written = file.write_all_at(blocks, offset - self.kept as u64);
+        let written = file.write_all_at(blocks, offset - self.durable_bytes as u64);
         written.map_err(Error::io("write to", &segment.path))?;
         file.sync_data().map_err(Error::io("make durable", &segment.path))?;
-        self.kept = end % BLOCK;
-        blocks.copy_within(end - self.kept..end, 0);
+        self.durable_bytes = end % BLOCK;
+        blocks.copy_within(end - self.durable_bytes..end, 0);
         Ok(())
     }
 }

@@ -15,16 +15,16 @@ use crate::threads;
 /// A background thread. Dropping it joins the thread, so that no work continues in the directory after the log is closed.
 #[derive(Debug)]
 pub(super) struct Background<T> {
-    haste: Haste,
+    throttle: Throttle,
     /// `None` after the thread has been joined.
     thread: Option<JoinHandle<T>>,
 }
 
 /// Slows down background work. The flag is set when a caller waits for the result, which disables the pauses.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Haste(Arc<AtomicBool>);
+pub(super) struct Throttle(Arc<AtomicBool>);
 
-impl Haste {
+impl Throttle {
     /// Sleeps between two steps of the work, unless a caller waits for the result.
     pub(super) fn pause(&self, length: Duration) {
         if !self.0.load(Ordering::Relaxed) {
@@ -35,18 +35,18 @@ impl Haste {
 
 impl<T: Send + 'static> Background<T> {
     /// Runs `work` on a new thread. Fails only if the thread cannot be spawned.
-    pub(super) fn start(name: &str, work: impl FnOnce(&Haste) -> T + Send + 'static) -> io::Result<Self> {
-        let haste = Haste::default();
+    pub(super) fn start(name: &str, work: impl FnOnce(&Throttle) -> T + Send + 'static) -> io::Result<Self> {
+        let throttle = Throttle::default();
         let thread = threads::spawn(name, {
-            let haste = haste.clone();
-            move || work(&haste)
+            let throttle = throttle.clone();
+            move || work(&throttle)
         })?;
-        Ok(Self { haste, thread: Some(thread) })
+        Ok(Self { throttle, thread: Some(thread) })
     }
 
     /// Disables the pauses and waits for the result.
     pub(super) fn finish(mut self) -> T {
-        let thread = self.hurry().expect("taken here and in drop only");
+        let thread = self.unthrottle().expect("taken here and in drop only");
         thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 
@@ -56,8 +56,8 @@ impl<T: Send + 'static> Background<T> {
 }
 
 impl<T> Background<T> {
-    fn hurry(&mut self) -> Option<JoinHandle<T>> {
-        self.haste.0.store(true, Ordering::Relaxed);
+    fn unthrottle(&mut self) -> Option<JoinHandle<T>> {
+        self.throttle.0.store(true, Ordering::Relaxed);
         let thread = self.thread.take()?;
         thread.thread().unpark();
         Some(thread)
@@ -66,7 +66,7 @@ impl<T> Background<T> {
 
 impl<T> Drop for Background<T> {
     fn drop(&mut self) {
-        if let Some(thread) = self.hurry() {
+        if let Some(thread) = self.unthrottle() {
             let _ = thread.join();
         }
     }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use super::error::Error;
 use super::frame::LogOffset;
-use super::segment::{HEADER_BYTES, is_named, remove, sync_dir};
+use super::segment::{HEADER_BYTES, has_extension, remove, sync_dir};
 
 const EXTENSION: &str = "first";
 
@@ -35,10 +35,10 @@ fn list(dir: &Path) -> Result<Vec<(LogOffset, PathBuf)>, Error> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).map_err(Error::io("list", dir))? {
         let file = entry.map_err(Error::io("list", dir))?.path();
-        if is_named(&file, EXTENSION) {
-            let at = said_by(dir, &file).ok_or_else(|| Error::unknown(file.clone()))?;
-            let said = fs::metadata(&file).map_err(Error::io("examine", &file))?;
-            if said.len() > 0 {
+        if has_extension(&file, EXTENSION) {
+            let at = parse_marker(dir, &file).ok_or_else(|| Error::unknown(file.clone()))?;
+            let metadata = fs::metadata(&file).map_err(Error::io("examine", &file))?;
+            if metadata.len() > 0 {
                 return Err(Error::NewerFile { file }); // this version writes only empty markers
             }
             found.push((at, file));
@@ -49,7 +49,7 @@ fn list(dir: &Path) -> Result<Vec<(LogOffset, PathBuf)>, Error> {
 }
 
 /// Parses the name of a marker file. Markers of earlier versions name only a segment, and refer to its first frame.
-fn said_by(dir: &Path, file: &Path) -> Option<LogOffset> {
+fn parse_marker(dir: &Path, file: &Path) -> Option<LogOffset> {
     let name = file.file_stem()?.to_str()?;
     let (at, named) = match name.split_once('-') {
         Some((segment, offset)) => {

@@ -51,7 +51,7 @@ impl Seal {
         Seal(crc32c_append(crc32c(&salt.to_le_bytes()), &segment.to_le_bytes()))
     }
 
-    fn place(self, offset: u64, len: u32, prev: u32) -> u32 {
+    fn frame_seed(self, offset: u64, len: u32, prev: u32) -> u32 {
         let place = u128::from(offset) | u128::from(len) << 64 | u128::from(prev) << 96;
         crc32c_append(self.0, &place.to_le_bytes())
     }
@@ -60,7 +60,7 @@ impl Seal {
 /// Writes the header at the start of a padded `frame` that will be stored at `offset`. Returns `crc`, the next frame's `prev`.
 pub(super) fn seal(frame: &mut [u8], body_len: usize, seal: Seal, offset: u64, prev: u32) -> u32 {
     let len = u32::try_from(body_len).expect("a batch fits into a segment, and a segment's size into u32");
-    let place = seal.place(offset, len, prev);
+    let place = seal.frame_seed(offset, len, prev);
     let (header, body) = frame.split_at_mut(HEADER_BYTES);
     let crc = crc32c_append(place, body);
     let check = crc32c_append(place, &crc.to_le_bytes());
@@ -107,7 +107,7 @@ pub(super) fn scan(segment: &[u8], start: usize, seal: Seal, chain: u32) -> Scan
         if header.prev != chain {
             break Rest::Damaged("the frame here does not follow the one before it");
         }
-        if !header.body_holds(segment, end, seal) {
+        if !header.is_body_valid(segment, end, seal) {
             break torn_unless_followed(segment, header.end, seal);
         }
         let body = end + HEADER_BYTES;
@@ -145,13 +145,13 @@ impl Header {
         if len == 0 || len as usize > segment.len() - at - HEADER_BYTES {
             return None;
         }
-        let holds = crc32c_append(seal.place(at as u64, len, prev), &crc.to_le_bytes()) == check;
+        let holds = crc32c_append(seal.frame_seed(at as u64, len, prev), &crc.to_le_bytes()) == check;
         let end = padded(at + HEADER_BYTES + len as usize);
         holds.then_some(Header { len, prev, crc, end })
     }
 
-    fn body_holds(&self, segment: &[u8], at: usize, seal: Seal) -> bool {
-        let place = seal.place(at as u64, self.len, self.prev);
+    fn is_body_valid(&self, segment: &[u8], at: usize, seal: Seal) -> bool {
+        let place = seal.frame_seed(at as u64, self.len, self.prev);
         crc32c_append(place, &segment[at + HEADER_BYTES..self.end]) == self.crc
     }
 }

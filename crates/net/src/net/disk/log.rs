@@ -10,7 +10,7 @@ use super::compaction;
 use super::error::Error;
 use super::frame::{self, LogOffset, padded};
 use super::options::Options;
-use super::reserve::{Keeper, Reserve};
+use super::reserve::{Reserve, ReserveFile};
 use super::segment::{self, Filling, Removing, Segment};
 
 /// Records that become durable atomically.
@@ -90,16 +90,16 @@ pub struct Log {
     /// Background removal of the segments before `first`.
     pub(super) removing: Removing,
     /// The reserve for a full disk, if enabled.
-    pub(super) keeper: Option<Keeper>,
+    pub(super) reserve_file: Option<ReserveFile>,
     pub(super) failed: bool,
 }
 
 impl Log {
     /// Starts to reserve disk space for a snapshot of the size set in `reserve`.
     pub fn keep(&mut self, reserve: Reserve) {
-        let mut keeper = Keeper::new(&self.dir, self.options.segment_bytes, reserve);
-        keeper.tend();
-        self.keeper = Some(keeper);
+        let mut keeper = ReserveFile::new(&self.dir, self.options.segment_bytes, reserve);
+        keeper.resize_if_needed();
+        self.reserve_file = Some(keeper);
     }
 
     /// Makes `batch` durable with one write and one fdatasync, empties it and returns its position. Returns `None` for an empty batch.
@@ -144,12 +144,12 @@ impl Log {
             compaction::set(&self.dir, at)?;
             self.removing.start(&self.dir, self.first.segment..at.segment);
             self.first = at;
-            if let Some(keeper) = &mut self.keeper {
-                if keeper.has_spent() {
+            if let Some(keeper) = &mut self.reserve_file {
+                if keeper.is_released() {
                     // Wait for the removal, so that the reserve gets the freed space before the log grows into it.
                     self.removing.finish();
                 }
-                keeper.on_shorter_log();
+                keeper.on_compaction();
             }
         }
         Ok(())
@@ -179,23 +179,23 @@ impl Log {
         }
         // Resize the reserve only after old segments have been removed, because it may need their space.
         if self.removing.is_finished() {
-            self.keeper.iter_mut().for_each(Keeper::tend);
+            self.reserve_file.iter_mut().for_each(ReserveFile::resize_if_needed);
         }
         Ok(at)
     }
 
     /// Switches to the next segment. Segments are preallocated, so an append detects a full disk only here.
     fn rotate(&mut self) -> Result<(), Error> {
-        let filled = self.filled()?;
+        let filled = self.next_segment_file()?;
         self.segment = Segment::create(&self.dir, filled, self.segment.number + 1, self.options, self.chain)?;
         self.offset = segment::HEADER_BYTES as u64;
         self.appender = Appender::new(&self.segment, self.offset)?;
-        self.keeper.iter_mut().for_each(Keeper::on_longer_log);
+        self.reserve_file.iter_mut().for_each(ReserveFile::on_new_segment);
         Ok(())
     }
 
     /// Returns a zero-filled file for the next segment. On a full disk, first waits for pending removals, then releases the reserve.
-    fn filled(&mut self) -> Result<File, Error> {
+    fn next_segment_file(&mut self) -> Result<File, Error> {
         let fill = || segment::fill(&self.dir, self.options.segment_bytes, || ());
         let filled = match self.filling.take() {
             // Retry a failed background fill, because its cause may have gone away.
@@ -209,11 +209,11 @@ impl Log {
                 return Ok(file);
             }
         }
-        if !self.keeper.as_mut().is_some_and(Keeper::gives_back) {
+        if !self.reserve_file.as_mut().is_some_and(ReserveFile::release) {
             return filled;
         }
         let filled = fill()?;
-        self.keeper.iter().for_each(Keeper::is_spent);
+        self.reserve_file.iter().for_each(ReserveFile::notify_released);
         Ok(filled)
     }
 }

@@ -23,7 +23,7 @@ impl Options {
         Options { segment_bytes: Options::DEFAULT_SEGMENT_BYTES, salt }
     }
 
-    pub(super) fn is_possible(segment_bytes: u64) -> bool {
+    pub(super) fn is_valid_segment_size(segment_bytes: u64) -> bool {
         (Options::MIN_SEGMENT_BYTES..=Options::MAX_SEGMENT_BYTES).contains(&segment_bytes)
             && segment_bytes.is_multiple_of(8)
     }

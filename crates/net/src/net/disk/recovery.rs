@@ -35,7 +35,7 @@ impl Log {
     /// [`Error::SegmentBytes`], also if the error occurs during iteration. An existing log can be opened on a full disk, unless its last
     /// segment was shortened, which can cause [`Error::NoSpace`].
     pub fn open(dir: &Path, options: Options) -> Result<Recovery, Error> {
-        if !Options::is_possible(options.segment_bytes) {
+        if !Options::is_valid_segment_size(options.segment_bytes) {
             return Err(Error::SegmentBytes { given: options.segment_bytes });
         }
         segment::prepare_dir(dir)?;
@@ -71,7 +71,7 @@ pub struct Recovery {
     /// The unread part of the current batch.
     batch: Bytes,
     /// The segment being read.
-    segment: Option<Read>,
+    segment: Option<ScannedSegment>,
     access: Access,
     failed: bool,
 }
@@ -97,7 +97,7 @@ impl Iterator for Records {
 
 /// A segment that has been read and checked.
 #[derive(Debug)]
-struct Read {
+struct ScannedSegment {
     segment: Segment,
     file_len: u64,
     /// Start offset of the last intact frame, which ends at `end`.
@@ -109,15 +109,15 @@ struct Read {
 impl Recovery {
     /// Lists the segments of `dir` and checks that none is missing.
     pub(super) fn begin(dir: &Path, options: Options, access: Access) -> Result<Self, Error> {
-        let said = compaction::find(dir)?;
-        let first = said.unwrap_or(LogOffset { segment: 1, offset: segment::HEADER_BYTES as u64 });
+        let marker = compaction::find(dir)?;
+        let first = marker.unwrap_or(LogOffset { segment: 1, offset: segment::HEADER_BYTES as u64 });
         let mut unneeded = segment::list(dir)?;
         let numbers = unneeded.split_off(unneeded.partition_point(|number| *number < first.segment));
         let corrupt = |number, why| Err(Error::Corrupt { file: segment::path(dir, number), offset: 0, why });
         if let Some((missing, _)) = (first.segment..).zip(&numbers).find(|(expected, found)| expected != *found) {
             return corrupt(missing, "the segment is missing, and a later one is there");
         }
-        if said.is_some() && numbers.is_empty() {
+        if marker.is_some() && numbers.is_empty() {
             return corrupt(first.segment, "the segment in which the log begins is missing");
         }
         Ok(Self {
@@ -150,7 +150,7 @@ impl Recovery {
         let dir = self.dir;
         let (segment, offset, cut) = match self.segment {
             Some(read) => {
-                let cut = settle(&read, &self.buffer)?;
+                let cut = repair_tail(&read, &self.buffer)?;
                 (read.segment, read.end as u64, cut)
             }
             None => {
@@ -173,7 +173,7 @@ impl Recovery {
                 filling: None,
                 first: self.first,
                 removing,
-                keeper: None,
+                reserve_file: None,
                 failed: false,
             },
             cut,
@@ -181,7 +181,7 @@ impl Recovery {
     }
 
     /// Returns the next record, or `None` at the end of the log.
-    fn read_on(&mut self) -> Result<Option<Bytes>, Error> {
+    fn next_record(&mut self) -> Result<Option<Bytes>, Error> {
         while self.batch.is_empty() {
             match self.bodies.next() {
                 Some(body) => self.batch = Bytes::copy_from_slice(&self.buffer[body]),
@@ -209,7 +209,7 @@ impl Recovery {
         let scan = frame::scan(&self.buffer, segment::HEADER_BYTES, segment.seal, segment.chain);
         let Scan { mut bodies, end, chain, rest } = scan;
         for body in &bodies {
-            if !adds_up(&self.buffer[body.clone()]) {
+            if !has_valid_lengths(&self.buffer[body.clone()]) {
                 let frame = body.start - frame::HEADER_BYTES;
                 return Err(corrupt(frame as u64, "the frame is whole but its records do not add up"));
             }
@@ -233,7 +233,7 @@ impl Recovery {
         }
         self.chain = chain;
         self.bodies = bodies.into_iter();
-        self.segment = Some(Read { segment, file_len, last_frame, end, torn: rest == Rest::Torn });
+        self.segment = Some(ScannedSegment { segment, file_len, last_frame, end, torn: rest == Rest::Torn });
         Ok(())
     }
 }
@@ -245,15 +245,15 @@ impl Iterator for Recovery {
         if self.failed {
             return None;
         }
-        let read = self.read_on();
+        let read = self.next_record();
         self.failed = read.is_err();
         read.transpose()
     }
 }
 
 /// Zeroes any torn tail of the last segment, restores the segment's size and makes its content durable.
-fn settle(read: &Read, buffer: &[u8]) -> Result<Option<Cut>, Error> {
-    let Read { segment, file_len, last_frame, end, torn } = read;
+fn repair_tail(read: &ScannedSegment, buffer: &[u8]) -> Result<Option<Cut>, Error> {
+    let ScannedSegment { segment, file_len, last_frame, end, torn } = read;
     let (offset, file_len) = (*end as u64, *file_len);
     let mut cut = None;
     if *torn || file_len > segment.size {
@@ -279,7 +279,7 @@ fn settle(read: &Read, buffer: &[u8]) -> Result<Option<Cut>, Error> {
 }
 
 /// Returns true if the length-prefixed records fill `body` exactly.
-fn adds_up(mut body: &[u8]) -> bool {
+fn has_valid_lengths(mut body: &[u8]) -> bool {
     while !body.is_empty() {
         match body.try_get_u32_le() {
             Ok(len) if len as usize <= body.len() => body.advance(len as usize),

@@ -14,7 +14,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 use tokio::sync::Notify;
 
-use super::background::{Background, Haste};
+use super::background::{Background, Throttle};
 use super::segment::{HEADER_BYTES, write_zeros};
 use netbelt_machines::defaults::LOG_FILL_PAUSE;
 
@@ -27,20 +27,21 @@ pub struct Reserve(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    wanted: AtomicU64,
-    held: AtomicU64,
+    snapshot_bytes: AtomicU64,
+    reserved_bytes: AtomicU64,
     spent: Notify,
 }
 
 impl Reserve {
     /// Sets the current size of a snapshot, which determines the size of the reserve.
-    pub fn is_for(&self, snapshot_bytes: u64) {
-        self.0.wanted.store(snapshot_bytes, Ordering::Relaxed);
+    pub fn set_snapshot_bytes(&self, snapshot_bytes: u64) {
+        self.0.snapshot_bytes.store(snapshot_bytes, Ordering::Relaxed);
     }
+    netbelt_machines::renamed!(is_for(self: &Self, snapshot_bytes: u64) => Self::set_snapshot_bytes);
 
     /// Returns the number of reserved bytes.
     pub fn bytes(&self) -> u64 {
-        self.0.held.load(Ordering::Relaxed)
+        self.0.reserved_bytes.load(Ordering::Relaxed)
     }
 
     /// Waits until the reserve has been released because the disk is full.
@@ -51,50 +52,50 @@ impl Reserve {
 
 /// Creates, resizes and releases the reserve file.
 #[derive(Debug)]
-pub(super) struct Keeper {
+pub(super) struct ReserveFile {
     path: PathBuf,
     segment_bytes: u64,
     reserve: Reserve,
-    due: bool,
+    needs_size_check: bool,
     /// True from the release of the reserve until the next compaction. During this time the snapshot needs the space.
-    spent: bool,
+    is_released: bool,
     resizing: Option<Background<()>>,
 }
 
-impl Keeper {
+impl ReserveFile {
     pub(super) fn new(dir: &Path, segment_bytes: u64, reserve: Reserve) -> Self {
         let path = dir.join(FILE);
-        reserve.0.held.store(fs::metadata(&path).map_or(0, |file| file.len()), Ordering::Relaxed);
-        Self { path, segment_bytes, reserve, due: true, spent: false, resizing: None }
+        reserve.0.reserved_bytes.store(fs::metadata(&path).map_or(0, |file| file.len()), Ordering::Relaxed);
+        Self { path, segment_bytes, reserve, needs_size_check: true, is_released: false, resizing: None }
     }
 
     /// Schedules a size check after a new segment was added, because the snapshot may have grown.
-    pub(super) const fn on_longer_log(&mut self) {
-        self.due = !self.spent;
+    pub(super) const fn on_new_segment(&mut self) {
+        self.needs_size_check = !self.is_released;
     }
 
     /// Returns true if the reserve was released and the log has not been compacted since.
-    pub(super) const fn has_spent(&self) -> bool {
-        self.spent
+    pub(super) const fn is_released(&self) -> bool {
+        self.is_released
     }
 
-    pub(super) const fn on_shorter_log(&mut self) {
-        (self.due, self.spent) = (true, false);
+    pub(super) const fn on_compaction(&mut self) {
+        (self.needs_size_check, self.is_released) = (true, false);
     }
 
     /// Resizes the file in the background if a size check is scheduled. A failed resize is retried at the next check.
-    pub(super) fn tend(&mut self) {
-        if !self.due || self.resizing.as_ref().is_some_and(|resizing| !resizing.is_finished()) {
+    pub(super) fn resize_if_needed(&mut self) {
+        if !self.needs_size_check || self.resizing.as_ref().is_some_and(|resizing| !resizing.is_finished()) {
             return;
         }
-        self.due = false;
-        let wanted = self.wanted();
+        self.needs_size_check = false;
+        let wanted = self.target_bytes();
         if wanted == self.reserve.bytes() {
             return;
         }
         let (path, reserve) = (self.path.clone(), self.reserve.clone());
-        let work = move |haste: &Haste| match resize(&path, wanted, || haste.pause(LOG_FILL_PAUSE)) {
-            Ok(()) => reserve.0.held.store(wanted, Ordering::Relaxed),
+        let work = move |throttle: &Throttle| match resize(&path, wanted, || throttle.pause(LOG_FILL_PAUSE)) {
+            Ok(()) => reserve.0.reserved_bytes.store(wanted, Ordering::Relaxed),
             Err(error) => tracing::warn!(
                 "{}: cannot reserve {wanted} bytes for a full disk, only {}: {error}",
                 path.display(),
@@ -106,8 +107,8 @@ impl Keeper {
 
     /// Returns the size to reserve, rounded up to whole segments: a snapshot, the writes made during it, and half a segment. These writes
     /// are at most half the size of the snapshot (see [`SNAPSHOT_PAUSE`](netbelt_machines::defaults::SNAPSHOT_PAUSE)).
-    fn wanted(&self) -> u64 {
-        let snapshot = self.reserve.0.wanted.load(Ordering::Relaxed);
+    fn target_bytes(&self) -> u64 {
+        let snapshot = self.reserve.0.snapshot_bytes.load(Ordering::Relaxed);
         let bytes = snapshot + snapshot / 2 + self.segment_bytes / 2;
         bytes.div_ceil(self.segment_bytes - HEADER_BYTES as u64) * self.segment_bytes
     }
@@ -118,15 +119,15 @@ impl Keeper {
     }
 
     /// Deletes the reserve file. Returns false if no space was freed.
-    pub(super) fn gives_back(&mut self) -> bool {
+    pub(super) fn release(&mut self) -> bool {
         self.resizing.take().into_iter().for_each(Background::finish);
-        let held = self.reserve.0.held.swap(0, Ordering::Relaxed);
-        self.spent |= held > 0;
+        let held = self.reserve.0.reserved_bytes.swap(0, Ordering::Relaxed);
+        self.is_released |= held > 0;
         held > 0 && fs::remove_file(&self.path).is_ok()
     }
 
     /// Notifies the log's owner that the reserve was released.
-    pub(super) fn is_spent(&self) {
+    pub(super) fn notify_released(&self) {
         self.reserve.0.spent.notify_one();
     }
 }

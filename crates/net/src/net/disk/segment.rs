@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use crc32c::crc32c;
 use rustix::fs::OFlags;
 
-use super::background::{Background, Haste};
+use super::background::{Background, Throttle};
 use super::error::Error;
 use super::frame::{Seal, ZEROS};
 use super::options::Options;
@@ -106,7 +106,7 @@ impl Segment {
             return Err(corrupt(NUMBER_AT, "the number in the segment's header is not the one in its name"));
         }
         let size = u64_at(&header, SIZE_AT);
-        if header[FORMAT_AT] != FORMAT || !Options::is_possible(size) {
+        if header[FORMAT_AT] != FORMAT || !Options::is_valid_segment_size(size) {
             return Err(corrupt(FORMAT_AT, "the segment's header holds values that were never written"));
         }
         let (chain, seal) = (u32_at(&header, CHAIN_AT), Seal::new(u64_at(&header, SALT_AT), number));
@@ -146,7 +146,7 @@ impl Filling {
     /// Starts to fill the file. Fails only if the thread cannot be spawned.
     pub(super) fn start(dir: &Path, size: u64) -> io::Result<Filling> {
         let dir = dir.to_path_buf();
-        Background::start("log-fill", move |haste| fill(&dir, size, || haste.pause(LOG_FILL_PAUSE))).map(Filling)
+        Background::start("log-fill", move |throttle| fill(&dir, size, || throttle.pause(LOG_FILL_PAUSE))).map(Filling)
     }
 
     /// Waits for the file, which is then passed to [`Segment::create`]. Errors such as a full disk are reported only here.
@@ -170,9 +170,9 @@ impl Removing {
         let left = |error: &dyn std::fmt::Display| {
             tracing::warn!("cannot delete old segments of the log before the next start: {error}");
         };
-        let started = Background::start("log-remove", move |haste| {
+        let started = Background::start("log-remove", move |throttle| {
             for path in paths {
-                if let Err(error) = shrink(&path, haste).and_then(|()| remove(&path)) {
+                if let Err(error) = shrink(&path, throttle).and_then(|()| remove(&path)) {
                     left(&error);
                 }
             }
@@ -194,7 +194,7 @@ impl Removing {
 }
 
 /// Truncates a file in steps before its removal, so that its blocks are freed gradually.
-fn shrink(path: &Path, haste: &Haste) -> Result<(), Error> {
+fn shrink(path: &Path, throttle: &Throttle) -> Result<(), Error> {
     let file = match OpenOptions::new().write(true).open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         opened => opened.map_err(Error::io("open", path))?,
@@ -203,7 +203,7 @@ fn shrink(path: &Path, haste: &Haste) -> Result<(), Error> {
     while size > LOG_REMOVE_PIECE {
         size -= LOG_REMOVE_PIECE;
         file.set_len(size).map_err(Error::io("shorten", path))?;
-        haste.pause(LOG_REMOVE_PAUSE);
+        throttle.pause(LOG_REMOVE_PAUSE);
     }
     Ok(())
 }
@@ -261,7 +261,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<u64>, Error> {
     let mut numbers = Vec::new();
     for entry in fs::read_dir(dir).map_err(Error::io("list", dir))? {
         let file = entry.map_err(Error::io("list", dir))?.path();
-        if !is_named(&file, "log") {
+        if !has_extension(&file, "log") {
             continue;
         }
         let number: Option<u64> = file.file_stem().and_then(|stem| stem.to_str()?.parse().ok());
@@ -275,7 +275,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<u64>, Error> {
 }
 
 /// Returns true if the file has `extension`, optionally followed by digits that a newer version may add.
-pub(super) fn is_named(file: &Path, extension: &str) -> bool {
+pub(super) fn has_extension(file: &Path, extension: &str) -> bool {
     let found = file.extension().and_then(|found| found.to_str()).and_then(|found| found.strip_prefix(extension));
     found.is_some_and(|rest| rest.bytes().all(|byte| byte.is_ascii_digit()))
 }

@@ -65,7 +65,7 @@ pub struct BootHistory {
 pub struct InvalidBootHistory;
 
 #[derive(Serialize, Deserialize)]
-struct Written {
+struct HistoryFile {
     format: u32,
     number: u64,
     #[serde(rename = "marks")]
@@ -82,7 +82,7 @@ impl BootHistory {
         let file = dir.join(STARTS);
         let damaged = |why: String| DataDirError::Damaged { path: file.clone(), why };
         // The file is missing at the first start, and after an upgrade from a version without a boot history.
-        let before = read_json(&file, FORMAT)?.unwrap_or(Written { format: FORMAT, number: 0, ids: Vec::new() });
+        let before = read_json(&file, FORMAT)?.unwrap_or(HistoryFile { format: FORMAT, number: 0, ids: Vec::new() });
         let last = Self::new(before.number, before.ids.clone());
         let number = before.number.checked_add(1).ok_or_else(|| damaged("no node starts so often".to_owned()))?;
         let ids: Vec<_> = [fresh].into_iter().chain(before.ids).collect();
@@ -99,7 +99,7 @@ impl BootHistory {
 
     fn write(&self, dir: &Path) -> Result<(), DataDirError> {
         write_durably(dir, STARTS, |_| {
-            let written = Written { format: FORMAT, number: self.number, ids: self.ids.clone() };
+            let written = HistoryFile { format: FORMAT, number: self.number, ids: self.ids.clone() };
             serde_json::to_vec(&written).expect("starts are JSON")
         })
     }
@@ -115,9 +115,10 @@ impl BootHistory {
 
     /// Returns the latest [`MAX_STARTS`] boots, which a node sends in every hello.
     #[must_use]
-    pub fn latest_told(&self) -> Self {
+    pub fn recent(&self) -> Self {
         Self { number: self.number, ids: self.ids.iter().take(MAX_STARTS).copied().collect() }
     }
+    netbelt_machines::renamed!(latest_told(self: &Self) -> Self => Self::recent);
 
     /// Returns the boot with this number, or `None` if its id is not in the history.
     pub fn of(&self, number: u64) -> Option<Boot> {
@@ -126,9 +127,10 @@ impl BootHistory {
     }
 
     /// Returns true if boot `number` is older than all boots in this history.
-    pub fn is_before_told(&self, number: u64) -> bool {
+    pub fn is_before_oldest(&self, number: u64) -> bool {
         number + self.ids.len() as u64 <= self.number
     }
+    netbelt_machines::renamed!(is_before_told(self: &Self, number: u64) -> bool => Self::is_before_oldest);
 
     /// Returns true if `start` is in this history. Returns false for an old boot whose id has been deleted.
     pub fn contains(&self, start: Boot) -> bool {
@@ -200,7 +202,7 @@ mod tests {
     }
 
     /// Creates a history of `times` boots in `dir`. Each boot's id equals its number.
-    fn started(dir: &Path, times: usize) -> BootHistory {
+    fn history_with_boots(dir: &Path, times: usize) -> BootHistory {
         let marks = (1..times as u64).rev().map(RandomId).collect();
         BootHistory { number: times as u64 - 1, ids: marks }.write(dir).unwrap();
         BootHistory::begin(dir, RandomId(times as u64)).unwrap()
@@ -210,9 +212,9 @@ mod tests {
     fn all_boots_are_kept_but_only_recent_ones_are_sent() {
         let dir = tempfile::tempdir().unwrap();
         let times = 3 * MAX_STARTS;
-        let starts = started(dir.path(), times);
+        let starts = history_with_boots(dir.path(), times);
         assert!((1..=times as u64).all(|number| starts.of(number) == Some(start(number, number))));
-        let told: BootHistory = starts.latest_told().to_string().parse().unwrap();
+        let told: BootHistory = starts.recent().to_string().parse().unwrap();
         let oldest = (times - MAX_STARTS + 1) as u64;
         assert!(told.contains(start(oldest, oldest)) && !told.contains(start(oldest - 1, oldest - 1)));
         let text = starts.of(1).unwrap().to_string();
@@ -226,7 +228,7 @@ mod tests {
     fn old_boot_ids_are_deleted_only_if_members_know_later_one() {
         let dir = tempfile::tempdir().unwrap();
         let times = 4 * MAX_STARTS;
-        let mut starts = started(dir.path(), times);
+        let mut starts = history_with_boots(dir.path(), times);
         for (known, kept) in [(1, times), (times / 3, times), (times, MAX_STARTS)] {
             starts.forget_before(known as u64, dir.path()).unwrap();
             assert_eq!(starts.ids.len(), kept, "{known} is known");

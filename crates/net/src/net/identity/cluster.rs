@@ -28,7 +28,7 @@ const EMPTY: &str = "; empty";
 #[derive(Debug)]
 pub struct Cluster {
     dir: PathBuf,
-    is: Mutex<State>,
+    state: Mutex<State>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -39,11 +39,14 @@ struct State {
 
 /// The cluster id and data flag that a node sends to its peers. The text form is `5e..` or `5e..; empty`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Word {
+pub struct ClusterInfo {
     pub id: RandomId,
     /// True if the node has data of this cluster.
     pub has_data: bool,
 }
+
+#[deprecated = "renamed to `ClusterInfo`"]
+pub type Word = ClusterInfo;
 
 #[derive(Deserialize, Serialize)]
 struct File {
@@ -58,31 +61,33 @@ impl Cluster {
     /// If the file is damaged, has a newer format or cannot be read.
     pub fn open(dir: &Path, has_data: bool) -> Result<Self, DataDirError> {
         let file: Option<File> = files::read_json(&dir.join(CLUSTER), FORMAT)?;
-        let is = Mutex::new(State { id: file.map(|file| file.cluster), has_data });
-        Ok(Self { dir: dir.to_owned(), is })
+        let state = Mutex::new(State { id: file.map(|file| file.cluster), has_data });
+        Ok(Self { dir: dir.to_owned(), state })
     }
 
     /// Returns the cluster information to send to peers, or `None` if this node has no cluster id yet.
-    pub fn word(&self) -> Option<Word> {
-        let State { id, has_data } = *self.is();
-        id.map(|id| Word { id, has_data })
+    pub fn info(&self) -> Option<ClusterInfo> {
+        let State { id, has_data } = *self.state();
+        id.map(|id| ClusterInfo { id, has_data })
     }
+    netbelt_machines::renamed!(word(self: &Self) -> Option<ClusterInfo> => Self::info);
 
     pub fn has_data(&self) -> bool {
-        self.is().has_data
+        self.state().has_data
     }
 
     /// Records that this node has data.
-    pub fn gets_data(&self) {
-        self.is().has_data = true;
+    pub fn set_has_data(&self) {
+        self.state().has_data = true;
     }
+    netbelt_machines::renamed!(gets_data(self: &Self) => Self::set_has_data);
 
     /// Checks that this node (`me`) may communicate with `peer`, which sent `theirs`.
     ///
     /// # Errors
     /// If both nodes have data of different clusters. The error is a message for both nodes.
-    pub fn check(&self, me: &str, peer: &str, theirs: Option<Word>) -> Result<(), String> {
-        match (self.word(), theirs) {
+    pub fn check(&self, me: &str, peer: &str, theirs: Option<ClusterInfo>) -> Result<(), String> {
+        match (self.info(), theirs) {
             (Some(ours), Some(theirs)) if ours.id != theirs.id && ours.has_data && theirs.has_data => Err(format!(
                 "{peer} has data of cluster {}, and {me} has data of cluster {} in {}. Check --peer and --data-dir of both nodes; \
                  see docs/nodes.md, 'Two clusters'",
@@ -98,41 +103,43 @@ impl Cluster {
     ///
     /// # Errors
     /// If the write fails. The state is then unchanged.
-    pub fn meets(&self, theirs: Word) -> Result<(), DataDirError> {
-        let State { id, has_data } = *self.is();
+    pub fn adopt_from_peer(&self, theirs: ClusterInfo) -> Result<(), DataDirError> {
+        let State { id, has_data } = *self.state();
         if theirs.has_data && (id.is_none() || !has_data) {
-            self.is_of(theirs.id)?;
-            self.gets_data();
+            self.set_id(theirs.id)?;
+            self.set_has_data();
         }
         Ok(())
     }
+    netbelt_machines::renamed!(meets(self: &Self, theirs: ClusterInfo) -> Result<(), DataDirError> => Self::adopt_from_peer);
 
     /// Sets the cluster id. The id is durable when this returns.
     ///
     /// # Errors
     /// If the write fails. The state is then unchanged.
-    pub fn is_of(&self, cluster: RandomId) -> Result<(), DataDirError> {
-        let mut is = self.is();
-        if is.id != Some(cluster) {
+    pub fn set_id(&self, cluster: RandomId) -> Result<(), DataDirError> {
+        let mut state = self.state();
+        if state.id != Some(cluster) {
             let json = serde_json::to_vec(&File { format: FORMAT, cluster }).expect("a number is a string");
             files::write_durably(&self.dir, CLUSTER, |_| json)?;
-            is.id = Some(cluster);
+            state.id = Some(cluster);
         }
         Ok(())
     }
+    netbelt_machines::renamed!(is_of(self: &Self, cluster: RandomId) -> Result<(), DataDirError> => Self::set_id);
 
-    fn is(&self) -> MutexGuard<'_, State> {
-        self.is.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl fmt::Display for Word {
+impl fmt::Display for ClusterInfo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}{}", self.id, if self.has_data { "" } else { EMPTY })
     }
 }
 
-impl FromStr for Word {
+impl FromStr for ClusterInfo {
     type Err = InvalidRandomId;
 
     fn from_str(text: &str) -> Result<Self, InvalidRandomId> {
@@ -145,27 +152,27 @@ impl FromStr for Word {
 mod tests {
     use super::*;
 
-    fn word(id: u64, has_data: bool) -> Word {
-        Word { id: RandomId(id), has_data }
+    fn info(id: u64, has_data: bool) -> ClusterInfo {
+        ClusterInfo { id: RandomId(id), has_data }
     }
 
     #[test]
     fn empty_node_adopts_id_and_node_with_data_rejects_other_id() {
         let dir = tempfile::tempdir().unwrap();
         let cluster = Cluster::open(dir.path(), false).unwrap();
-        assert!(cluster.word().is_none() && cluster.check("n1", "n2", Some(word(7, true))).is_ok());
-        cluster.meets(word(7, false)).unwrap();
-        assert_eq!(cluster.word(), None, "the id of a peer without data is not adopted");
-        cluster.is_of(RandomId(8)).unwrap();
-        assert!(cluster.check("n1", "n2", Some(word(9, true))).is_ok());
-        cluster.meets(word(9, true)).unwrap();
+        assert!(cluster.info().is_none() && cluster.check("n1", "n2", Some(info(7, true))).is_ok());
+        cluster.adopt_from_peer(info(7, false)).unwrap();
+        assert_eq!(cluster.info(), None, "the id of a peer without data is not adopted");
+        cluster.set_id(RandomId(8)).unwrap();
+        assert!(cluster.check("n1", "n2", Some(info(9, true))).is_ok());
+        cluster.adopt_from_peer(info(9, true)).unwrap();
         assert!(cluster.has_data(), "it gets what the other has");
-        cluster.meets(word(10, true)).unwrap();
-        cluster.meets(word(10, false)).unwrap();
+        cluster.adopt_from_peer(info(10, true)).unwrap();
+        cluster.adopt_from_peer(info(10, false)).unwrap();
         let again = Cluster::open(dir.path(), true).unwrap();
-        assert_eq!((cluster.word(), again.word()), (Some(word(9, true)), Some(word(9, true))));
-        assert!(again.check("n1", "n2", None).is_ok() && again.check("n1", "n2", Some(word(10, false))).is_ok());
-        let refused = again.check("n1", "n2", Some(word(10, true))).unwrap_err();
+        assert_eq!((cluster.info(), again.info()), (Some(info(9, true)), Some(info(9, true))));
+        assert!(again.check("n1", "n2", None).is_ok() && again.check("n1", "n2", Some(info(10, false))).is_ok());
+        let refused = again.check("n1", "n2", Some(info(10, true))).unwrap_err();
         assert!(refused.contains(dir.path().to_str().unwrap()) && refused.contains("000000000000000a"), "{refused}");
         std::fs::write(dir.path().join(CLUSTER), "{").unwrap();
         assert!(matches!(Cluster::open(dir.path(), true), Err(DataDirError::Damaged { .. })));
@@ -173,9 +180,9 @@ mod tests {
 
     #[test]
     fn cluster_info_round_trips_through_text() {
-        for word in [word(7, true), word(u64::MAX, false)] {
-            assert_eq!(word.to_string().parse::<Word>().unwrap(), word);
+        for word in [info(7, true), info(u64::MAX, false)] {
+            assert_eq!(word.to_string().parse::<ClusterInfo>().unwrap(), word);
         }
-        assert!("; empty".parse::<Word>().is_err() && "7".parse::<Word>().is_err());
+        assert!("; empty".parse::<ClusterInfo>().is_err() && "7".parse::<ClusterInfo>().is_err());
     }
 }

@@ -6,9 +6,9 @@ use std::os::unix::fs::MetadataExt;
 use rustix::fs::{Gid, Uid, XattrFlags, fchown, fgetxattr, flistxattr, fsetxattr};
 
 /// Linux limits the names of all attributes of a file, and the value of each, to this size.
-const MOST: usize = 64 * 1024;
+const MAX_XATTR_BYTES: usize = 64 * 1024;
 /// Prefixes of the attributes that a new version of a file inherits. Others, such as capabilities, must not pass to a new content.
-const KEPT: [&[u8]; 3] = [b"user.", b"system.posix_acl_access\0", b"security.selinux\0"];
+const INHERITED_PREFIXES: [&[u8]; 3] = [b"user.", b"system.posix_acl_access\0", b"security.selinux\0"];
 
 /// Copies the owner, the access control list and the extended attributes from `old` to `new`. Ignores errors such as missing permissions.
 pub(super) fn copy(old: &File, new: &File) {
@@ -20,13 +20,14 @@ pub(super) fn copy(old: &File, new: &File) {
             let _ = fchown(new, None, group);
         }
     }
-    let mut names = vec![0; MOST];
+    let mut names = vec![0; MAX_XATTR_BYTES];
     let Ok(len) = flistxattr(old, &mut names[..]) else { return };
     let mut value = Vec::new();
-    for name in
-        names[..len].split_inclusive(|byte| *byte == 0).filter(|name| KEPT.iter().any(|kept| name.starts_with(kept)))
+    for name in names[..len]
+        .split_inclusive(|byte| *byte == 0)
+        .filter(|name| INHERITED_PREFIXES.iter().any(|kept| name.starts_with(kept)))
     {
-        value.resize(MOST, 0);
+        value.resize(MAX_XATTR_BYTES, 0);
         let name = &name[..name.len() - 1];
         if let Ok(len) = fgetxattr(old, name, &mut value[..]) {
             let _ = fsetxattr(new, name, &value[..len], XattrFlags::empty());

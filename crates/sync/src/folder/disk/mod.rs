@@ -27,17 +27,17 @@ use rustix::path::Arg;
 use flusher::Flusher;
 use spelling::Spelling;
 
-use super::file_system::{FileSystem, Kind, Stat, copy_by_hand, is_absent, not_a_file};
+use super::file_system::{FileSystem, Kind, Stat, copy_with_buffer, is_absent, not_a_file};
 use crate::merge::{PRIVATE, RelPath, WallTime};
 
 /// The maximum path length that a system call accepts, in bytes.
-const LONGEST: usize = 4095;
+const MAX_SYSCALL_PATH: usize = 4095;
 
 /// The block size for reflinks. File systems can share only whole blocks between files.
 const BLOCK: u64 = 4096;
 
 /// The maximum number of directories in `.sync` that are kept open.
-const KEPT: usize = 64;
+const MAX_CACHED_DIRECTORIES: usize = 64;
 
 const DIRECTORY: OFlags = OFlags::PATH.union(OFlags::DIRECTORY);
 const BELOW: ResolveFlags = ResolveFlags::BENEATH.union(ResolveFlags::NO_SYMLINKS).union(ResolveFlags::NO_MAGICLINKS);
@@ -47,10 +47,10 @@ const BELOW: ResolveFlags = ResolveFlags::BENEATH.union(ResolveFlags::NO_SYMLINK
 pub struct Disk {
     root: Arc<OwnedFd>,
     /// True if the kernel supports `openat2`. Linux before 5.6 and some containers do not.
-    resolves: bool,
+    has_openat2: bool,
     /// Open directories in `.sync`, by path. User directories are never cached, because a user can move them out of the root at any time,
     /// and a cached descriptor would then point outside the root.
-    kept: Mutex<BTreeMap<RelPath, Arc<OwnedFd>>>,
+    directory_cache: Mutex<BTreeMap<RelPath, Arc<OwnedFd>>>,
     spelling: Spelling,
     flusher: Flusher,
 }
@@ -62,15 +62,15 @@ impl Disk {
     /// Fails if `root` is missing, unreadable or not a directory.
     pub fn open(root: &Path) -> io::Result<Self> {
         let root = fs::open(root, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
-        let resolves = fs::openat2(&root, ".", DIRECTORY | OFlags::CLOEXEC, Mode::empty(), BELOW).is_ok();
-        let (kept, spelling, flusher) = Default::default();
-        Ok(Self { root: Arc::new(root), resolves, kept, spelling, flusher })
+        let has_openat2 = fs::openat2(&root, ".", DIRECTORY | OFlags::CLOEXEC, Mode::empty(), BELOW).is_ok();
+        let (directory_cache, spelling, flusher) = Default::default();
+        Ok(Self { root: Arc::new(root), has_openat2, directory_cache, spelling, flusher })
     }
 
     /// Disables `openat2`, to test the fallback for old kernels.
     #[cfg(test)]
     pub(crate) fn without_openat2(mut self) -> Self {
-        self.resolves = false;
+        self.has_openat2 = false;
         self
     }
 
@@ -81,7 +81,7 @@ impl Disk {
         loop {
             let (step, after) = self.first_step(rest);
             let flags = OFlags::CLOEXEC | OFlags::NOFOLLOW | if after.is_empty() { flags } else { DIRECTORY };
-            let opened = if self.resolves {
+            let opened = if self.has_openat2 {
                 fs::openat2(&directory, step, flags, Mode::empty(), BELOW)
             } else {
                 fs::openat(&directory, step, flags, Mode::empty())
@@ -98,28 +98,28 @@ impl Disk {
     /// Splits `path` into the part that one system call can open, and the rest. Without `openat2`, the first part is a single name.
     fn first_step<'a>(&self, path: &'a [u8]) -> (&'a [u8], &'a [u8]) {
         let is_slash = |byte: &u8| *byte == b'/';
-        let end = match self.resolves {
-            true if path.len() <= LONGEST => None,
-            true => path[..=LONGEST].iter().rposition(is_slash),
+        let end = match self.has_openat2 {
+            true if path.len() <= MAX_SYSCALL_PATH => None,
+            true => path[..=MAX_SYSCALL_PATH].iter().rposition(is_slash),
             false => path.iter().position(is_slash),
         };
         end.map_or((path, b""), |end| (&path[..end], &path[end + 1..]))
     }
 
     /// Returns the open parent directory of `path`, and the last component of `path`.
-    fn place<'a>(&self, path: &'a RelPath) -> io::Result<(Arc<OwnedFd>, &'a [u8])> {
+    fn open_parent<'a>(&self, path: &'a RelPath) -> io::Result<(Arc<OwnedFd>, &'a [u8])> {
         let Some(parent) = path.parent() else { return Ok((Arc::clone(&self.root), b".")) };
         if parent.is_root() {
             return Ok((Arc::clone(&self.root), path.name()));
         }
         let is_own = parent.as_bytes().split(|byte| *byte == b'/').next() == Some(PRIVATE);
-        if is_own && let Some(directory) = self.kept().get(&parent) {
+        if is_own && let Some(directory) = self.lock_cache().get(&parent) {
             return Ok((Arc::clone(directory), path.name()));
         }
         let directory = Arc::new(self.open_at(&parent, DIRECTORY)?);
         if is_own {
-            let mut kept = self.kept();
-            if kept.len() == KEPT {
+            let mut kept = self.lock_cache();
+            if kept.len() == MAX_CACHED_DIRECTORIES {
                 kept.clear();
             }
             kept.insert(parent, Arc::clone(&directory));
@@ -127,23 +127,23 @@ impl Disk {
         Ok((directory, path.name()))
     }
 
-    fn kept(&self) -> MutexGuard<'_, BTreeMap<RelPath, Arc<OwnedFd>>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_cache(&self) -> MutexGuard<'_, BTreeMap<RelPath, Arc<OwnedFd>>> {
+        self.directory_cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn rename(&self, from: &RelPath, to: &RelPath, flags: RenameFlags) -> io::Result<()> {
-        let ((there, old), (here, new)) = (self.place(from)?, self.place(to)?);
+        let ((there, old), (here, new)) = (self.open_parent(from)?, self.open_parent(to)?);
         fs::renameat_with(&there, old, &here, new, flags)?;
-        self.forget(from);
-        self.forget(to);
+        self.evict_from_cache(from);
+        self.evict_from_cache(to);
         self.spelling.record(Some(from).filter(|_| flags != RenameFlags::EXCHANGE), Some(to));
         Ok(())
     }
 
     /// Renames without overwriting, on file systems such as NFS that lack `RENAME_NOREPLACE`. A file is first hard-linked to its new name,
     /// which fails if that name exists. A directory cannot be hard-linked, but its rename can only overwrite an empty directory.
-    fn rename_new_by_hand(&self, from: &RelPath, to: &RelPath) -> io::Result<()> {
-        let ((there, old), (here, new)) = (self.place(from)?, self.place(to)?);
+    fn rename_new_fallback(&self, from: &RelPath, to: &RelPath) -> io::Result<()> {
+        let ((there, old), (here, new)) = (self.open_parent(from)?, self.open_parent(to)?);
         if fs::linkat(&there, old, &here, new, AtFlags::empty()).is_ok() {
             return self.remove_file(from);
         }
@@ -166,8 +166,8 @@ impl Disk {
     }
 
     /// Removes `path` and its descendants from the directory cache.
-    fn forget(&self, path: &RelPath) {
-        let mut kept = self.kept();
+    fn evict_from_cache(&self, path: &RelPath) {
+        let mut kept = self.lock_cache();
         while let Some((gone, _)) = kept.range(path..).next().filter(|(kept, _)| *kept == path || kept.is_below(path)) {
             let gone = gone.clone();
             kept.remove(&gone);
@@ -203,7 +203,7 @@ impl FileSystem for Disk {
     }
 
     fn stat(&self, path: &RelPath) -> io::Result<Stat> {
-        let (directory, name) = self.place(path)?;
+        let (directory, name) = self.open_parent(path)?;
         Ok(stat_at(directory, name)?)
     }
 
@@ -216,7 +216,7 @@ impl FileSystem for Disk {
     }
 
     fn read_link(&self, path: &RelPath) -> io::Result<Box<[u8]>> {
-        let (directory, name) = self.place(path)?;
+        let (directory, name) = self.open_parent(path)?;
         Ok(fs::readlinkat(directory, name, Vec::new())?.into_bytes().into())
     }
 
@@ -233,13 +233,13 @@ impl FileSystem for Disk {
     }
 
     fn create(&self, path: &RelPath) -> io::Result<File> {
-        let (directory, name) = self.place(path)?;
+        let (directory, name) = self.open_parent(path)?;
         let flags = OFlags::CREATE | OFlags::EXCL | OFlags::RDWR | OFlags::CLOEXEC;
         Ok(fs::openat(directory, name, flags, Mode::RUSR | Mode::WUSR)?.into())
     }
 
     fn open_to_write(&self, path: &RelPath) -> io::Result<File> {
-        let (directory, name) = self.place(path)?;
+        let (directory, name) = self.open_parent(path)?;
         Ok(fs::openat(directory, name, OFlags::RDWR | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?.into())
     }
 
@@ -305,7 +305,7 @@ impl FileSystem for Disk {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(Errno::XDEV | Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP | Errno::PERM) => {
-                    return copy_by_hand(self, from, read..range.end, to, write);
+                    return copy_with_buffer(self, from, read..range.end, to, write);
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -323,7 +323,7 @@ impl FileSystem for Disk {
     }
 
     fn set_mode(&self, path: &RelPath, mode: u32) -> io::Result<()> {
-        let (directory, name) = self.place(path)?;
+        let (directory, name) = self.open_parent(path)?;
         let there = fs::openat(directory, name, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
         let stat = stat_open(&there)?;
         let others = match stat.kind {
@@ -340,7 +340,7 @@ impl FileSystem for Disk {
     }
 
     fn set_mtime(&self, path: &RelPath, mtime: WallTime) -> io::Result<()> {
-        let (directory, name) = self.place(path)?;
+        let (directory, name) = self.open_parent(path)?;
         Ok(fs::utimensat(directory, name, &times_of(mtime), AtFlags::SYMLINK_NOFOLLOW)?)
     }
 
@@ -370,14 +370,14 @@ impl FileSystem for Disk {
     }
 
     fn make_directory(&self, path: &RelPath, mode: u32) -> io::Result<()> {
-        let (directory, name) = self.place(path)?;
+        let (directory, name) = self.open_parent(path)?;
         fs::mkdirat(directory, name, Mode::RWXU)?;
         self.spelling.record(None, Some(path));
         self.set_mode(path, mode)
     }
 
     fn make_symlink(&self, path: &RelPath, target: &[u8]) -> io::Result<()> {
-        let (directory, name) = self.place(path)?;
+        let (directory, name) = self.open_parent(path)?;
         Ok(fs::symlinkat(target, directory, name)?)
     }
 
@@ -391,7 +391,7 @@ impl FileSystem for Disk {
     fn rename_new(&self, from: &RelPath, to: &RelPath) -> io::Result<()> {
         match self.rename(from, to, RenameFlags::NOREPLACE) {
             Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::INVAL | Errno::NOSYS)) => {
-                self.rename_new_by_hand(from, to)
+                self.rename_new_fallback(from, to)
             }
             done => done,
         }
@@ -402,16 +402,16 @@ impl FileSystem for Disk {
     }
 
     fn remove_file(&self, path: &RelPath) -> io::Result<()> {
-        let (directory, name) = self.place(path)?;
+        let (directory, name) = self.open_parent(path)?;
         fs::unlinkat(directory, name, AtFlags::empty())?;
         self.spelling.record(Some(path), None);
         Ok(())
     }
 
     fn remove_directory(&self, path: &RelPath) -> io::Result<()> {
-        let (directory, name) = self.place(path)?;
+        let (directory, name) = self.open_parent(path)?;
         fs::unlinkat(directory, name, AtFlags::REMOVEDIR)?;
-        self.forget(path);
+        self.evict_from_cache(path);
         self.spelling.record(Some(path), None);
         Ok(())
     }
@@ -434,7 +434,7 @@ fn stat_open(file: impl AsFd) -> Result<Stat, Errno> {
 
 fn stat_of(stat: &Statx) -> Stat {
     /// Marks a mount point. No real device number has this bit.
-    const TOP: u64 = 1 << 63;
+    const MOUNT_POINT_BIT: u64 = 1 << 63;
     let kind = match FileType::from_raw_mode(stat.stx_mode.into()) {
         FileType::RegularFile => Kind::File,
         FileType::Directory => Kind::Directory,
@@ -457,7 +457,7 @@ fn stat_of(stat: &Statx) -> Stat {
         mtime: time(stat.stx_mtime),
         ctime: time(stat.stx_ctime),
         inode: stat.stx_ino ^ born.wrapping_mul(0x9e37_79b9_7f4a_7c15),
-        device: fs::makedev(stat.stx_dev_major, stat.stx_dev_minor) | if is_top { TOP } else { 0 },
+        device: fs::makedev(stat.stx_dev_major, stat.stx_dev_minor) | if is_top { MOUNT_POINT_BIT } else { 0 },
         links: stat.stx_nlink.into(),
     }
 }

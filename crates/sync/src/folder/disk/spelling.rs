@@ -34,12 +34,12 @@ impl Spelling {
     }
 
     /// Updates the cached listings after sync-peer itself has renamed, created or removed an entry.
-    pub(super) fn record(&self, gone: Option<&RelPath>, new: Option<&RelPath>) {
+    pub(super) fn record(&self, removed: Option<&RelPath>, new: Option<&RelPath>) {
         let mut all = self.names();
-        for path in gone.into_iter().chain(new) {
+        for path in removed.into_iter().chain(new) {
             all.retain(|directory, _| directory != path && !directory.is_below(path));
         }
-        if let Some(path) = gone
+        if let Some(path) = removed
             && let Some(names) = path.parent().and_then(|parent| all.get_mut(&parent))
         {
             names.remove(path.name());

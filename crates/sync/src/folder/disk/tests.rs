@@ -5,20 +5,20 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::folder::is_absent;
-use crate::folder::testing::as_nobody_special;
+use crate::folder::testing::run_unprivileged;
 
 fn path(text: &str) -> RelPath {
     RelPath::new(text.as_bytes().to_vec()).unwrap()
 }
 
 /// A temporary `root` directory, and a sibling directory `outside` that the disk must never access.
-struct Place {
+struct Fixture {
     _all: TempDir,
     root: PathBuf,
     outside: PathBuf,
 }
 
-impl Place {
+impl Fixture {
     fn new() -> Self {
         let all = TempDir::new().unwrap();
         let (root, outside) = (all.path().join("root"), all.path().join("outside"));
@@ -33,14 +33,14 @@ impl Place {
     /// Returns two disks for the root: one with `openat2`, and one without it.
     fn disks(&self) -> [Disk; 2] {
         let disk = Disk::open(&self.root).unwrap();
-        assert!(disk.resolves, "this system has no openat2");
+        assert!(disk.has_openat2, "this system has no openat2");
         [disk, Disk::open(&self.root).unwrap().without_openat2()]
     }
 }
 
 #[test]
 fn symlinks_are_not_followed_in_any_path_component() {
-    let place = Place::new();
+    let place = Fixture::new();
     symlink(&place.outside, place.root.join("way")).unwrap();
     symlink("a", place.root.join("inner")).unwrap();
     symlink(place.outside.join("secret"), place.root.join("end")).unwrap();
@@ -83,7 +83,7 @@ fn symlinks_are_not_followed_in_any_path_component() {
 
 #[test]
 fn directory_moved_out_of_root_is_not_modified() {
-    let place = Place::new();
+    let place = Fixture::new();
     for (number, disk) in place.disks().into_iter().enumerate() {
         drop(disk.create(&path("a/b/one")).unwrap());
         let away = place.outside.join(number.to_string());
@@ -97,7 +97,7 @@ fn directory_moved_out_of_root_is_not_modified() {
 
 #[test]
 fn renamed_private_directory_is_found_under_new_name() {
-    let place = Place::new();
+    let place = Fixture::new();
     for disk in place.disks() {
         let (old, new) = (RelPath::private("tmp/1"), RelPath::private("tmp/2"));
         let inside = |name| RelPath::private(&format!("tmp/{name}/x"));
@@ -115,7 +115,7 @@ fn renamed_private_directory_is_found_under_new_name() {
 
 #[test]
 fn paths_longer_than_path_max_are_supported() {
-    let place = Place::new();
+    let place = Fixture::new();
     for disk in place.disks() {
         let mut deep = path("deep");
         disk.make_directory(&deep, 0o755).unwrap();
@@ -136,7 +136,7 @@ fn paths_longer_than_path_max_are_supported() {
 
 #[test]
 fn open_rejects_special_files_without_blocking() {
-    let place = Place::new();
+    let place = Fixture::new();
     fs::mkfifoat(fs::CWD, place.root.join("fifo"), Mode::RWXU).unwrap();
     let _socket = std::os::unix::net::UnixListener::bind(place.root.join("socket")).unwrap();
     for disk in place.disks() {
@@ -151,11 +151,11 @@ fn open_rejects_special_files_without_blocking() {
 
 #[test]
 fn permission_error_is_not_treated_as_missing_file() {
-    let place = Place::new();
+    let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
     drop(disk.create(&path("a/b/file")).unwrap());
     disk.set_mode(&path("a/b"), 0).unwrap();
-    as_nobody_special(|| {
+    run_unprivileged(|| {
         for error in [disk.stat(&path("a/b/file")).unwrap_err(), disk.list(&path("a/b")).unwrap_err()] {
             assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
             assert!(!is_absent(&error));
@@ -167,10 +167,10 @@ fn permission_error_is_not_treated_as_missing_file() {
 
 #[test]
 fn write_into_read_only_directory_restores_its_mode() {
-    let place = Place::new();
+    let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
     std::fs::set_permissions(place.root.join("a/b"), PermissionsExt::from_mode(0o2555)).unwrap();
-    as_nobody_special(|| {
+    run_unprivileged(|| {
         let (directory, file) = (path("a/b"), path("a/b/file"));
         assert_eq!(disk.create(&file).unwrap_err().kind(), io::ErrorKind::PermissionDenied);
         drop(disk.write_into(&directory, || disk.create(&file)).unwrap());
@@ -185,7 +185,7 @@ fn write_into_read_only_directory_restores_its_mode() {
 
 #[test]
 fn setuid_and_setgid_bits_are_cleared_on_files() {
-    let place = Place::new();
+    let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
     let file = disk.create(&path("program")).unwrap();
     disk.set_attributes(&file, 0o6755, WallTime(-1)).unwrap();
@@ -198,7 +198,7 @@ fn setuid_and_setgid_bits_are_cleared_on_files() {
 
 #[test]
 fn new_version_keeps_owner_and_attributes() {
-    let place = Place::new();
+    let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
     let (old, new) = (File::open(place.root.join("file")).unwrap(), disk.create(&path("new")).unwrap());
     // A POSIX ACL in format version 2, with entries for the owner, user 1, the group, the mask and others.
@@ -230,10 +230,10 @@ fn new_version_keeps_owner_and_attributes() {
 
 #[test]
 fn rename_fallback_never_overwrites_target() {
-    let place = Place::new();
+    let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
     for (from, to, done) in [("file", "a", false), ("a/b", "file", false), ("file", "new", true), ("a/b", "c", true)] {
-        let renamed = disk.rename_new_by_hand(&path(from), &path(to));
+        let renamed = disk.rename_new_fallback(&path(from), &path(to));
         assert_eq!(
             renamed.map_err(|error| error.kind()),
             if done { Ok(()) } else { Err(io::ErrorKind::AlreadyExists) }
@@ -245,7 +245,7 @@ fn rename_fallback_never_overwrites_target() {
 
 #[test]
 fn sparse_file_is_read_without_holes_and_copied_exactly() {
-    let place = Place::new();
+    let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
     let file = disk.create(&path("holes")).unwrap();
     disk.set_len(&file, 10 << 20).unwrap();

@@ -35,19 +35,19 @@ pub(super) const FILES: &str = "files";
 pub(super) const MANIFESTS: &str = "manifests";
 
 /// The tolerance for modification times, in nanoseconds. Some file systems round them by up to two seconds.
-const ROUNDED: i64 = 2_000_000_000;
+const MTIME_TOLERANCE: i64 = 2_000_000_000;
 /// The maximum number of duplicates that one call checks, so that other work is not delayed.
-const TWINS: usize = 100;
+const DUPLICATES_PER_CALL: usize = 100;
 
 /// The old versions of the files in a synchronised directory.
 #[derive(Debug, Default)]
 pub struct Store {
     /// Files in the store that have the same content as another file in the store.
-    twins: BTreeSet<RelPath>,
+    duplicates: BTreeSet<RelPath>,
     /// The highest number in the name of a duplicate.
-    last_twin: u64,
+    last_duplicate_number: u64,
     /// The last duplicate that the current pass has checked, or `None` if the next call starts a new pass.
-    seen_twin: Option<RelPath>,
+    duplicate_cursor: Option<RelPath>,
     /// The byte range of each chunk in each whole file of the store.
     chunks: BTreeMap<(ChunkId, ContentId), Range<u64>>,
 }
@@ -62,11 +62,11 @@ pub(super) fn directories(kind: &str) -> impl Iterator<Item = RelPath> {
     "0123456789abcdef".chars().map(move |digit| RelPath::private(&format!("{kind}/{digit}")))
 }
 
-pub(super) fn place(kind: &str, content: ContentId) -> RelPath {
-    named(kind, &content.to_string())
+pub(super) fn item_path(kind: &str, content: ContentId) -> RelPath {
+    path_for_name(kind, &content.to_string())
 }
 
-fn named(kind: &str, name: &str) -> RelPath {
+fn path_for_name(kind: &str, name: &str) -> RelPath {
     RelPath::private(&format!("{kind}/{}/{name}", &name[..1]))
 }
 
@@ -85,8 +85,8 @@ impl Store {
                 let twins = names.filter(|name| name.contains('.') && content_in(name.as_bytes()).is_some());
                 for name in twins {
                     let number = name.rsplit('.').next().and_then(|number| number.parse().ok());
-                    store.last_twin = store.last_twin.max(number.unwrap_or(0));
-                    store.twins.insert(named(kind, &name));
+                    store.last_duplicate_number = store.last_duplicate_number.max(number.unwrap_or(0));
+                    store.duplicates.insert(path_for_name(kind, &name));
                 }
             }
         }
@@ -97,10 +97,10 @@ impl Store {
                     continue;
                 }
                 // The manifest was lost in a power failure, or a program has written to the old file.
-                let path = place(FILES, content);
+                let path = item_path(FILES, content);
                 let manifest = hash(disk, &path, stat.size)?;
                 store.put_manifest(disk, &manifest)?;
-                disk.rename_over(&path, &place(FILES, manifest.content()))?;
+                disk.rename_over(&path, &item_path(FILES, manifest.content()))?;
                 store.index(manifest.content(), &manifest);
             }
         }
@@ -137,7 +137,7 @@ impl Store {
             let sum = bytes.split_off(bytes.len().checked_sub(4)?);
             (crc32c::crc32c(&bytes).to_be_bytes() == *sum).then_some(bytes)
         };
-        let bytes = read(disk, &place(MANIFESTS, content))?.and_then(whole);
+        let bytes = read(disk, &item_path(MANIFESTS, content))?.and_then(whole);
         let manifest = bytes.and_then(|bytes| Manifest::decode(Bytes::from(bytes)).ok());
         Ok(manifest.filter(|manifest| manifest.content() == content))
     }
@@ -154,7 +154,7 @@ impl Store {
         let mut bytes = BytesMut::new();
         manifest.encode(&mut bytes);
         bytes.extend_from_slice(&crc32c::crc32c(&bytes).to_be_bytes());
-        disk.write_at(&create(disk, &place(MANIFESTS, content))?, &bytes, 0)
+        disk.write_at(&create(disk, &item_path(MANIFESTS, content))?, &bytes, 0)
     }
 
     /// Returns the verified bytes of a chunk, or `None` if the chunk is missing or damaged.
@@ -166,7 +166,7 @@ impl Store {
             return Ok(Some(bytes));
         }
         for (content, range) in self.files_with(chunk) {
-            let Some(file) = open(disk, &place(FILES, content))? else { continue };
+            let Some(file) = open(disk, &item_path(FILES, content))? else { continue };
             let mut bytes = vec![0; (range.end - range.start) as usize];
             let read = disk.read_at(&file, &mut bytes, range.start)?;
             if read == bytes.len() && blake3::hash(&bytes) == chunk.0 {
@@ -181,7 +181,7 @@ impl Store {
     /// # Errors
     /// When the disk fails.
     pub fn read_content<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<Option<Vec<u8>>> {
-        let bytes = read(disk, &place(CHUNKS, content))?;
+        let bytes = read(disk, &item_path(CHUNKS, content))?;
         Ok(bytes.filter(|bytes| match bytes.as_slice() {
             [] => Manifest::default().content() == content,
             bytes => content_of(ChunkId(blake3::hash(bytes).into())) == content,
@@ -193,7 +193,7 @@ impl Store {
     /// # Errors
     /// When the disk fails.
     pub fn has_chunk<F: FileSystem>(&self, disk: &F, chunk: ChunkId) -> io::Result<bool> {
-        Ok(self.files_with(chunk).next().is_some() || disk.find(&place(CHUNKS, content_of(chunk)))?.is_some())
+        Ok(self.files_with(chunk).next().is_some() || disk.find(&item_path(CHUNKS, content_of(chunk)))?.is_some())
     }
 
     /// Returns true if the store has all chunks of the content. Does not verify their hashes.
@@ -201,7 +201,7 @@ impl Store {
     /// # Errors
     /// When the disk fails.
     pub fn has_content<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<bool> {
-        if disk.find(&place(CHUNKS, content))?.is_some() {
+        if disk.find(&item_path(CHUNKS, content))?.is_some() {
             return Ok(true);
         }
         let Some(manifest) = self.manifest(disk, content)? else { return Ok(false) };
@@ -235,7 +235,7 @@ impl Store {
             disk.set_mode(path, 0o600)?;
         }
         if size <= WHOLE {
-            let kept = self.free_place(disk, CHUNKS, content)?;
+            let kept = self.free_item_path(disk, CHUNKS, content)?;
             move_in(disk, path, &kept, &stat)?;
             return is_written(&kept);
         }
@@ -245,21 +245,22 @@ impl Store {
         };
         let content = manifest.content();
         self.put_manifest(disk, &manifest)?;
-        refresh(disk, &place(MANIFESTS, content))?;
+        refresh(disk, &item_path(MANIFESTS, content))?;
         let newer = newer.map(|newer| self.manifest(disk, newer)).transpose()?.flatten().unwrap_or_default();
-        let living: BTreeSet<_> = newer.chunks.iter().map(|(chunk, _)| *chunk).collect();
-        let gone: BTreeMap<_, _> = manifest.ranges().filter(|(chunk, _)| !living.contains(chunk)).collect();
+        let newer_chunks: BTreeSet<_> = newer.chunks.iter().map(|(chunk, _)| *chunk).collect();
+        let dropped_chunks: BTreeMap<_, _> =
+            manifest.ranges().filter(|(chunk, _)| !newer_chunks.contains(chunk)).collect();
         let file = disk.open(path)?;
-        let is_much = 2 * gone.values().map(|range| range.end - range.start).sum::<u64>() > size;
+        let is_mostly_changed = 2 * dropped_chunks.values().map(|range| range.end - range.start).sum::<u64>() > size;
         // Check for writers before checking for changes, because a program may write and close the file just before the first check.
-        if is_much || disk.has_writer(&file) || is_written(path)? {
-            let kept = self.free_place(disk, FILES, content)?;
+        if is_mostly_changed || disk.has_writer(&file) || is_written(path)? {
+            let kept = self.free_item_path(disk, FILES, content)?;
             move_in(disk, path, &kept, &stat)?;
             self.index(content, &manifest);
             return is_written(&kept);
         }
-        self.copy_chunks(disk, &file, gone)?;
-        sync(disk, &[place(MANIFESTS, content)])?;
+        self.copy_chunks(disk, &file, dropped_chunks)?;
+        sync(disk, &[item_path(MANIFESTS, content)])?;
         disk.remove_file(path)?;
         Ok(false)
     }
@@ -271,13 +272,13 @@ impl Store {
     /// When the disk fails.
     pub fn renew<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<bool> {
         let mut has_it = false;
-        for path in [CHUNKS, FILES].map(|kind| place(kind, content)) {
+        for path in [CHUNKS, FILES].map(|kind| item_path(kind, content)) {
             if disk.find(&path)?.is_some() {
                 refresh(disk, &path)?;
                 has_it = true;
             }
         }
-        let manifest = place(MANIFESTS, content);
+        let manifest = item_path(MANIFESTS, content);
         if has_it && disk.find(&manifest)?.is_some() {
             refresh(disk, &manifest)?;
         }
@@ -286,13 +287,13 @@ impl Store {
 
     /// Returns the path for a content, and frees this path first. An existing file becomes a duplicate instead of being overwritten,
     /// because a program may have it open, or it may be damaged.
-    fn free_place<F: FileSystem>(&mut self, disk: &F, kind: &str, content: ContentId) -> io::Result<RelPath> {
-        let first = place(kind, content);
+    fn free_item_path<F: FileSystem>(&mut self, disk: &F, kind: &str, content: ContentId) -> io::Result<RelPath> {
+        let first = item_path(kind, content);
         if disk.find(&first)?.is_some() {
-            self.last_twin += 1;
-            let twin = named(kind, &format!("{content}.{}", self.last_twin));
+            self.last_duplicate_number += 1;
+            let twin = path_for_name(kind, &format!("{content}.{}", self.last_duplicate_number));
             disk.rename_new(&first, &twin)?;
-            self.twins.insert(twin);
+            self.duplicates.insert(twin);
         }
         Ok(first)
     }
@@ -316,7 +317,8 @@ impl Store {
                 let time = stat.mtime.0;
                 // A chunk of a large file has no entry in `times`, and no program has it open.
                 let is_whole = has_time_in(i64::MIN, i64::MAX);
-                if is_whole && !has_time_in(time.saturating_sub(ROUNDED), time.saturating_add(ROUNDED)) {
+                if is_whole && !has_time_in(time.saturating_sub(MTIME_TOLERANCE), time.saturating_add(MTIME_TOLERANCE))
+                {
                     written.insert(content);
                 }
             }
@@ -326,7 +328,7 @@ impl Store {
 
     /// Returns true if the store has duplicates for [`Self::remove_twins`] to check.
     pub fn has_twins(&self) -> bool {
-        !self.twins.is_empty()
+        !self.duplicates.is_empty()
     }
 
     /// Checks the next duplicates (twins), and removes those that are closed and redundant. Returns the contents of the duplicates that a
@@ -335,8 +337,9 @@ impl Store {
     /// # Errors
     /// When the disk fails.
     pub fn remove_twins<F: FileSystem>(&mut self, disk: &F) -> io::Result<(Vec<ContentId>, bool)> {
-        let after = self.seen_twin.take().map_or(Bound::Unbounded, Bound::Excluded);
-        let some: Vec<_> = self.twins.range((after, Bound::Unbounded)).take(TWINS).cloned().collect();
+        let after = self.duplicate_cursor.take().map_or(Bound::Unbounded, Bound::Excluded);
+        let some: Vec<_> =
+            self.duplicates.range((after, Bound::Unbounded)).take(DUPLICATES_PER_CALL).cloned().collect();
         let (mut paths, mut files, mut written) = (Vec::new(), Vec::new(), Vec::new());
         for twin in &some {
             match open(disk, twin)? {
@@ -344,7 +347,7 @@ impl Store {
                     paths.push(twin);
                     files.push(file);
                 }
-                None => drop(self.twins.remove(twin)),
+                None => drop(self.duplicates.remove(twin)),
             }
         }
         for (twin, has_writer) in paths.into_iter().zip(disk.have_writers(&files)) {
@@ -357,7 +360,7 @@ impl Store {
                 continue;
             }
             let first = [CHUNKS, FILES]
-                .map(|kind| place(kind, content))
+                .map(|kind| item_path(kind, content))
                 .into_iter()
                 .find(|first| first.parent() == twin.parent());
             let first = first.expect("a twin is beside its content");
@@ -372,10 +375,10 @@ impl Store {
                     disk.remove_file(twin)?;
                 }
             }
-            self.twins.remove(twin);
+            self.duplicates.remove(twin);
         }
-        self.seen_twin = some.last().filter(|_| some.len() == TWINS).cloned();
-        Ok((written, self.seen_twin.is_some()))
+        self.duplicate_cursor = some.last().filter(|_| some.len() == DUPLICATES_PER_CALL).cloned();
+        Ok((written, self.duplicate_cursor.is_some()))
     }
 
     /// Handles writes by a program to an old file after the file was replaced or deleted. Renames each modified file of `content`,
@@ -392,8 +395,8 @@ impl Store {
         content: ContentId,
         written: &mut Vec<(Manifest, Stat)>,
     ) -> io::Result<()> {
-        let first = [CHUNKS, FILES].map(|kind| place(kind, content));
-        let twins = self.twins.iter().filter(|twin| content_in(twin.name()) == Some(content)).cloned();
+        let first = [CHUNKS, FILES].map(|kind| item_path(kind, content));
+        let twins = self.duplicates.iter().filter(|twin| content_in(twin.name()) == Some(content)).cloned();
         for from in first.iter().cloned().chain(twins.collect::<Vec<_>>()) {
             let Some(file) = open(disk, &from)? else { continue };
             let stat = disk.stat_file(&file)?;
@@ -409,9 +412,9 @@ impl Store {
             }
             self.put_manifest(disk, &manifest)?;
             let is_small = manifest.size() <= WHOLE;
-            let to = self.free_place(disk, if is_small { CHUNKS } else { FILES }, manifest.content())?;
+            let to = self.free_item_path(disk, if is_small { CHUNKS } else { FILES }, manifest.content())?;
             disk.rename_over(&from, &to)?;
-            self.twins.remove(&from);
+            self.duplicates.remove(&from);
             if !is_small {
                 self.index(manifest.content(), &manifest);
             }
@@ -430,7 +433,7 @@ impl Store {
     ) -> io::Result<()> {
         let mut copied = Vec::new();
         for (chunk, range) in chunks {
-            let (content, path) = (content_of(chunk), place(CHUNKS, content_of(chunk)));
+            let (content, path) = (content_of(chunk), item_path(CHUNKS, content_of(chunk)));
             if self.read_content(disk, content)?.is_some() {
                 refresh(disk, &path)?;
             } else {
@@ -454,18 +457,21 @@ impl Store {
                 if contents.contains(&content) { lost.extend(chunks) } else { others.extend(chunks) }
             }
         }
-        for twin in self.twins.extract_if(.., |twin| content_in(twin.name()).is_some_and(|of| contents.contains(&of))) {
+        for twin in
+            self.duplicates.extract_if(.., |twin| content_in(twin.name()).is_some_and(|of| contents.contains(&of)))
+        {
             remove(disk, &twin)?;
         }
         for content in contents {
-            if let Some((file, manifest)) = open(disk, &place(FILES, *content))?.zip(self.manifest(disk, *content)?) {
+            if let Some((file, manifest)) = open(disk, &item_path(FILES, *content))?.zip(self.manifest(disk, *content)?)
+            {
                 let shared = manifest.ranges().filter(|(chunk, _)| others.contains(&content_of(*chunk)));
                 self.copy_chunks(disk, &file, shared.collect())?;
             }
             self.remove_file(disk, *content)?;
-            remove(disk, &place(MANIFESTS, *content))?;
+            remove(disk, &item_path(MANIFESTS, *content))?;
         }
-        lost.difference(&others).try_for_each(|content| remove(disk, &place(CHUNKS, *content)))
+        lost.difference(&others).try_for_each(|content| remove(disk, &item_path(CHUNKS, *content)))
     }
 
     /// Returns the whole files in the store that contain `chunk`, each with the byte range of the chunk.
@@ -484,7 +490,7 @@ impl Store {
             }
             None => self.chunks.retain(|(_, holder), _| *holder != content),
         }
-        remove(disk, &place(FILES, content))
+        remove(disk, &item_path(FILES, content))
     }
 }
 

@@ -8,7 +8,7 @@ use crate::merge::WallTime;
 use crate::sim::disk::{Quirks, SimDisk};
 
 /// A simulated disk with a store and one file. New versions replace the file in the same way as the engine does.
-struct Place {
+struct Fixture {
     disk: SimDisk,
     store: Store,
     /// The current content of the file.
@@ -26,7 +26,7 @@ fn old() -> RelPath {
 }
 
 /// Returns the size and modification time of the old version.
-fn was(disk: &impl FileSystem) -> (u64, WallTime) {
+fn old_size_and_mtime(disk: &impl FileSystem) -> (u64, WallTime) {
     let stat = disk.stat(&old()).unwrap();
     (stat.size, stat.mtime)
 }
@@ -43,7 +43,7 @@ fn random(words: &str, len: usize) -> Vec<u8> {
     bytes
 }
 
-impl Place {
+impl Fixture {
     fn new() -> Self {
         let disk = SimDisk::new(Quirks::default());
         disk.make_directory(&RelPath::private("tmp").parent().unwrap(), 0o700).unwrap();
@@ -69,7 +69,7 @@ impl Place {
     fn replace(&mut self, bytes: &[u8]) {
         if let Some(before) = self.install(bytes) {
             let newer = self.live.as_ref().map(|live| live.0);
-            self.store.keep(&self.disk, &old(), before, newer, was(&self.disk)).unwrap();
+            self.store.keep(&self.disk, &old(), before, newer, old_size_and_mtime(&self.disk)).unwrap();
             assert!(self.disk.find(&old()).unwrap().is_none());
         }
     }
@@ -79,7 +79,7 @@ impl Place {
         self.disk.set_now(WallTime(self.time));
         self.disk.rename_new(&path(), &old()).unwrap();
         let content = self.live.take().unwrap().0;
-        self.store.keep(&self.disk, &old(), content, None, was(&self.disk)).unwrap();
+        self.store.keep(&self.disk, &old(), content, None, old_size_and_mtime(&self.disk)).unwrap();
     }
 
     /// Reassembles a version from the store and the current file. Returns `None` if a chunk is missing.
@@ -143,7 +143,7 @@ proptest! {
 
     #[test]
     fn all_versions_are_restorable_and_oldest_expire_first(versions in versions(), share in 0..100u64, is_deleted: bool) {
-        let mut place = Place::new();
+        let mut place = Fixture::new();
         versions.iter().for_each(|version| place.replace(&version.0));
         if is_deleted {
             place.delete();
@@ -174,23 +174,23 @@ proptest! {
     fn old_version_survives_power_failure_at_any_point(
         versions in versions(), calls in 0..200u64, seed: u64, is_manifest_lost: bool,
     ) {
-        let mut place = Place::new();
+        let mut place = Fixture::new();
         let (last, before) = versions.split_last().unwrap();
         before.iter().for_each(|version| place.replace(&version.0));
         let content = place.install(&last.0).unwrap();
         if is_manifest_lost {
-            let _ = place.disk.remove_file(&super::place(MANIFESTS, content));
+            let _ = place.disk.remove_file(&item_path(MANIFESTS, content));
         }
         place.disk.sync_all().unwrap();
         place.disk.stop_after(calls);
         let newer = place.live.as_ref().map(|live| live.0);
-        let kept = place.store.keep(&place.disk, &old(), content, newer, was(&place.disk.editor()));
+        let kept = place.store.keep(&place.disk, &old(), content, newer, old_size_and_mtime(&place.disk.editor()));
         let has_stopped = place.disk.has_stopped();
         prop_assert!(kept.is_ok() || has_stopped);
         place.disk.cut_power(&mut ChaCha8Rng::seed_from_u64(seed));
         place.store = Store::open(&place.disk).unwrap();
         if place.disk.find(&old()).unwrap().is_some() {
-            place.store.keep(&place.disk, &old(), content, newer, was(&place.disk)).unwrap();
+            place.store.keep(&place.disk, &old(), content, newer, old_size_and_mtime(&place.disk)).unwrap();
         }
         for version in &versions {
             prop_assert!(place.restore(manifest(&version.0).content()).as_ref() == Some(&version.0));
@@ -200,7 +200,7 @@ proptest! {
 
 #[test]
 fn small_edits_of_large_file_store_only_changed_chunks() {
-    let mut place = Place::new();
+    let mut place = Fixture::new();
     let mut bytes = random("large", 8 << 20);
     for number in 0..50 {
         bytes[number * 100_003] ^= 1;
@@ -211,7 +211,7 @@ fn small_edits_of_large_file_store_only_changed_chunks() {
 
 #[test]
 fn damaged_content_counts_as_missing_until_stored_again() {
-    let mut place = Place::new();
+    let mut place = Fixture::new();
     let (small, large) = (b"small".to_vec(), random("large", 100_000));
     for version in [&small, &large, &small] {
         place.replace(version);
@@ -219,7 +219,7 @@ fn damaged_content_counts_as_missing_until_stored_again() {
     place.delete();
     for content in [&small, &large].map(|version| manifest(version).content()) {
         for kind in [CHUNKS, FILES] {
-            if let Ok(file) = place.disk.editor().open(&super::place(kind, content)) {
+            if let Ok(file) = place.disk.editor().open(&item_path(kind, content)) {
                 place.disk.editor().write_at(&file, b"damage", 0).unwrap();
             }
         }
@@ -235,7 +235,7 @@ fn damaged_content_counts_as_missing_until_stored_again() {
 
 #[test]
 fn forget_removes_content_but_keeps_shared_chunks() {
-    let mut place = Place::new();
+    let mut place = Fixture::new();
     let secret = random("secret", 400_000);
     let other = [&secret[..200_000], &random("other", 200_000)].concat();
     for version in [&other, &secret, &b"now".to_vec()] {
@@ -256,10 +256,10 @@ fn forget_removes_content_but_keeps_shared_chunks() {
 #[test]
 fn late_write_to_replaced_file_is_not_lost() {
     for (before, after) in [(random("a", 300_000), random("a", 300_010)), (b"a".to_vec(), b"ab".to_vec())] {
-        let mut place = Place::new();
+        let mut place = Fixture::new();
         place.install(&before);
         let content = place.install(&after).unwrap(); // the new version shares most of its bytes with the old one
-        let was = was(&place.disk);
+        let was = old_size_and_mtime(&place.disk);
         let editor = place.disk.editor();
         editor.write_at(&editor.open(&old()).unwrap(), b"late", 0).unwrap();
         editor.set_mtime(&old(), WallTime(10)).unwrap();
@@ -282,7 +282,7 @@ fn hard_linked_file_is_copied_into_store() {
     let disk = Disk::open(all.path()).unwrap();
     let mut store = Store::open(&disk).unwrap();
     let content = manifest(b"content").content();
-    store.keep(&disk, &old(), content, None, was(&disk)).unwrap();
+    store.keep(&disk, &old(), content, None, old_size_and_mtime(&disk)).unwrap();
     std::fs::write(all.path().join("other"), "edited").unwrap();
     assert_eq!(store.read_content(&disk, content).unwrap().as_deref(), Some(&b"content"[..]));
     assert!(disk.find(&old()).unwrap().is_none());
@@ -290,7 +290,7 @@ fn hard_linked_file_is_copied_into_store() {
 
 #[test]
 fn needed_content_is_kept_regardless_of_age_and_size() {
-    let mut place = Place::new();
+    let mut place = Fixture::new();
     let (needed, live) = (random("needed", 300_000), random("live", 300_000));
     for version in [&needed, &b"old".to_vec(), &random("old", 300_000), &live] {
         place.replace(version);

@@ -91,16 +91,16 @@ fn event_takes_less_than_600_bytes_on_average() {
         Change { path, entry: Some(file(content, time)), replaces, moved_from: None, forgets: false }
     };
     let (mut after, mut bytes) = (None, 0);
-    let mut say = |changes| {
+    let mut write_batch = |changes| {
         let (batch, text) = Batch::write(&key(), myself(), after, WallTime(1_767_323_046_120_000_000), changes);
         bytes += text.len();
         after = batch.events.last().map(|last| (last.seq, last.id));
         batch.events
     };
     // Create all files in one batch, and then edit each file in a separate batch.
-    let created = say((0..100).map(|number| edit(number, 200, vec![])).collect());
+    let created = write_batch((0..100).map(|number| edit(number, 200, vec![])).collect());
     for (number, created) in created.iter().enumerate() {
-        say(vec![edit(number, 201, vec![created.id])]);
+        write_batch(vec![edit(number, 201, vec![created.id])]);
     }
     assert!(bytes / 200 < 600, "{} bytes an event", bytes / 200);
 }

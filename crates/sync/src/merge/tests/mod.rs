@@ -2,7 +2,7 @@
 
 mod log;
 mod orders;
-mod past;
+mod past_tree;
 mod peer;
 mod peers;
 mod rules;

@@ -17,7 +17,7 @@ const CONTENTS: [u8; 5] = [1, 2, 3, 2, 1];
 const TIMES: [i64; 5] = [30, 10, 40, 20, 30];
 
 #[derive(Clone, Copy, Debug)]
-enum Deed {
+enum Action {
     Write(usize),
     Delete(usize),
     Swap,
@@ -28,7 +28,7 @@ struct Scope {
     paths: [RelPath; 2],
     batches: Vec<(Batch, u32)>,
     histories: BTreeMap<u32, History>,
-    seen: u64,
+    explored_count: u64,
 }
 
 impl Scope {
@@ -36,10 +36,10 @@ impl Scope {
     fn explore(&mut self) {
         let nth = self.batches.len();
         if nth == edits() {
-            self.seen += 1;
+            self.explored_count += 1;
             return;
         }
-        let deeds = [Deed::Write(0), Deed::Write(1), Deed::Delete(0), Deed::Delete(1), Deed::Swap];
+        let deeds = [Action::Write(0), Action::Write(1), Action::Delete(0), Action::Delete(1), Action::Swap];
         for known in self.histories.keys().copied().collect::<Vec<_>>() {
             for deed in deeds {
                 let history = &self.histories[&known];
@@ -58,7 +58,7 @@ impl Scope {
     }
 
     /// Returns the changes for a user action on a disk that matches `tree`, or `None` if the action is impossible.
-    fn changes(&self, tree: &Tree, deed: Deed, file: Entry) -> Option<Vec<Change>> {
+    fn changes(&self, tree: &Tree, deed: Action, file: Entry) -> Option<Vec<Change>> {
         let change = |path: &RelPath, entry| Change {
             path: path.clone(),
             entry,
@@ -72,7 +72,7 @@ impl Scope {
         };
         let entry = |path: &RelPath| tree.at(path).map(|node| &node.entry);
         match deed {
-            Deed::Write(at) => {
+            Action::Write(at) => {
                 let path = &self.paths[at];
                 let mut changes = delete(path);
                 changes.pop();
@@ -82,8 +82,8 @@ impl Scope {
                 changes.push(change(path, Some(file)));
                 Some(changes)
             }
-            Deed::Delete(at) => entry(&self.paths[at]).map(|_| delete(&self.paths[at])),
-            Deed::Swap => {
+            Action::Delete(at) => entry(&self.paths[at]).map(|_| delete(&self.paths[at])),
+            Action::Swap => {
                 let [a, b] = &self.paths;
                 let (at_a, at_b) = entry(a).zip(entry(b)).filter(|(a, b)| !a.is_directory() && !b.is_directory())?;
                 Some(vec![change(a, Some(at_b.clone())), change(b, Some(at_a.clone()))])
@@ -118,8 +118,12 @@ impl Scope {
 fn short_histories_give_same_tree_in_every_order() {
     for paths in [["a", "b"], ["a", "a/b"]] {
         let histories = BTreeMap::from([(0, History::new())]);
-        let mut scope = Scope { paths: paths.map(path), batches: Vec::new(), histories, seen: 0 };
+        let mut scope = Scope { paths: paths.map(path), batches: Vec::new(), histories, explored_count: 0 };
         scope.explore();
-        assert!(scope.seen > if edits() == 5 { 45_000 } else { 1500 }, "{} histories of {paths:?}", scope.seen);
+        assert!(
+            scope.explored_count > if edits() == 5 { 45_000 } else { 1500 },
+            "{} histories of {paths:?}",
+            scope.explored_count
+        );
     }
 }

@@ -15,9 +15,9 @@ pub(super) struct Peer {
     pub(super) log: Vec<Batch>,
     pub(super) disk: Files,
     /// Paths at which the disk may still differ from the tree.
-    pub(super) behind: BTreeSet<RelPath>,
+    pub(super) dirty: BTreeSet<RelPath>,
     /// The first error from the disk.
-    pub(super) broken: Option<String>,
+    pub(super) first_error: Option<String>,
 }
 
 impl Peer {
@@ -27,13 +27,13 @@ impl Peer {
             history: History::new(),
             log: Vec::new(),
             disk: Files::new(),
-            behind: BTreeSet::new(),
-            broken: None,
+            dirty: BTreeSet::new(),
+            first_error: None,
         }
     }
 
     /// Applies changes by the user to the disk, and publishes them as one batch.
-    pub(super) fn tell(&mut self, time: i64, changes: Vec<(RelPath, Option<Entry>)>) -> Batch {
+    pub(super) fn publish(&mut self, time: i64, changes: Vec<(RelPath, Option<Entry>)>) -> Batch {
         let changes = changes.into_iter().map(|(path, entry)| {
             let tree = self.history.tree();
             let replaces = match self.disk.get(&path) {
@@ -52,21 +52,21 @@ impl Peer {
                 None => drop(self.disk.remove(path)),
             }
         }
-        self.hear(batch.clone()).unwrap();
+        self.receive(batch.clone()).unwrap();
         batch
     }
 
-    pub(super) fn hear(&mut self, batch: Batch) -> Result<Added, NotAdded> {
+    pub(super) fn receive(&mut self, batch: Batch) -> Result<Added, NotAdded> {
         let added = self.history.add(batch.clone())?;
         self.log.extend((added.new > 0).then_some(batch));
-        self.behind.append(&mut self.history.take_changed());
+        self.dirty.append(&mut self.history.take_changed());
         Ok(added)
     }
 
     /// Receives at most `limit` missing batches from `other`.
-    pub(super) fn hear_from(&mut self, other: &Self, limit: usize) {
+    pub(super) fn receive_from(&mut self, other: &Self, limit: usize) {
         for number in other.history.missing(&self.history.known()).into_iter().take(limit) {
-            self.hear(other.log[number].clone()).unwrap();
+            self.receive(other.log[number].clone()).unwrap();
         }
     }
 
@@ -78,14 +78,14 @@ impl Peer {
 
     /// Runs at most `limit` steps of the plan, and returns these steps.
     pub(super) fn install(&mut self, limit: usize) -> Vec<Step> {
-        let mut steps = plan(self.history.tree(), &self.disk, &self.behind);
+        let mut steps = plan(self.history.tree(), &self.disk, &self.dirty);
         if steps.len() <= limit {
-            self.behind.clear();
+            self.dirty.clear();
         }
         steps.truncate(limit);
         for step in &steps {
-            if let Err(why) = carry_out(&mut self.disk, step.clone()) {
-                self.broken.get_or_insert_with(|| format!("{why}: {step:?} of {steps:#?}"));
+            if let Err(why) = apply_step(&mut self.disk, step.clone()) {
+                self.first_error.get_or_insert_with(|| format!("{why}: {step:?} of {steps:#?}"));
                 break;
             }
         }
@@ -94,11 +94,11 @@ impl Peer {
 }
 
 /// Exchanges all events between all peers, and reconciles every disk.
-pub(super) fn meet(peers: &mut [Peer]) {
+pub(super) fn converge(peers: &mut [Peer]) {
     for _ in 0..2 {
         for to in 0..peers.len() {
             let mut peer = peers[to].clone();
-            peers.iter().for_each(|from| peer.hear_from(from, usize::MAX));
+            peers.iter().for_each(|from| peer.receive_from(from, usize::MAX));
             peer.install(usize::MAX);
             peers[to] = peer;
         }
@@ -106,7 +106,7 @@ pub(super) fn meet(peers: &mut [Peer]) {
 }
 
 /// Applies a step. Fails if a real disk would reject the step, or if the step would destroy an entry that it does not expect.
-pub(super) fn carry_out(disk: &mut Files, step: Step) -> Result<(), &'static str> {
+pub(super) fn apply_step(disk: &mut Files, step: Step) -> Result<(), &'static str> {
     let there = |disk: &Files, path: &RelPath| disk.get(path).map(|on_disk| on_disk.entry.clone());
     let check = |disk: &Files, path: &RelPath, expected: &Option<Entry>| {
         let is_open = path

@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::super::*;
-use super::peer::{Peer, meet};
+use super::peer::{Peer, converge};
 use super::{DIRECTORY, author, is_long, path, view};
 
 /// The test uses few paths, so that conflicts are frequent.
 const PATHS: [&str; 8] = ["a", "a/x", "a/x/y", "a/b", "b", "b/x", "b/b", "c.txt"];
 
 #[derive(Clone, Copy, Debug)]
-enum Deed {
+enum Action {
     /// Writes a file, and creates its parent directories.
     Write { path: usize, content: u8 },
     /// Creates a directory and its parent directories.
-    Make { path: usize },
+    MakeDirectory { path: usize },
     /// Removes the `nth` entry on the disk recursively. Selecting by index also reaches conflict copies.
     Remove { nth: usize },
     /// Edits the `nth` entry on the disk.
@@ -26,22 +26,22 @@ enum Deed {
     /// Swaps the names of two files.
     Swap { a: usize, b: usize },
     /// Receives at most `limit` batches from another peer.
-    Hear { from: usize, limit: usize },
+    Receive { from: usize, limit: usize },
     /// Runs at most `limit` steps of the plan.
     Install { limit: usize },
 }
 
-fn deed() -> impl Strategy<Value = Deed> {
+fn any_action() -> impl Strategy<Value = Action> {
     let path = || 0..PATHS.len();
     prop_oneof![
-        4 => (path(), 1u8..6).prop_map(|(path, content)| Deed::Write { path, content }),
-        1 => path().prop_map(|path| Deed::Make { path }),
-        2 => any::<usize>().prop_map(|nth| Deed::Remove { nth }),
-        2 => (any::<usize>(), 1u8..6).prop_map(|(nth, content)| Deed::Edit { nth, content }),
-        2 => (path(), path()).prop_map(|(from, to)| Deed::Rename { from, to }),
-        1 => (path(), path()).prop_map(|(a, b)| Deed::Swap { a, b }),
-        4 => (0usize..3, 1usize..9).prop_map(|(from, limit)| Deed::Hear { from, limit }),
-        3 => (0usize..12).prop_map(|limit| Deed::Install { limit: if limit > 8 { usize::MAX } else { limit } }),
+        4 => (path(), 1u8..6).prop_map(|(path, content)| Action::Write { path, content }),
+        1 => path().prop_map(|path| Action::MakeDirectory { path }),
+        2 => any::<usize>().prop_map(|nth| Action::Remove { nth }),
+        2 => (any::<usize>(), 1u8..6).prop_map(|(nth, content)| Action::Edit { nth, content }),
+        2 => (path(), path()).prop_map(|(from, to)| Action::Rename { from, to }),
+        1 => (path(), path()).prop_map(|(a, b)| Action::Swap { a, b }),
+        4 => (0usize..3, 1usize..9).prop_map(|(from, limit)| Action::Receive { from, limit }),
+        3 => (0usize..12).prop_map(|limit| Action::Install { limit: if limit > 8 { usize::MAX } else { limit } }),
     ]
 }
 
@@ -55,28 +55,28 @@ fn version(content: u8, time: i64) -> Entry {
 /// All peers, and for each event the entry that its author had on the disk before the change.
 struct World {
     peers: Vec<Peer>,
-    had: BTreeMap<EventId, Option<Entry>>,
+    previous_entries: BTreeMap<EventId, Option<Entry>>,
 }
 
 impl World {
     fn new(peers: u8) -> Self {
-        Self { peers: (0..peers).map(|peer| Peer::new(author(peer + 1))).collect(), had: BTreeMap::new() }
+        Self { peers: (0..peers).map(|peer| Peer::new(author(peer + 1))).collect(), previous_entries: BTreeMap::new() }
     }
 
-    fn tell(&mut self, who: usize, time: i64, changes: Vec<(RelPath, Option<Entry>)>) {
-        let peer = &mut self.peers[who];
+    fn publish(&mut self, peer_index: usize, time: i64, changes: Vec<(RelPath, Option<Entry>)>) {
+        let peer = &mut self.peers[peer_index];
         let had = changes
             .iter()
             .map(|(path, _)| peer.disk.get(path).map(|on_disk| on_disk.entry.clone()))
             .collect::<Vec<_>>();
         if !changes.is_empty() {
-            let batch = peer.tell(time, changes);
-            self.had.extend(batch.events.iter().map(|event| event.id).zip(had));
+            let batch = peer.publish(time, changes);
+            self.previous_entries.extend(batch.events.iter().map(|event| event.id).zip(had));
         }
     }
 
-    fn act(&mut self, who: usize, time: i64, deed: Deed) {
-        let disk = &self.peers[who].disk;
+    fn act(&mut self, peer_index: usize, time: i64, action: Action) {
+        let disk = &self.peers[peer_index].disk;
         let is_directory = |path: &RelPath| disk.get(path).is_some_and(|there| there.entry.is_directory());
         // Returns the missing parent directories of a path, or `None` if a file blocks one of them.
         let parents = |path: &RelPath| {
@@ -86,25 +86,25 @@ impl World {
             is_free.then(|| parents.into_iter().rev().map(|parent| (parent, Some(DIRECTORY))).collect::<Vec<_>>())
         };
         let nth = |nth: usize| disk.iter().nth(nth % disk.len().max(1));
-        let changes = match deed {
-            Deed::Write { path: at, content } => {
+        let changes = match action {
+            Action::Write { path: at, content } => {
                 let at = path(PATHS[at]);
                 let parents = parents(&at).filter(|_| !is_directory(&at));
                 parents.map(|parents| [parents, vec![(at, Some(version(content, time)))]].concat())
             }
-            Deed::Make { path: at } => {
+            Action::MakeDirectory { path: at } => {
                 let at = path(PATHS[at]);
                 let parents = parents(&at).filter(|_| !disk.contains_key(&at));
                 parents.map(|parents| [parents, vec![(at, Some(DIRECTORY))]].concat())
             }
-            Deed::Remove { nth: at } => nth(at).map(|(at, _)| {
+            Action::Remove { nth: at } => nth(at).map(|(at, _)| {
                 let below = disk.below(at).into_iter().rev().chain([at.clone()]);
                 below.map(|path| (path, None)).collect()
             }),
-            Deed::Edit { nth: at, content } => nth(at)
+            Action::Edit { nth: at, content } => nth(at)
                 .filter(|(at, _)| !is_directory(at))
                 .map(|(at, _)| vec![(at.clone(), Some(version(content, time)))]),
-            Deed::Rename { from, to } => {
+            Action::Rename { from, to } => {
                 let (from, to) = (path(PATHS[from]), path(PATHS[to]));
                 let is_possible = disk.contains_key(&from) && !disk.contains_key(&to) && !to.is_below(&from);
                 parents(&to).filter(|_| is_possible).map(|mut changes| {
@@ -117,23 +117,23 @@ impl World {
                     changes
                 })
             }
-            Deed::Swap { a, b } => {
+            Action::Swap { a, b } => {
                 let (a, b) = (path(PATHS[a]), path(PATHS[b]));
                 let both = disk.get(&a).zip(disk.get(&b)).filter(|_| a != b && !is_directory(&a) && !is_directory(&b));
                 both.map(|(at_a, at_b)| vec![(a, Some(at_b.entry.clone())), (b, Some(at_a.entry.clone()))])
             }
-            Deed::Hear { from, limit } => {
+            Action::Receive { from, limit } => {
                 let from = self.peers[from].clone();
-                return self.peers[who].hear_from(&from, limit);
+                return self.peers[peer_index].receive_from(&from, limit);
             }
-            Deed::Install { limit } => return drop(self.peers[who].install(limit)),
+            Action::Install { limit } => return drop(self.peers[peer_index].install(limit)),
         };
-        self.tell(who, time, changes.unwrap_or_default());
+        self.publish(peer_index, time, changes.unwrap_or_default());
     }
 }
 
 /// Checks that each version is in the tree exactly once, until a user who has this version replaces it.
-fn every_content_is_where_it_belongs(world: &World) -> Result<(), TestCaseError> {
+fn check_versions_are_kept(world: &World) -> Result<(), TestCaseError> {
     let peer = &world.peers[0];
     let tree = peer.history.tree();
     let events = || peer.log.iter().flat_map(|batch| &batch.events);
@@ -148,7 +148,7 @@ fn every_content_is_where_it_belongs(world: &World) -> Result<(), TestCaseError>
     }
     for event in events() {
         let Some(entry) = event.change.entry.as_ref().filter(|entry| !entry.is_directory()) else { continue };
-        let had = |by: &Event| world.had[&by.id].as_ref().is_some_and(|had| had.is_alike(entry));
+        let had = |by: &Event| world.previous_entries[&by.id].as_ref().is_some_and(|had| had.is_alike(entry));
         let is_replaced = events().any(|by| by.change.replaces.contains(&event.id) && had(by));
         // Deleting a conflict copy also resolves all other events that made the same change.
         let is_same = |other: &Event| {
@@ -170,7 +170,7 @@ proptest! {
 
     #[test]
     fn peers_converge_without_data_loss_after_random_actions(
-        deeds in proptest::collection::vec((0usize..3, deed()), 1..60),
+        deeds in proptest::collection::vec((0usize..3, any_action()), 1..60),
         clocks: [i8; 3],
         mut order: u64,
     ) {
@@ -179,14 +179,14 @@ proptest! {
             // The clocks of the peers can differ by more than the duration of the test.
             world.act(who, now as i64 + i64::from(clocks[who]), deed);
         }
-        meet(&mut world.peers);
-        every_content_is_where_it_belongs(&world)?;
+        converge(&mut world.peers);
+        check_versions_are_kept(&world)?;
 
         let peer = &world.peers[0];
         let paths: Vec<_> = peer.log.iter().flat_map(|batch| &batch.events).map(|event| event.change.path.clone()).collect();
         let tree = peer.history.tree();
         for other in &world.peers {
-            prop_assert_eq!(&other.broken, &None);
+            prop_assert_eq!(&other.first_error, &None);
             prop_assert_eq!(view(tree, &paths), view(other.history.tree(), &paths));
             let wanted = tree.iter().map(|(path, node)| (path.clone(), OnDisk { entry: node.entry.clone(), base: tree.heads(path) }));
             prop_assert_eq!(&wanted.collect::<BTreeMap<_, _>>(), &other.disk);

@@ -1,34 +1,34 @@
 //! Tests of the conflict rules. The conflict copy of content 2 from device 1 has the suffix `sync-conflict-02020202-0101010`.
 
 use super::super::*;
-use super::peer::{Peer, meet};
+use super::peer::{Peer, converge};
 use super::{DIRECTORY, author, file, path};
 
 /// Returns `count` peers that all have the file `name` with content 1.
 fn peers(count: u8, name: &str) -> Vec<Peer> {
     let mut peers: Vec<_> = (1..=count).map(|device| Peer::new(author(device))).collect();
-    peers[0].tell(1, vec![(path(name), Some(file(1, 1)))]);
-    meet(&mut peers);
+    peers[0].publish(1, vec![(path(name), Some(file(1, 1)))]);
+    converge(&mut peers);
     peers
 }
 
 fn edit(peer: &mut Peer, name: &str, content: u8, time: i64) {
-    peer.tell(time, vec![(path(name), Some(file(content, time)))]);
+    peer.publish(time, vec![(path(name), Some(file(content, time)))]);
 }
 
 fn delete(peer: &mut Peer, name: &str, time: i64) {
-    peer.tell(time, vec![(path(name), None)]);
+    peer.publish(time, vec![(path(name), None)]);
 }
 
 /// Synchronises the peers, and asserts that each peer has exactly these files. Content 0 means a directory.
 #[track_caller]
 fn all_have(peers: &mut [Peer], files: &[(&str, u8)]) {
-    meet(peers);
+    converge(peers);
     let files: Vec<_> = files
         .iter()
         .map(|(name, content)| ((*name).to_owned(), Some(*content).filter(|content| *content > 0)))
         .collect();
-    peers.iter().for_each(|peer| assert_eq!((&peer.broken, peer.files()), (&None, files.clone())));
+    peers.iter().for_each(|peer| assert_eq!((&peer.first_error, peer.files()), (&None, files.clone())));
 }
 
 #[test]
@@ -48,9 +48,9 @@ fn newer_edit_wins_and_older_edit_becomes_conflict_copy() {
 #[test]
 fn conflict_uses_earlier_of_mtime_and_event_time() {
     let mut peers = peers(3, "a");
-    peers[0].tell(20, vec![(path("a"), Some(file(2, 5)))]); // a late event for a file with an old mtime
-    peers[1].tell(10, vec![(path("a"), Some(file(3, 1000)))]);
-    peers[2].tell(11, vec![(path("a"), Some(file(4, 11)))]);
+    peers[0].publish(20, vec![(path("a"), Some(file(2, 5)))]); // a late event for a file with an old mtime
+    peers[1].publish(10, vec![(path("a"), Some(file(3, 1000)))]);
+    peers[2].publish(11, vec![(path("a"), Some(file(4, 11)))]);
     all_have(&mut peers, &[("a", 4), ("a.sync-conflict-02020202-0101010", 2), ("a.sync-conflict-03030303-0202020", 3)]);
 }
 
@@ -70,7 +70,7 @@ fn conflict_copy_survives_edit_and_deletion_of_original() {
     let mut peers = peers(2, "a");
     edit(&mut peers[0], "a", 2, 10);
     edit(&mut peers[1], "a", 3, 11);
-    meet(&mut peers);
+    converge(&mut peers);
     edit(&mut peers[0], "a", 4, 5); // the clock of peer 0 is behind
     let copy = "a.sync-conflict-02020202-0101010";
     all_have(&mut peers, &[("a", 4), (copy, 2)]);
@@ -100,7 +100,7 @@ fn copy_of_conflict_copy_is_named_after_original() {
     let mut peers = peers(2, "a.txt");
     edit(&mut peers[0], "a.txt", 2, 10);
     edit(&mut peers[1], "a.txt", 3, 11);
-    meet(&mut peers);
+    converge(&mut peers);
     let copy = "a.sync-conflict-02020202-0101010.txt";
     edit(&mut peers[0], copy, 4, 12);
     edit(&mut peers[1], copy, 5, 13);
@@ -120,7 +120,7 @@ fn conflict_copy_does_not_overwrite_user_file_of_same_name() {
     // If the user file also has the content of the conflict copy, the two merge into one file.
     delete(&mut peers[0], copy, 13);
     edit(&mut peers[1], "a", 2, 14);
-    meet(&mut peers);
+    converge(&mut peers);
     edit(&mut peers[0], "a", 2, 15);
     edit(&mut peers[1], "a", 3, 16);
     edit(&mut peers[2], copy, 2, 17);
@@ -142,12 +142,12 @@ fn each_distinct_losing_content_gets_one_conflict_copy() {
     // The deleted copy does not return when a peer that was offline sends the same change.
     let mut away = self::peers(1, "a").remove(0);
     away.author = author(5);
-    away.tell(12, vec![(path("a"), Some(file(2, 12)))]);
+    away.publish(12, vec![(path("a"), Some(file(2, 12)))]);
     peers.push(away);
     all_have(&mut peers, &[("a", 3)]);
     let private = Entry::File { content: ContentId([3; 32]), size: 3, mode: 0o600, mtime: WallTime(13) };
-    peers[0].tell(21, vec![(path("a"), Some(private.clone()))]);
-    peers[1].tell(22, vec![(path("a"), Some(file(3, 12)))]);
+    peers[0].publish(21, vec![(path("a"), Some(private.clone()))]);
+    peers[1].publish(22, vec![(path("a"), Some(file(3, 12)))]);
     all_have(&mut peers, &[("a", 3)]);
     assert_eq!(peers[1].disk[&path("a")].entry, private);
 }
@@ -157,8 +157,8 @@ fn file_is_conflict_copy_while_directory_needs_its_path() {
     let copy = "a.sync-conflict-02020202-0101010";
     for is_deleted in [false, true] {
         let mut peers = peers(2, "a/b");
-        peers[0].tell(10, vec![(path("a/b"), None), (path("a"), Some(file(2, 10)))]);
-        peers[1].tell(11, vec![(path("a/b"), Some(file(3, 11)))]);
+        peers[0].publish(10, vec![(path("a/b"), None), (path("a"), Some(file(2, 10)))]);
+        peers[1].publish(11, vec![(path("a/b"), Some(file(3, 11)))]);
         // No event describes `a` as a directory. It is a directory only because `a/b` exists.
         all_have(&mut peers, &[("a", 0), ("a/b", 3), (copy, 2)]);
         assert_eq!(peers[0].disk[&path("a")].entry, DIRECTORY);
@@ -167,7 +167,7 @@ fn file_is_conflict_copy_while_directory_needs_its_path() {
             delete(&mut peers[1], copy, 12);
             all_have(&mut peers, &[("a", 0), ("a/b", 3)]);
         }
-        peers[1].tell(13, vec![(path("a/b"), None), (path("a"), None)]);
+        peers[1].publish(13, vec![(path("a/b"), None), (path("a"), None)]);
         all_have(&mut peers, if is_deleted { &[] } else { &[("a", 2)] });
         let why = peers[0].history.tree().why(&path("a"));
         assert!(if is_deleted {
@@ -181,8 +181,8 @@ fn file_is_conflict_copy_while_directory_needs_its_path() {
 #[test]
 fn explicit_empty_directory_wins_over_file() {
     let mut peers = peers(2, "b");
-    peers[0].tell(10, vec![(path("a"), Some(DIRECTORY))]);
-    peers[1].tell(11, vec![(path("a"), Some(file(2, 11)))]);
+    peers[0].publish(10, vec![(path("a"), Some(DIRECTORY))]);
+    peers[1].publish(11, vec![(path("a"), Some(file(2, 11)))]);
     let copy = "a.sync-conflict-02020202-0202020";
     all_have(&mut peers, &[("a", 0), (copy, 2), ("b", 1)]);
     assert!(matches!(peers[0].history.tree().why(&path("a")), Why::Won { rule: Rule::DirectoryFirst, .. }));
@@ -211,7 +211,7 @@ fn copy_name_keeps_extension_and_valid_utf8() {
         let mut peers = peers(2, name);
         edit(&mut peers[0], name, 2, 10);
         edit(&mut peers[1], name, 3, 11);
-        meet(&mut peers);
+        converge(&mut peers);
         let copies: Vec<_> = peers[0].history.tree().conflicts().map(|(copy, _)| copy.to_string()).collect();
         assert_eq!(copies, [copy]);
     }
@@ -221,11 +221,11 @@ fn copy_name_keeps_extension_and_valid_utf8() {
 fn event_with_missing_dependency_is_rejected() {
     let mut a = Peer::new(author(1));
     let mut b = Peer::new(author(2));
-    let first = a.tell(1, vec![(path("a"), Some(file(1, 1)))]);
-    let second = a.tell(2, vec![(path("b"), Some(file(1, 1)))]);
-    b.hear_from(&a, 1);
+    let first = a.publish(1, vec![(path("a"), Some(file(1, 1)))]);
+    let second = a.publish(2, vec![(path("b"), Some(file(1, 1)))]);
+    b.receive_from(&a, 1);
     b.install(1);
-    let third = b.tell(3, vec![(path("a"), Some(file(2, 3)))]);
+    let third = b.publish(3, vec![(path("a"), Some(file(2, 3)))]);
 
     let mut c = History::new();
     let gap =
@@ -251,20 +251,20 @@ fn event_with_missing_dependency_is_rejected() {
 fn restore_is_detected_and_fork_keeps_both_branches() {
     let mut a = Peer::new(author(1));
     for time in 0..20 {
-        a.tell(time, vec![(path("a"), Some(file(time as u8 + 1, time)))]);
+        a.publish(time, vec![(path("a"), Some(file(time as u8 + 1, time)))]);
     }
     let mut restored = a.clone();
     let mut b = Peer::new(author(2));
-    a.tell(30, vec![(path("a"), Some(file(30, 30)))]);
-    b.hear_from(&a, usize::MAX);
+    a.publish(30, vec![(path("a"), Some(file(30, 30)))]);
+    b.receive_from(&a, usize::MAX);
     assert!(restored.history.lacks(&b.history.known(), restored.author));
     assert!(!b.history.lacks(&restored.history.known(), restored.author));
 
     // The restored peer skips this check, and writes more events as the same author.
-    let fork = restored.tell(31, vec![(path("a"), Some(file(31, 31)))]);
-    let more = restored.tell(32, vec![(path("b"), Some(file(32, 32)))]);
-    assert_eq!(b.hear(fork), Ok(Added { new: 1, forked: true }));
-    assert_eq!(b.hear(more), Ok(Added { new: 1, forked: false }));
+    let fork = restored.publish(31, vec![(path("a"), Some(file(31, 31)))]);
+    let more = restored.publish(32, vec![(path("b"), Some(file(32, 32)))]);
+    assert_eq!(b.receive(fork), Ok(Added { new: 1, forked: true }));
+    assert_eq!(b.receive(more), Ok(Added { new: 1, forked: false }));
     assert_eq!(b.history.tip(author(1)).map(|(seq, _)| seq), Some(22));
     assert_eq!(b.history.missing(&a.history.known()), [21, 22]);
     assert_eq!(b.history.missing(&restored.history.known()), [20]);

@@ -6,7 +6,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::super::*;
-use super::peer::{Files, carry_out};
+use super::peer::{Files, apply_step};
 use super::{DIRECTORY, author, file, is_long, path};
 
 /// Returns a history whose tree has exactly these entries.
@@ -67,7 +67,7 @@ proptest! {
         have in directory(),
         want in directory(),
         stops in vec(0usize..12, 0..4),
-        is_told_all: bool,
+        lists_all_paths: bool,
     ) {
         let history = tree(&want);
         let mut disk = on_disk(&have);
@@ -77,7 +77,7 @@ proptest! {
         let is_implied = |path: &RelPath| {
             let is_parent = want.get(path) == Some(&DIRECTORY) && want.keys().any(|other| other.is_below(path));
             let is_in_old = !want.contains_key(path) && path.ancestors().any(|parent| different.contains(&parent));
-            !is_told_all && (is_parent || is_in_old)
+            !lists_all_paths && (is_parent || is_in_old)
         };
         let mut changed = different.clone();
         changed.retain(|path| !is_implied(path));
@@ -86,7 +86,7 @@ proptest! {
             let steps = plan(history.tree(), &disk, &changed);
             prop_assert!(steps.len() <= 2 * different.len(), "{:#?}", steps);
             for step in steps.iter().take(limit) {
-                let done = carry_out(&mut disk, step.clone());
+                let done = apply_step(&mut disk, step.clone());
                 prop_assert!(done.is_ok(), "{:?}: {:?} of {:#?}", done, step, steps);
             }
         }
@@ -111,7 +111,7 @@ proptest! {
 
         let changed = have.keys().chain(want.keys()).cloned().collect();
         for step in plan(history.tree(), &seen, &changed) {
-            if carry_out(&mut disk, step).is_err() {
+            if apply_step(&mut disk, step).is_err() {
                 break;
             }
         }
@@ -121,7 +121,7 @@ proptest! {
 
 /// Plans the renaming of `count` files, whose old and new names come from `files`. Returns the number of renames and the number of file
 /// installs.
-fn renamed(files: impl Fn(usize) -> (String, Option<String>), count: usize) -> (usize, usize) {
+fn count_rename_steps(files: impl Fn(usize) -> (String, Option<String>), count: usize) -> (usize, usize) {
     let (mut have, mut want) = (BTreeMap::new(), BTreeMap::new());
     let add = |entries: &mut BTreeMap<_, _>, name: &str, entry: &Entry| {
         let path = path(name);
@@ -141,7 +141,7 @@ fn renamed(files: impl Fn(usize) -> (String, Option<String>), count: usize) -> (
     let (history, mut disk) = (tree(&want), on_disk(&have));
     let steps = plan(history.tree(), &disk, &have.keys().chain(want.keys()).cloned().collect());
     for step in &steps {
-        carry_out(&mut disk, step.clone()).unwrap();
+        apply_step(&mut disk, step.clone()).unwrap();
     }
     assert_eq!(entries(&disk), want);
     let made = |step: &&Step| matches!(step, Step::Install { entry, .. } if !entry.is_directory());
@@ -151,14 +151,14 @@ fn renamed(files: impl Fn(usize) -> (String, Option<String>), count: usize) -> (
 #[test]
 fn directory_rename_moves_files_without_copying() {
     let ten_thousand = |file| (format!("old/{}/{file}", file % 7), Some(format!("new/{}/{file}", file % 7)));
-    assert_eq!(renamed(ten_thousand, 10_000), (10_000, 0));
+    assert_eq!(count_rename_steps(ten_thousand, 10_000), (10_000, 0));
     // Rotation: day.0 becomes day.1, and so on. The last directory is deleted.
     let rotated = |file| {
         (format!("day.{}/{}", file % 5, file / 5), (file % 5 < 4).then(|| format!("day.{}/{}", file % 5 + 1, file / 5)))
     };
-    assert_eq!(renamed(rotated, 500), (400, 0));
+    assert_eq!(count_rename_steps(rotated, 500), (400, 0));
     // A cycle: each file gets the name of the next file, and the last file gets the name of the first.
-    assert_eq!(renamed(|file| (format!("{file}"), Some(format!("{}", (file + 1) % 100))), 100), (99, 1));
+    assert_eq!(count_rename_steps(|file| (format!("{file}"), Some(format!("{}", (file + 1) % 100))), 100), (99, 1));
 }
 
 #[test]

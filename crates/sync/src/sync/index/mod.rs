@@ -18,15 +18,15 @@ use bytes::{Buf, Bytes, BytesMut};
 
 use crate::folder::FileSystem;
 use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath};
-pub(super) use record::{Known, Placement, Stamp};
+pub(super) use record::{IndexEntry, Placement, Stamp};
 use record::{Origin, Record, next_frame, put_frame, put_origin, put_placement, put_record, put_state, take_record};
 
 /// Target size in bytes of a frame when many records are written at once.
-const FRAME: usize = 1 << 20;
+const FRAME_BYTES: usize = 1 << 20;
 /// The index file is rewritten when it exceeds its estimated minimum size by this factor.
-const LOOSE: u64 = 3;
+const COMPACTION_FACTOR: u64 = 3;
 /// Maximum number of `Origin` records. For older replaced files, the engine finds the event by content instead.
-const MOST_ORIGINS: usize = 10_000;
+const MAX_ORIGINS: usize = 10_000;
 /// First bytes of the index file, which identify its format.
 const MAGIC: &[u8; 8] = b"nbindex1";
 /// Last frame of the index file after a clean shutdown.
@@ -34,7 +34,7 @@ const END: &[u8] = b"end";
 
 /// The last scanned state of every synchronised path.
 pub(super) struct Index<F: FileSystem> {
-    paths: BTreeMap<RelPath, Known>,
+    paths: BTreeMap<RelPath, IndexEntry>,
     contents: BTreeSet<(ContentId, RelPath)>,
     /// Previous contents of paths that were changed or removed.
     replaced: Vec<ContentId>,
@@ -43,36 +43,36 @@ pub(super) struct Index<F: FileSystem> {
     /// The files that the engine most recently replaced or deleted, oldest first.
     origins: VecDeque<Origin>,
     /// Number of files in `.git/objects`, which git may pack and delete at any time.
-    packed: usize,
+    git_objects: usize,
     /// Counter that increases with every change of the index.
     version: u64,
     file: F::File,
     len: u64,
     /// Encoded records that are not written to the file yet.
-    news: BytesMut,
+    unsaved: BytesMut,
     /// True if the previous run shut down cleanly.
     pub(super) was_closed: bool,
     /// Paths where the previous run started an install whose result is unknown.
-    pub(super) begun: BTreeSet<RelPath>,
+    pub(super) unfinished: BTreeSet<RelPath>,
     /// Files that the previous run renamed into place but did not index.
-    pub(super) placed: BTreeMap<RelPath, Known>,
+    pub(super) unindexed_installs: BTreeMap<RelPath, IndexEntry>,
     /// File offset of the frame that holds the last `Placement`.
     placement_at: u64,
     /// Number of log events that the index reflected when it was opened, or `None` if the file did not record the number.
-    pub(super) noted: Option<u64>,
+    pub(super) indexed_events: Option<u64>,
     /// True if the number of indexed events in the file is out of date.
-    is_wrong: bool,
+    is_count_stale: bool,
     /// Current inode of the log file.
-    home: u64,
+    log_inode: u64,
     /// Inode of the log as recorded in the index file. The old value is kept until the first full scan is complete.
-    old_home: Option<u64>,
+    recorded_log_inode: Option<u64>,
     /// Device that holds the log. Flushing that file system does not flush files on other devices.
     device: u64,
 }
 
 impl<F: FileSystem> Disk for Index<F> {
     fn at(&self, path: &RelPath) -> Option<&OnDisk> {
-        self.paths.get(path).map(|known| &known.is)
+        self.paths.get(path).map(|known| &known.on_disk)
     }
 
     fn below(&self, directory: &RelPath) -> Vec<RelPath> {
@@ -103,19 +103,19 @@ impl<F: FileSystem> Index<F> {
             replaced: Vec::new(),
             inodes: BTreeSet::new(),
             origins: VecDeque::new(),
-            packed: 0,
+            git_objects: 0,
             version: 0,
             file,
             len: 0,
-            news: BytesMut::new(),
+            unsaved: BytesMut::new(),
             was_closed: false,
-            begun: BTreeSet::new(),
-            placed: BTreeMap::new(),
+            unfinished: BTreeSet::new(),
+            unindexed_installs: BTreeMap::new(),
             placement_at: 0,
-            noted: None,
-            is_wrong: false,
-            home: disk.stat(&RelPath::private("events.jsonl"))?.inode,
-            old_home: None,
+            indexed_events: None,
+            is_count_stale: false,
+            log_inode: disk.stat(&RelPath::private("events.jsonl"))?.inode,
+            recorded_log_inode: None,
             device: disk.stat(&RelPath::private("events.jsonl"))?.device,
         };
         let (mut paths, mut placements) = (BTreeMap::new(), BTreeMap::new());
@@ -123,7 +123,7 @@ impl<F: FileSystem> Index<F> {
         index.fill(paths);
         for (path, placement) in placements {
             if placement.is_done(disk)? {
-                index.placed.insert(path, placement.known);
+                index.unindexed_installs.insert(path, placement.entry);
             } else if index.placement_at == last_frame {
                 index.len = last_frame; // drop the record, or the next run would treat it as completed
             }
@@ -143,7 +143,7 @@ impl<F: FileSystem> Index<F> {
     fn read(
         &mut self,
         mut bytes: Bytes,
-        paths: &mut BTreeMap<RelPath, Known>,
+        paths: &mut BTreeMap<RelPath, IndexEntry>,
         placements: &mut BTreeMap<RelPath, Placement>,
     ) -> u64 {
         if !bytes.starts_with(MAGIC) {
@@ -163,20 +163,20 @@ impl<F: FileSystem> Index<F> {
             while rest.has_remaining() {
                 let Ok((path, record)) = take_record(&mut rest) else { return last_frame };
                 match record {
-                    Record::Noted(events) => self.noted = Some(events),
-                    Record::Home(inode) => self.old_home = Some(inode),
+                    Record::IndexedEvents(events) => self.indexed_events = Some(events),
+                    Record::LogInode(inode) => self.recorded_log_inode = Some(inode),
                     Record::Origin(inode, event) => self.push_origin(Origin { inode, event, path }),
-                    Record::There(known) => {
-                        self.begun.remove(&path);
+                    Record::Present(known) => {
+                        self.unfinished.remove(&path);
                         placements.remove(&path);
                         paths.insert(path, known);
                     }
-                    Record::Gone => {
-                        self.begun.remove(&path);
+                    Record::Removed => {
+                        self.unfinished.remove(&path);
                         placements.remove(&path);
                         paths.remove(&path);
                     }
-                    Record::Begun => drop(self.begun.insert(path)),
+                    Record::InstallStarted => drop(self.unfinished.insert(path)),
                     Record::Placement(placement) => {
                         self.placement_at = last_frame;
                         placements.insert(path, placement);
@@ -188,37 +188,37 @@ impl<F: FileSystem> Index<F> {
     }
 
     /// Builds the lookup tables. The paths are copied, because they would otherwise keep the buffer of the whole file in memory.
-    fn fill(&mut self, paths: BTreeMap<RelPath, Known>) {
+    fn fill(&mut self, paths: BTreeMap<RelPath, IndexEntry>) {
         let mut pool = BytesMut::new();
         self.paths = paths.into_iter().map(|(path, known)| (path.copied_to(&mut pool), known)).collect();
         self.origins.iter_mut().for_each(|origin| origin.path = origin.path.copied_to(&mut pool));
         self.contents = self.paths.iter().filter_map(|(path, known)| Some((known.content()?, path.clone()))).collect();
         self.inodes = self.paths.iter().filter_map(|(path, known)| Some((known.stamp?.inode, path.clone()))).collect();
-        self.packed = self.contents.iter().filter(|(_, path)| git_of(path).is_some()).count();
+        self.git_objects = self.contents.iter().filter(|(_, path)| git_dir_of_object(path).is_some()).count();
     }
 
     /// Marks all entries as unflushed, so that missing files are treated as lost and not as deleted.
-    pub(super) fn doubt_all(&mut self) {
-        self.paths.values_mut().for_each(|known| known.is_unsure = true);
+    pub(super) fn mark_all_unflushed(&mut self) {
+        self.paths.values_mut().for_each(|known| known.is_unflushed = true);
     }
 
     /// Returns true if the directory was copied or restored from a backup since the index was written. In that case, missing files do not
     /// count as deleted by the user.
     pub(super) fn was_copied(&self) -> bool {
-        self.old_home.is_some_and(|inode| inode != self.home)
+        self.recorded_log_inode.is_some_and(|inode| inode != self.log_inode)
     }
 
     /// Returns true if the file does not record the inode of the log, as in indexes from older versions of sync-peer.
-    pub(super) const fn has_no_home(&self) -> bool {
-        self.old_home.is_none()
+    pub(super) const fn lacks_log_inode(&self) -> bool {
+        self.recorded_log_inode.is_none()
     }
 
-    pub(super) fn get(&self, path: &RelPath) -> Option<&Known> {
+    pub(super) fn get(&self, path: &RelPath) -> Option<&IndexEntry> {
         self.paths.get(path)
     }
 
     /// Returns all entries below a directory, at any depth.
-    pub(super) fn range(&self, directory: &RelPath) -> impl Iterator<Item = (&RelPath, &Known)> {
+    pub(super) fn range(&self, directory: &RelPath) -> impl Iterator<Item = (&RelPath, &IndexEntry)> {
         let after = self.paths.range((Bound::Excluded(directory), Bound::Unbounded));
         after.take_while(|(path, _)| path.is_below(directory))
     }
@@ -229,8 +229,8 @@ impl<F: FileSystem> Index<F> {
     }
 
     /// Returns the number of files that count towards a mass deletion. Git objects are excluded, because git packs them automatically.
-    pub(super) fn files_that_count(&self) -> usize {
-        self.files() - self.packed
+    pub(super) fn user_files(&self) -> usize {
+        self.files() - self.git_objects
     }
 
     pub(super) fn len(&self) -> usize {
@@ -250,20 +250,25 @@ impl<F: FileSystem> Index<F> {
     }
 
     /// Records that the engine has replaced or deleted the file `was` at this path.
-    pub(super) fn record_origin(&mut self, history: &History, path: &RelPath, was: &Known) {
+    pub(super) fn record_origin(&mut self, history: &History, path: &RelPath, was: &IndexEntry) {
         // The base may also contain a deletion that lost a conflict.
         let has_content = |event: &&EventId| {
-            history.get(event).and_then(|event| event.change.entry).is_some_and(|entry| entry.is_alike(&was.is.entry))
+            history
+                .get(event)
+                .and_then(|event| event.change.entry)
+                .is_some_and(|entry| entry.is_alike(&was.on_disk.entry))
         };
-        if let (Some(stamp), Some(_), Some(event)) = (was.stamp, was.content(), was.is.base.iter().find(has_content)) {
+        if let (Some(stamp), Some(_), Some(event)) =
+            (was.stamp, was.content(), was.on_disk.base.iter().find(has_content))
+        {
             let origin = Origin { inode: stamp.inode, event: *event, path: path.clone() };
-            put_origin(&mut self.news, &origin);
+            put_origin(&mut self.unsaved, &origin);
             self.push_origin(origin);
         }
     }
 
     fn push_origin(&mut self, origin: Origin) {
-        if self.origins.len() == MOST_ORIGINS {
+        if self.origins.len() == MAX_ORIGINS {
             self.origins.pop_front();
         }
         self.origins.push_back(origin);
@@ -291,13 +296,13 @@ impl<F: FileSystem> Index<F> {
         self.version
     }
 
-    pub(super) fn put(&mut self, path: RelPath, known: Known) {
-        put_record(&mut self.news, &path, Some(&known));
-        self.begun.remove(&path);
-        self.forget(&path);
+    pub(super) fn put(&mut self, path: RelPath, known: IndexEntry) {
+        put_record(&mut self.unsaved, &path, Some(&known));
+        self.unfinished.remove(&path);
+        self.remove_from_memory(&path);
         self.version += 1;
         if let Some(content) = known.content() {
-            self.packed += usize::from(git_of(&path).is_some());
+            self.git_objects += usize::from(git_dir_of_object(&path).is_some());
             self.contents.insert((content, path.clone()));
         }
         if let Some(stamp) = known.stamp {
@@ -306,17 +311,17 @@ impl<F: FileSystem> Index<F> {
         self.paths.insert(path, known);
     }
 
-    pub(super) fn remove(&mut self, path: &RelPath) -> Option<Known> {
-        let known = self.forget(path)?;
-        put_record(&mut self.news, path, None);
+    pub(super) fn remove(&mut self, path: &RelPath) -> Option<IndexEntry> {
+        let known = self.remove_from_memory(path)?;
+        put_record(&mut self.unsaved, path, None);
         Some(known)
     }
 
-    fn forget(&mut self, path: &RelPath) -> Option<Known> {
+    fn remove_from_memory(&mut self, path: &RelPath) -> Option<IndexEntry> {
         let known = self.paths.remove(path)?;
         self.version += 1;
         if let Some(content) = known.content() {
-            self.packed -= usize::from(git_of(path).is_some());
+            self.git_objects -= usize::from(git_dir_of_object(path).is_some());
             self.contents.remove(&(content, path.clone()));
             self.replaced.push(content);
         }
@@ -328,15 +333,15 @@ impl<F: FileSystem> Index<F> {
 
     /// Marks entries as flushed, up to one frame of records per call to limit memory use. Returns false if entries remain. The caller must
     /// then save the index and call again.
-    pub(super) fn settle_some(&mut self) -> bool {
-        let limit = self.news.len() + FRAME;
-        let is_elsewhere = |known: &Known| known.stamp.is_some_and(|stamp| stamp.device != self.device);
-        for (path, known) in self.paths.iter_mut().filter(|(_, known)| known.is_unsure && !is_elsewhere(known)) {
-            known.is_unsure = false;
-            put_record(&mut self.news, path, Some(known));
-            self.begun.remove(path);
+    pub(super) fn mark_some_flushed(&mut self) -> bool {
+        let limit = self.unsaved.len() + FRAME_BYTES;
+        let is_elsewhere = |known: &IndexEntry| known.stamp.is_some_and(|stamp| stamp.device != self.device);
+        for (path, known) in self.paths.iter_mut().filter(|(_, known)| known.is_unflushed && !is_elsewhere(known)) {
+            known.is_unflushed = false;
+            put_record(&mut self.unsaved, path, Some(known));
+            self.unfinished.remove(path);
             self.version += 1;
-            if self.news.len() > limit {
+            if self.unsaved.len() > limit {
                 return false;
             }
         }
@@ -344,21 +349,26 @@ impl<F: FileSystem> Index<F> {
     }
 
     /// Returns true if the index has changes that are not written to its file.
-    pub(super) fn has_news(&self) -> bool {
-        self.is_wrong || !self.news.is_empty()
+    pub(super) fn is_dirty(&self) -> bool {
+        self.is_count_stale || !self.unsaved.is_empty()
     }
 
     /// Records in the index file that an install is about to change these paths.
     ///
     /// # Errors
     /// Returns disk errors. The caller must then leave the paths unchanged.
-    pub(super) fn begin(&mut self, disk: &F, noted: Option<usize>, paths: &BTreeSet<RelPath>) -> io::Result<()> {
-        self.begun.extend(paths.iter().cloned());
+    pub(super) fn begin_install(
+        &mut self,
+        disk: &F,
+        noted: Option<usize>,
+        paths: &BTreeSet<RelPath>,
+    ) -> io::Result<()> {
+        self.unfinished.extend(paths.iter().cloned());
         let written = self.append(disk, noted, false);
-        self.begun.retain(|path| !paths.contains(path));
+        self.unfinished.retain(|path| !paths.contains(path));
         written?;
         // Queue the current entries again, because they stay valid if the install does not happen.
-        paths.iter().for_each(|path| put_record(&mut self.news, path, self.paths.get(path)));
+        paths.iter().for_each(|path| put_record(&mut self.unsaved, path, self.paths.get(path)));
         Ok(())
     }
 
@@ -389,18 +399,18 @@ impl<F: FileSystem> Index<F> {
     }
 
     /// Removes the entry of a file that the previous run moved away, and marks the state of the path as unknown.
-    pub(super) fn take_away(&mut self, path: &RelPath) {
+    pub(super) fn mark_unknown(&mut self, path: &RelPath) {
         self.remove(path);
-        self.begun.insert(path.clone());
+        self.unfinished.insert(path.clone());
     }
 
     /// Clears the markers of unfinished installs after the recovery scan.
     pub(super) fn end_recovery(&mut self) {
-        self.old_home = Some(self.home);
-        for path in std::mem::take(&mut self.begun) {
-            put_record(&mut self.news, &path, self.paths.get(&path));
+        self.recorded_log_inode = Some(self.log_inode);
+        for path in std::mem::take(&mut self.unfinished) {
+            put_record(&mut self.unsaved, &path, self.paths.get(&path));
         }
-        self.is_wrong = true;
+        self.is_count_stale = true;
     }
 
     /// Writes the unsaved changes to the index file. `noted` is the number of log events that the index reflects, if known. If `ends` is
@@ -410,29 +420,29 @@ impl<F: FileSystem> Index<F> {
     /// Returns disk errors. The next call then retries the write.
     pub(super) fn save(&mut self, disk: &F, noted: Option<usize>, ends: bool) -> io::Result<()> {
         let needed = (self.paths.len() + self.origins.len()) as u64 * 200;
-        if self.len > LOOSE * (needed + FRAME as u64) {
+        if self.len > COMPACTION_FACTOR * (needed + FRAME_BYTES as u64) {
             return self.rewrite(disk, noted, ends);
         }
         self.append(disk, noted, ends)
     }
 
     fn append(&mut self, disk: &F, noted: Option<usize>, ends: bool) -> io::Result<()> {
-        let (mut frames, news) = (BytesMut::new(), self.news.len());
-        put_state(&mut self.news, &self.begun, noted, self.old_home.unwrap_or(self.home));
-        put_frame(&mut frames, &self.news);
-        self.news.truncate(news);
+        let (mut frames, news) = (BytesMut::new(), self.unsaved.len());
+        put_state(&mut self.unsaved, &self.unfinished, noted, self.recorded_log_inode.unwrap_or(self.log_inode));
+        put_frame(&mut frames, &self.unsaved);
+        self.unsaved.truncate(news);
         if ends {
             put_frame(&mut frames, END);
         }
         disk.write_at(&self.file, &frames, self.len)?;
         self.len += frames.len() as u64;
-        self.has_written(noted);
+        self.mark_saved(noted);
         Ok(())
     }
 
-    fn has_written(&mut self, noted: Option<usize>) {
-        self.is_wrong = noted.map_or(self.is_wrong, |events| events == usize::MAX);
-        self.news = BytesMut::new(); // release the buffer, which may be large
+    fn mark_saved(&mut self, noted: Option<usize>) {
+        self.is_count_stale = noted.map_or(self.is_count_stale, |events| events == usize::MAX);
+        self.unsaved = BytesMut::new(); // release the buffer, which may be large
     }
 
     fn rewrite(&mut self, disk: &F, noted: Option<usize>, ends: bool) -> io::Result<()> {
@@ -444,7 +454,7 @@ impl<F: FileSystem> Index<F> {
         let (mut frames, mut frame) = (BytesMut::from(&MAGIC[..]), BytesMut::new());
         for (path, known) in &self.paths {
             put_record(&mut frame, path, Some(known));
-            if frame.len() > FRAME {
+            if frame.len() > FRAME_BYTES {
                 put_frame(&mut frames, &frame);
                 disk.write_at(&file, &frames, len)?;
                 len += frames.len() as u64;
@@ -453,7 +463,7 @@ impl<F: FileSystem> Index<F> {
             }
         }
         self.origins.iter().for_each(|origin| put_origin(&mut frame, origin));
-        put_state(&mut frame, &self.begun, noted, self.old_home.unwrap_or(self.home));
+        put_state(&mut frame, &self.unfinished, noted, self.recorded_log_inode.unwrap_or(self.log_inode));
         put_frame(&mut frames, &frame);
         if ends {
             put_frame(&mut frames, END);
@@ -462,13 +472,13 @@ impl<F: FileSystem> Index<F> {
         disk.sync(&file)?;
         disk.rename_over(&new, &self::file())?;
         (self.file, self.len) = (file, len + frames.len() as u64);
-        self.has_written(noted);
+        self.mark_saved(noted);
         Ok(())
     }
 }
 
 /// Returns the enclosing `.git` directory if the path is below `.git/objects`.
-pub(super) fn git_of(path: &RelPath) -> Option<RelPath> {
+pub(super) fn git_dir_of_object(path: &RelPath) -> Option<RelPath> {
     let objects = b".git/objects/";
     let at = path.as_bytes().windows(objects.len()).position(|part| part == objects)?;
     path.ancestors().find(|directory| directory.as_bytes().len() == at + b".git".len())
@@ -491,16 +501,16 @@ mod tests {
         drop(disk.create(&RelPath::private("events.jsonl")).unwrap());
         let mut index = Index::open(&disk).unwrap();
         let entry = Entry::File { content: ContentId([1; 32]), size: 1, mode: 0o644, mtime: WallTime(1) };
-        let is = OnDisk { entry, base: vec![EventId([2; 32])] };
-        let known = Known { is, stamp: None, is_fresh: false, is_unsure: true, is_held: false };
+        let on_disk = OnDisk { entry, base: vec![EventId([2; 32])] };
+        let known = IndexEntry { on_disk, stamp: None, is_racy: false, is_unflushed: true, is_held: false };
         let path = |number: u64| RelPath::new(format!("{number:0200}")).unwrap();
         (0..9000).for_each(|number| index.put(path(number), known.clone()));
-        (0..=MOST_ORIGINS as u64)
+        (0..=MAX_ORIGINS as u64)
             .for_each(|inode| index.push_origin(Origin { inode, event: EventId([2; 32]), path: path(inode) }));
-        assert_eq!([(); 3].map(|()| index.settle_some()), [false, false, true]);
+        assert_eq!([(); 3].map(|()| index.mark_some_flushed()), [false, false, true]);
         index.rewrite(&disk, Some(0), true).unwrap();
         let index = Index::open(&disk).unwrap();
-        assert!(index.was_closed && index.len() == 9000 && index.paths.values().all(|known| !known.is_unsure));
+        assert!(index.was_closed && index.len() == 9000 && index.paths.values().all(|known| !known.is_unflushed));
         assert_eq!([0, 1].map(|inode| index.origin(inode).map(|origin| origin.path.clone())), [None, Some(path(1))]);
     }
 }

@@ -10,25 +10,25 @@ use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, WallTime};
 use netbelt_machines::wire::{WireError, put_sized, take_sized};
 
 pub(super) enum Record {
-    Gone,
-    There(Known),
+    Removed,
+    Present(IndexEntry),
     /// An install was about to change the path.
-    Begun,
+    InstallStarted,
     /// An entry was about to be renamed to the path.
     Placement(Placement),
     /// Number of log events that the index reflects.
-    Noted(u64),
+    IndexedEvents(u64),
     /// Inode of the log file. The inode changes when the directory is copied or restored.
-    Home(u64),
+    LogInode(u64),
     /// Inode and event of a file that the engine replaced or deleted.
     Origin(u64, EventId),
 }
-const GONE: u8 = 0;
-const THERE: u8 = 1;
-const BEGUN: u8 = 2;
-const NOTED: u8 = 3;
+const REMOVED: u8 = 0;
+const PRESENT: u8 = 1;
+const INSTALL_STARTED: u8 = 2;
+const INDEXED_EVENTS: u8 = 3;
 const PLACEMENT: u8 = 4;
-const HOME: u8 = 5;
+const LOG_INODE: u8 = 5;
 const ORIGIN: u8 = 6;
 
 /// File metadata for change detection. While the stamp is unchanged, the content is assumed to be unchanged.
@@ -51,29 +51,29 @@ impl Stamp {
     }
 
     /// Returns true if the stamps are equal except for the ctime, which a rename changes.
-    pub(in crate::sync) fn is_moved(&self, other: &Self) -> bool {
+    pub(in crate::sync) fn equals_except_ctime(&self, other: &Self) -> bool {
         Self { ctime: other.ctime, ..*self } == *other
     }
 }
 
 /// The indexed state of one path.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::sync) struct Known {
-    pub(in crate::sync) is: OnDisk,
+pub(in crate::sync) struct IndexEntry {
+    pub(in crate::sync) on_disk: OnDisk,
     /// Metadata at the last scan, or `None` if the file must be read again.
     pub(in crate::sync) stamp: Option<Stamp>,
     /// True if the file was read so soon after a write that a second write could have the same timestamp ("racily clean" in git).
-    pub(in crate::sync) is_fresh: bool,
+    pub(in crate::sync) is_racy: bool,
     /// True if the entry is not flushed yet, so a power failure could undo it.
-    pub(in crate::sync) is_unsure: bool,
+    pub(in crate::sync) is_unflushed: bool,
     /// True if the deletion of this file waits for the user's confirmation.
     pub(in crate::sync) is_held: bool,
 }
 
-impl Known {
+impl IndexEntry {
     /// Returns the content id if the entry is a regular file.
     pub(super) const fn content(&self) -> Option<ContentId> {
-        match self.is.entry {
+        match self.on_disk.entry {
             Entry::File { content, .. } => Some(content),
             _ => None,
         }
@@ -86,7 +86,7 @@ pub(in crate::sync) struct Placement {
     /// Temporary path of the staged entry. After the rename, this path is free or holds the replaced entry.
     pub(in crate::sync) temp: RelPath,
     /// Index entry of the target path after the rename.
-    pub(in crate::sync) known: Known,
+    pub(in crate::sync) entry: IndexEntry,
 }
 
 impl Placement {
@@ -94,7 +94,7 @@ impl Placement {
     pub(super) fn is_done<F: FileSystem>(&self, disk: &F) -> io::Result<bool> {
         let look = |stamp: Stamp| (stamp.is_directory, stamp.size, stamp.mtime);
         let there = disk.find(&self.temp)?.map(|stat| look(Stamp::of(&stat)));
-        Ok(there.is_none() || there != self.known.stamp.map(look))
+        Ok(there.is_none() || there != self.entry.stamp.map(look))
     }
 }
 
@@ -125,30 +125,30 @@ pub(super) fn next_frame(from: &mut Bytes) -> Option<Bytes> {
 /// Encodes the global state: the inode of the log, the unfinished installs, and the number of indexed events.
 pub(super) fn put_state(out: &mut BytesMut, begun: &BTreeSet<RelPath>, noted: Option<usize>, home: u64) {
     put_sized(out, &[]);
-    out.put_u8(HOME);
+    out.put_u8(LOG_INODE);
     out.put_u64(home);
     for path in begun {
         put_sized(out, path.as_bytes());
-        out.put_u8(BEGUN);
+        out.put_u8(INSTALL_STARTED);
     }
     if let Some(events) = noted {
         put_sized(out, &[]); // this record has no path
-        out.put_u8(NOTED);
+        out.put_u8(INDEXED_EVENTS);
         out.put_u64(events as u64);
     }
 }
 
-pub(super) fn put_record(out: &mut BytesMut, path: &RelPath, known: Option<&Known>) {
+pub(super) fn put_record(out: &mut BytesMut, path: &RelPath, known: Option<&IndexEntry>) {
     put_sized(out, path.as_bytes());
-    let Some(known) = known else { return out.put_u8(GONE) };
-    out.put_u8(THERE);
+    let Some(known) = known else { return out.put_u8(REMOVED) };
+    out.put_u8(PRESENT);
     put_known(out, known);
 }
 
-fn put_known(out: &mut BytesMut, Known { is, stamp, is_fresh, is_unsure, is_held }: &Known) {
-    put_on_disk(out, is);
-    out.put_u8((*is_fresh).into());
-    out.put_u8(u8::from(*is_unsure) + 2 * u8::from(*is_held));
+fn put_known(out: &mut BytesMut, IndexEntry { on_disk, stamp, is_racy, is_unflushed, is_held }: &IndexEntry) {
+    put_on_disk(out, on_disk);
+    out.put_u8((*is_racy).into());
+    out.put_u8(u8::from(*is_unflushed) + 2 * u8::from(*is_held));
     out.put_u8(stamp.is_some().into());
     if let Some(Stamp { size, mode, mtime, ctime, inode, device, is_directory }) = stamp {
         out.put_u64(*size);
@@ -161,11 +161,11 @@ fn put_known(out: &mut BytesMut, Known { is, stamp, is_fresh, is_unsure, is_held
     }
 }
 
-pub(super) fn put_placement(out: &mut BytesMut, path: &RelPath, Placement { temp, known }: &Placement) {
+pub(super) fn put_placement(out: &mut BytesMut, path: &RelPath, Placement { temp, entry }: &Placement) {
     put_sized(out, path.as_bytes());
     out.put_u8(PLACEMENT);
     put_sized(out, temp.name());
-    put_known(out, known);
+    put_known(out, entry);
 }
 
 pub(super) fn put_origin(out: &mut BytesMut, Origin { inode, event, path }: &Origin) {
@@ -180,25 +180,25 @@ pub(super) fn take_record(from: &mut Bytes) -> Result<(RelPath, Record), WireErr
     let path =
         if path.is_empty() { RelPath::root() } else { RelPath::new(path).map_err(|_| WireError::Bad("path"))? };
     match from.try_get_u8()? {
-        GONE => Ok((path, Record::Gone)),
-        BEGUN => Ok((path, Record::Begun)),
-        NOTED => Ok((path, Record::Noted(from.try_get_u64()?))),
-        HOME => Ok((path, Record::Home(from.try_get_u64()?))),
+        REMOVED => Ok((path, Record::Removed)),
+        INSTALL_STARTED => Ok((path, Record::InstallStarted)),
+        INDEXED_EVENTS => Ok((path, Record::IndexedEvents(from.try_get_u64()?))),
+        LOG_INODE => Ok((path, Record::LogInode(from.try_get_u64()?))),
         ORIGIN => Ok((path, Record::Origin(from.try_get_u64()?, EventId(take_id(from)?)))),
         PLACEMENT => {
             let name = take_sized(from)?;
             let name = std::str::from_utf8(&name).map_err(|_| WireError::Bad("name of a temporary file"))?;
             let temp = RelPath::private(&format!("tmp/{name}"));
-            Ok((path, Record::Placement(Placement { temp, known: take_known(from)? })))
+            Ok((path, Record::Placement(Placement { temp, entry: take_known(from)? })))
         }
-        THERE => Ok((path, Record::There(take_known(from)?))),
+        PRESENT => Ok((path, Record::Present(take_known(from)?))),
         value => Err(WireError::Unknown { what: "kind of record", value }),
     }
 }
 
-fn take_known(from: &mut Bytes) -> Result<Known, WireError> {
-    let is = take_on_disk(from)?;
-    let (is_fresh, flags) = (from.try_get_u8()? == 1, from.try_get_u8()?);
+fn take_known(from: &mut Bytes) -> Result<IndexEntry, WireError> {
+    let on_disk = take_on_disk(from)?;
+    let (is_racy, flags) = (from.try_get_u8()? == 1, from.try_get_u8()?);
     let stamp = if from.try_get_u8()? == 0 {
         None
     } else {
@@ -212,7 +212,7 @@ fn take_known(from: &mut Bytes) -> Result<Known, WireError> {
             is_directory: from.try_get_u8()? == 1,
         })
     };
-    Ok(Known { is, stamp, is_fresh, is_unsure: flags & 1 != 0, is_held: flags & 2 != 0 })
+    Ok(IndexEntry { on_disk, stamp, is_racy, is_unflushed: flags & 1 != 0, is_held: flags & 2 != 0 })
 }
 
 fn put_on_disk(out: &mut BytesMut, OnDisk { entry, base }: &OnDisk) {

@@ -9,17 +9,17 @@ use crate::folder::FileSystem;
 use crate::merge::RelPath;
 use crate::sim::net::{Net, path};
 
-use super::{LONG, WHILE, files};
+use super::{LONG, SHORT, files};
 
 /// Creates a conflict that peer 0 loses. Returns just after peer 0 has installed the winning version, before it saves its index.
 fn lost_a_conflict() -> Net {
     let mut net = Net::new(2);
     net.save(0, "a", "old");
-    net.run(WHILE);
+    net.run(SHORT);
     net.cut(0, 1);
     net.save(0, "a", "zero");
     net.save(1, "a", "one");
-    net.run(WHILE);
+    net.run(SHORT);
     net.connect(0, 1);
     assert!(net.run_until(LONG, |net| net.tree(0)["a"] == "one"));
     net
@@ -30,18 +30,18 @@ fn lost_a_conflict() -> Net {
 fn peer_killed_while_a_batch_is_missing_can_restart() {
     for calls in 0..20 {
         let mut net = Net::new(2);
-        net.run(WHILE);
+        net.run(SHORT);
         net.peers[1].disk.set_space(0);
         net.save(0, "a", "text");
         net.run(Duration::from_millis(10));
         net.peers[1].disk.set_space(1 << 30);
         net.save(0, "b", "text");
         net.peers[1].disk.stop_after(calls);
-        net.run(WHILE);
+        net.run(SHORT);
         net.stop(1, false);
         net.start(1);
         net.connect(0, 1);
-        net.run(WHILE);
+        net.run(SHORT);
         assert_eq!(net.agreed(), files(&[("a", "text"), ("b", "text")]), "{calls}");
     }
 }
@@ -57,7 +57,7 @@ fn file_emptied_by_power_failure_is_fetched_again() {
     net.peers[1].lost_power = true;
     net.start(1);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("a", "text")]));
 }
 
@@ -70,7 +70,7 @@ fn directory_lost_in_power_failure_survives_edit_at_its_path() {
         net.run(Duration::from_secs(10));
         net.remove(0, "d");
         net.save(0, "d/x", "1");
-        net.run(WHILE);
+        net.run(SHORT);
         net.stop(1, false);
         net.peers[1].disk.cut_power(&mut ChaCha8Rng::seed_from_u64(seed));
         net.peers[1].lost_power = true;
@@ -109,7 +109,7 @@ fn conflict_copy_moved_just_before_a_kill_is_not_deleted() {
         (1..3).for_each(|other| net.cut(0, other));
         net.save(0, "a", "zero");
         net.save(1, "a", "one");
-        assert!(net.run_until(LONG, |net| net.tree(2).contains_key("a") && net.has_told(0)));
+        assert!(net.run_until(LONG, |net| net.tree(2).contains_key("a") && net.has_published(0)));
         net.cut(1, 2);
         net.remove(1, "a"); // peer 1 never received the version of peer 0
         net.connect(0, 2);
@@ -122,7 +122,7 @@ fn conflict_copy_moved_just_before_a_kill_is_not_deleted() {
                 net.connect(0, 1);
             }
             net.save(2, &format!("{moment}"), "text"); // keeps the index of peer 0 dirty
-            if net.run_until(Duration::from_millis(20), |net| net.has_told(0)) {
+            if net.run_until(Duration::from_millis(20), |net| net.has_published(0)) {
                 break;
             }
         }
@@ -136,10 +136,10 @@ fn conflict_copy_moved_just_before_a_kill_is_not_deleted() {
 }
 
 /// Makes a peer save its index, so that the next save is delayed by the save interval.
-fn let_note(net: &mut Net, peer: usize) {
+fn force_index_save(net: &mut Net, peer: usize) {
     net.save(peer, "other", "text");
     net.peers[peer].told.clear();
-    assert!(net.run_until(LONG, |net| net.has_told(peer)));
+    assert!(net.run_until(LONG, |net| net.has_published(peer)));
     net.run(Duration::from_millis(1));
 }
 
@@ -154,17 +154,17 @@ fn file_installed_just_before_a_kill_is_not_resurrected() {
         net.run(LONG);
         (1..3).for_each(|other| net.cut(0, other));
         net.save(1, "a", &text("new"));
-        net.run(WHILE);
+        net.run(SHORT);
         net.cut(1, 2);
         net.remove(2, "a");
-        net.run(WHILE);
-        let_note(&mut net, 0);
+        net.run(SHORT);
+        force_index_save(&mut net, 0);
         let old = net.tree(0);
         net.connect(0, 1);
         assert!(net.run_until(LONG, |net| net.tree(0) != old));
         net.connect(0, 2);
         net.peers[0].disk.stop_after(calls);
-        net.run(WHILE);
+        net.run(SHORT);
         for _ in 0..kills {
             net.stop(0, false);
             net.start(0);
@@ -224,7 +224,7 @@ fn peer_killed_twice_recovers_its_latest_published_version() {
             net.save(0, "a", &text);
             net.start(0);
             net.peers[0].told.clear();
-            assert!(net.run_until(LONG, |net| net.has_told(0)));
+            assert!(net.run_until(LONG, |net| net.has_published(0)));
         }
         net.stop(0, false);
         net.remove(0, "a");
@@ -249,7 +249,7 @@ fn kill_after_conflict_of_large_files_keeps_the_conflict_copy() {
     net.start(0);
     net.save(0, "a", &text("zero"));
     net.save(1, "a", &text("one"));
-    net.run(WHILE);
+    net.run(SHORT);
     net.connect(0, 1);
     assert!(net.run_until(LONG, |net| net.tree(0)["a"] == net.tree(1)["a"]));
     net.stop(0, false);
@@ -267,7 +267,7 @@ fn offline_deletion_of_conflicting_large_file_is_published() {
     net.cut(0, 1);
     net.save(0, "a", &"zero".repeat(50_000));
     net.save(1, "a", &"one".repeat(50_000));
-    net.run(WHILE);
+    net.run(SHORT);
     net.stop(0, false);
     net.remove(0, "a");
     net.start(0);
@@ -285,13 +285,13 @@ fn file_displaced_by_directory_survives_kill_and_resave() {
     net.cut(0, 1);
     net.save(0, "a", "mine");
     net.save(1, "a/b", "yours");
-    net.run(WHILE);
+    net.run(SHORT);
     net.connect(0, 1);
     assert!(net.run_until(LONG, |net| net.tree(0)["a"] == "/"));
     net.stop(0, false);
     let copy = net.tree(0).into_iter().find(|(_, text)| text == "mine").expect("it has made room").0;
     net.save(0, &copy, "mine");
-    net.run(WHILE);
+    net.run(SHORT);
     net.start(0);
     net.connect(0, 1);
     assert!(net.run_until(LONG, |net| net.tree(0).contains_key("a/b")));
@@ -307,15 +307,15 @@ fn deleted_or_forgotten_file_stays_deleted_after_a_kill() {
         let mut net = Net::new(2);
         net.save(1, "a", "text");
         assert!(net.run_until(LONG, |net| net.tree(0).contains_key("a")));
-        net.peers[0].sleeps_until = net.now + WHILE;
+        net.peers[0].sleeps_until = net.now + SHORT;
         if forgets {
             net.peers[1].engine.as_mut().unwrap().forget(&path("a")).unwrap().unwrap();
         } else {
             net.remove(1, "a");
         }
-        net.run(WHILE / 2);
+        net.run(SHORT / 2);
         net.peers[0].disk.stop_after(calls);
-        net.run(WHILE);
+        net.run(SHORT);
         net.stop(0, false);
         net.start(0);
         net.connect(0, 1);
@@ -341,7 +341,7 @@ fn published_restore_completes_after_a_kill() {
         let past = engine.history().past(engine.history().before_last_change(&path("a")).unwrap()).unwrap();
         engine.restore(path("a"), past.at(&path("a")).unwrap().entry.clone()).unwrap();
         net.peers[0].disk.stop_after(calls);
-        net.run(WHILE);
+        net.run(SHORT);
         let is_told = net.peers[1].engine.as_ref().unwrap().history().events().count() == 3;
         net.stop(0, false);
         net.start(0);
@@ -360,12 +360,12 @@ fn deleted_file_recreated_offline_is_kept() {
     for is_noted in [true, false] {
         let mut net = Net::new(2);
         net.save(0, "a", "text");
-        net.run(WHILE);
+        net.run(SHORT);
         net.peers[0].told.clear();
         net.remove(0, "a");
-        assert!(net.run_until(LONG, |net| net.has_told(0)));
+        assert!(net.run_until(LONG, |net| net.has_published(0)));
         if is_noted {
-            net.run(WHILE);
+            net.run(SHORT);
         }
         net.stop(0, false);
         net.save(0, "a", "text");
@@ -380,9 +380,9 @@ fn deleted_file_recreated_offline_is_kept() {
 fn published_event_survives_a_power_failure() {
     for seed in 0..20 {
         let mut net = Net::new(2);
-        net.run(WHILE);
+        net.run(SHORT);
         net.save(0, "a", "1");
-        assert!(net.run_until(LONG, |net| net.has_told(0)));
+        assert!(net.run_until(LONG, |net| net.has_published(0)));
         net.stop(0, false);
         net.peers[0].disk.cut_power(&mut ChaCha8Rng::seed_from_u64(seed));
         net.peers[0].lost_power = true;
@@ -398,7 +398,7 @@ fn lost_manifest_on_full_disk_causes_no_request_loop() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", &"text".repeat(50_000));
-    net.run(WHILE);
+    net.run(SHORT);
     let disk = net.peers[0].disk.editor();
     for part in (0..16).map(|part| format!("manifests/{part:x}")) {
         for (name, _) in disk.list(&RelPath::private(&part)).unwrap_or_default() {
@@ -419,7 +419,7 @@ fn lost_manifest_on_full_disk_causes_no_request_loop() {
 fn power_failure_is_remembered_until_the_scan_completes() {
     let mut net = Net::new(2);
     net.save(0, "a", "text");
-    net.run(WHILE); // the file is not flushed yet
+    net.run(SHORT); // the file is not flushed yet
     net.stop(1, false);
     net.peers[1].disk.editor().remove_file(&path("a")).unwrap();
     net.peers[1].lost_power = true;
@@ -427,7 +427,7 @@ fn power_failure_is_remembered_until_the_scan_completes() {
     net.stop(1, false);
     net.start(1);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("a", "text")]));
     assert!(!net.peers[1].lost_power);
 }
@@ -440,7 +440,7 @@ fn replacing_file_with_directory_after_kill_deletes_the_file() {
     net.cut(0, 1);
     net.save(0, "a", "text");
     net.save(1, "a/b", "yours");
-    net.run(WHILE);
+    net.run(SHORT);
     net.remove(0, "a");
     net.connect(0, 1);
     let has_heard = |net: &Net| net.peers[0].engine.as_ref().unwrap().history().tree().at(&path("a/b")).is_some();
@@ -461,7 +461,7 @@ fn replacing_directory_with_file_after_kill_deletes_its_files() {
     net.cut(0, 1);
     net.save(0, "a/b", "text");
     net.save(1, "a/b", "yours");
-    net.run(WHILE);
+    net.run(SHORT);
     net.stop(0, false);
     net.remove(0, "a");
     net.save(0, "a", "mine");

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Enough time for a change to reach all peers.
-const WHILE: Duration = Duration::from_secs(2);
+const SHORT: Duration = Duration::from_secs(2);
 /// Enough time to synchronise even a file that may still be open for writing.
 const LONG: Duration = Duration::from_secs(20);
 

@@ -8,7 +8,7 @@ use crate::merge::{ContentId, Entry, PRIVATE, RelPath};
 use crate::sim::net::{Net, path};
 use crate::sync::{Keep, Notice};
 
-use super::{LONG, WHILE, files};
+use super::{LONG, SHORT, files};
 
 #[test]
 fn deleted_or_overwritten_file_is_restored_from_a_peer() {
@@ -16,10 +16,10 @@ fn deleted_or_overwritten_file_is_restored_from_a_peer() {
     let mut net = Net::new(2);
     net.save(0, "a", "old");
     net.save(0, "d/large", &large);
-    net.run(WHILE);
+    net.run(SHORT);
     net.save(0, "a", "new");
     net.remove(0, "d/large");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("a", "new"), ("d", "/")]));
     for name in ["a", "d/large"] {
         let engine = net.peers[0].engine.as_mut().unwrap();
@@ -27,7 +27,7 @@ fn deleted_or_overwritten_file_is_restored_from_a_peer() {
         let past = engine.history().past(engine.history().before_last_change(&at).unwrap()).unwrap();
         engine.restore(at.clone(), past.at(&at).unwrap().entry.clone()).unwrap();
     }
-    net.run(WHILE);
+    net.run(SHORT);
     let all = net.agreed();
     assert_eq!((all["a"].as_str(), all.len()), ("old", 3), "{all:?}");
     assert_eq!(net.peers[0].told.iter().filter(|told| matches!(told, Notice::Restored { .. })).count(), 2);
@@ -37,7 +37,7 @@ fn deleted_or_overwritten_file_is_restored_from_a_peer() {
 fn files_missing_from_a_backup_are_fetched_not_deleted() {
     let mut net = Net::new(2);
     (0..20).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
-    net.run(WHILE);
+    net.run(SHORT);
     net.stop(1, true);
     let (disk, backup) = (&net.peers[1].disk, net.peers[1].disk.backup());
     disk.restore(&backup);
@@ -46,7 +46,7 @@ fn files_missing_from_a_backup_are_fetched_not_deleted() {
     net.stop(1, true); // stop before the first scan completes
     net.start(1);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed().len(), 20);
 }
 
@@ -57,7 +57,7 @@ fn corrupt_file_is_restored_from_a_peer() {
     for text in ["text", &large] {
         let mut net = Net::new(2);
         net.save(0, "a", text);
-        net.run(WHILE);
+        net.run(SHORT);
         let whole = net.agreed();
         net.peers[0].disk.damage(&path("a"));
         net.cut(0, 1);
@@ -67,11 +67,11 @@ fn corrupt_file_is_restored_from_a_peer() {
             entry.is_some_and(|entry| engine.restore(path("a"), entry).is_ok())
         };
         assert!(restore(&mut net));
-        net.run(WHILE);
+        net.run(SHORT);
         assert!(matches!(net.peers[0].told.last(), Some(Notice::NotRestored { .. })), "{:?}", net.peers[0].told);
         assert!(net.tree(0) != whole && net.tree(0).len() == 1, "it stays as long as nobody has another");
         net.connect(0, 1);
-        net.run(WHILE);
+        net.run(SHORT);
         assert_eq!(net.agreed(), whole);
         assert!(!restore(&mut net), "nothing is damaged any more");
         assert_eq!(net.peers[0].engine.as_ref().unwrap().history().events().count(), 1);
@@ -83,14 +83,14 @@ fn corrupt_file_is_restored_from_a_peer() {
 fn past_tree_includes_earlier_changes_of_all_peers() {
     let mut net = Net::new(2);
     net.save(0, "report", "draft");
-    net.run(WHILE);
+    net.run(SHORT);
     net.save(1, "report", "final");
     net.save(1, "other", "of the second");
-    net.run(WHILE);
+    net.run(SHORT);
     net.save(0, "note", "text");
-    net.run(WHILE);
+    net.run(SHORT);
     net.save(1, "later", "text");
-    net.run(WHILE);
+    net.run(SHORT);
     let history = net.peers[0].engine.as_ref().unwrap().history();
     let note = history.tree().heads(&path("note"))[0];
     let past = history.past(crate::merge::Moment::After(note)).unwrap();
@@ -104,7 +104,7 @@ fn past_tree_includes_earlier_changes_of_all_peers() {
 fn old_version_is_stored_once_the_disk_error_clears() {
     let mut net = Net::new(2);
     net.save(0, "a", "old");
-    net.run(WHILE);
+    net.run(SHORT);
     net.peers[1].disk.set_error(RelPath::private("chunks"), Some(rustix::io::Errno::IO));
     net.save(0, "a", "new");
     net.run(Duration::from_secs(10));
@@ -119,19 +119,19 @@ fn old_version_is_stored_once_the_disk_error_clears() {
 fn restore_fails_if_no_peer_has_the_version() {
     let mut net = Net::new(2);
     net.save(0, "a", "old");
-    net.run(WHILE);
+    net.run(SHORT);
     net.remove(0, "a");
-    net.run(WHILE);
+    net.run(SHORT);
     let keep = Keep { age: Duration::ZERO, bytes: 0 };
     (0..2).for_each(|peer| net.peers[peer].engine.as_mut().unwrap().clean(keep, false));
-    net.run(WHILE);
+    net.run(SHORT);
     let cleaned = |told: &Notice| matches!(told, Notice::Cleaned { contents: 1, bytes: 3, left: 0, .. });
     assert!(net.peers[1].told.iter().any(cleaned), "{:?}", net.peers[1].told);
     let engine = net.peers[0].engine.as_mut().unwrap();
     let at = path("a");
     let past = engine.history().past(engine.history().before_last_change(&at).unwrap()).unwrap();
     engine.restore(at.clone(), past.at(&at).unwrap().entry.clone()).unwrap();
-    net.run(WHILE);
+    net.run(SHORT);
     assert!(net.peers[0].told.iter().any(|told| matches!(told, Notice::NotRestored { .. })));
     assert_eq!(net.agreed(), files(&[]));
 }
@@ -141,18 +141,18 @@ fn cleanup_keeps_the_manifests_of_current_files() {
     let large = |first: u32| (first..first + 60_000).map(|number| format!("{number},")).collect::<String>();
     let mut net = Net::new(2);
     net.save(0, "large", &large(0));
-    net.run(WHILE);
+    net.run(SHORT);
     net.save(0, "large", &(large(0) + "more"));
     net.save(0, "a", "1");
-    net.run(WHILE);
+    net.run(SHORT);
     let keep = Keep { age: Duration::ZERO, bytes: 0 };
     (0..2).for_each(|peer| net.peers[peer].engine.as_mut().unwrap().clean(keep, false));
-    net.run(WHILE);
+    net.run(SHORT);
     net.agreed();
     // A later edit must still transfer only the changed chunks.
     let before = net.bytes;
     net.save(1, "large", &(large(0) + "other"));
-    net.run(WHILE);
+    net.run(SHORT);
     net.agreed();
     assert!(net.bytes - before < large(0).len() / 2, "the manifests are still there");
 }
@@ -164,19 +164,19 @@ fn forget_erases_content_on_all_peers_including_offline_ones() {
     net.save(0, "d/a", "the first secret");
     net.save(0, "d/large", &long);
     net.save(0, "b", "harmless");
-    net.run(WHILE);
+    net.run(SHORT);
     net.save(1, "d/a", "the second secret");
     net.run(Duration::from_secs(12));
     net.stop(2, true);
     net.remove(1, "d/large");
-    net.run(WHILE);
+    net.run(SHORT);
     assert!(!files_with(&net, 0, "first secret").is_empty(), "it is in the history");
     let paths = net.peers[0].engine.as_mut().unwrap().forget(&path("d")).unwrap().unwrap();
     assert_eq!(paths.len(), 3, "{paths:?}");
-    net.run(WHILE);
+    net.run(SHORT);
     net.start(2);
     net.connect_all();
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("b", "harmless")]));
     for peer in 0..3 {
         assert_eq!(files_with(&net, peer, "secret"), Vec::<String>::new(), "peer {peer}");
@@ -186,7 +186,7 @@ fn forget_erases_content_on_all_peers_including_offline_ones() {
     net.save(1, "d/a", "no such thing");
     net.run(Duration::from_secs(12));
     net.remove(1, "d/a");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(files_with(&net, 0, "no such thing").len(), 1);
 }
 
@@ -199,7 +199,7 @@ fn write_to_open_file_survives_remote_replace_or_delete() {
     {
         let mut net = Net::new(2);
         net.save(0, "a", old);
-        net.run(WHILE);
+        net.run(SHORT);
         let disk = net.peers[0].disk.editor();
         let open = disk.open(&path("a")).unwrap();
         let Entry::File { content, .. } =
@@ -211,14 +211,14 @@ fn write_to_open_file_survives_remote_replace_or_delete() {
             Some(new) => net.save(1, "a", new),
             None => net.remove(1, "a"),
         }
-        net.run(WHILE);
+        net.run(SHORT);
         disk.write_at(&open, late.as_bytes(), 0).unwrap();
         // The write must also survive a temporarily full disk.
         net.peers[0].disk.set_space(0);
         net.peers[0].engine.as_mut().unwrap().touch_old(content);
-        net.run(WHILE);
+        net.run(SHORT);
         net.peers[0].disk.set_space(1 << 30);
-        net.run(WHILE);
+        net.run(SHORT);
         let texts = BTreeSet::from_iter(net.agreed().into_values());
         assert_eq!(texts.len(), if new.is_some() { 2 } else { 1 }, "{texts:?}");
         assert!(new.is_none_or(|new| texts.contains(new)), "{texts:?}");
@@ -232,7 +232,7 @@ fn late_writes_survive_if_another_file_had_the_same_content() {
     for is_replaced in [false, true] {
         let mut net = Net::new(2);
         ["a", "b", "c"].iter().for_each(|name| net.save(0, name, "template"));
-        net.run(WHILE);
+        net.run(SHORT);
         let disk = net.peers[1].disk.peer();
         let open = ["a", "b"].map(|name| disk.open_to_edit(&path(name)).unwrap());
         for name in ["a", "b", "c"] {
@@ -245,7 +245,7 @@ fn late_writes_survive_if_another_file_had_the_same_content() {
         }
         let content = content_of(&net, "template");
         net.peers[1].engine.as_mut().unwrap().touch_old(content);
-        net.run(WHILE);
+        net.run(SHORT);
         let texts = BTreeSet::from_iter(net.agreed().into_values());
         assert!(["template, late a", "template, late b"].iter().all(|late| texts.contains(*late)), "{texts:?}");
     }
@@ -256,18 +256,18 @@ fn late_writes_survive_if_another_file_had_the_same_content() {
 fn late_write_changes_only_the_file_that_was_open() {
     let mut net = Net::new(2);
     ["one", "two"].iter().for_each(|name| net.save(0, name, "template"));
-    net.run(WHILE);
+    net.run(SHORT);
     net.save(0, "two", "my own text");
-    net.run(WHILE);
+    net.run(SHORT);
     let disk = net.peers[1].disk.peer();
     let open = disk.open_to_edit(&path("one")).unwrap();
     net.remove(0, "one");
-    net.run(WHILE);
+    net.run(SHORT);
     disk.editor().write_at(&open, b"template, late", 0).unwrap();
     disk.close_edited(&open);
     let content = content_of(&net, "template");
     net.peers[1].engine.as_mut().unwrap().touch_old(content);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("one", "template, late"), ("two", "my own text")]));
 }
 
@@ -275,18 +275,18 @@ fn late_write_changes_only_the_file_that_was_open() {
 fn write_to_replaced_file_while_peer_is_stopped_is_kept() {
     let mut net = Net::new(2);
     net.save(0, "a", "old");
-    net.run(WHILE);
+    net.run(SHORT);
     let disk = net.peers[1].disk.peer();
     let open = disk.open_to_edit(&path("a")).unwrap();
     net.save(0, "a", "new");
-    net.run(WHILE);
+    net.run(SHORT);
     net.stop(1, true);
-    net.run(WHILE);
+    net.run(SHORT);
     disk.editor().write_at(&open, b"late", 0).unwrap();
     disk.close_edited(&open);
     net.start(1);
     net.connect_all();
-    net.run(WHILE);
+    net.run(SHORT);
     let texts = BTreeSet::from_iter(net.agreed().into_values());
     assert_eq!(texts, ["late", "new"].map(str::to_owned).into());
 }
@@ -298,19 +298,19 @@ fn late_write_to_conflict_copy_leaves_original_unchanged() {
     net.cut(0, 1);
     net.save(0, "a", "one");
     net.save(1, "a", "two");
-    net.run(WHILE);
+    net.run(SHORT);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     let copy = net.agreed().into_keys().find(|name| name != "a").unwrap();
     let disk = net.peers[1].disk.peer();
     let open = disk.open_to_edit(&path(&copy)).unwrap();
     net.remove(0, &copy);
-    net.run(WHILE);
+    net.run(SHORT);
     disk.editor().write_at(&open, b"late", 0).unwrap();
     disk.close_edited(&open);
     let content = content_of(&net, "one");
     net.peers[1].engine.as_mut().unwrap().touch_old(content);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("a", "two"), (&copy, "late")]));
 }
 
@@ -319,15 +319,15 @@ fn three_files_with_one_text() -> (Net, [String; 3]) {
     let mut net = Net::new(2);
     net.cut(0, 1);
     ["a", "one", "two"].iter().for_each(|name| net.save(0, name, "template"));
-    net.run(WHILE);
+    net.run(SHORT);
     net.save(1, "a", "winner");
     // Give `one` a second head: a tombstone that loses against the file of peer 0.
     net.save(1, "one", "brief");
-    net.run(WHILE);
+    net.run(SHORT);
     net.remove(1, "one");
-    net.run(WHILE);
+    net.run(SHORT);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     let copy = net.agreed().into_keys().find(|name| name.contains("conflict")).unwrap();
     (net, [copy, "one".to_owned(), "two".to_owned()])
 }
@@ -342,7 +342,7 @@ fn late_write_after_a_restart_changes_only_the_open_file() {
         names.iter().for_each(|name| net.remove(0, name));
         assert!(net.run_until(LONG, |net| net.tree(1).len() == 1));
         net.stop(1, in_order);
-        net.run(WHILE);
+        net.run(SHORT);
         disk.editor().write_at(&open, b"template, late", 0).unwrap();
         disk.close_edited(&open);
         net.start(1);
@@ -370,9 +370,9 @@ fn old_versions_are_removed_when_the_disk_is_full() {
     let text = |number: usize| format!("{number} ").repeat(5_000);
     let mut net = Net::new(2);
     (0..20).for_each(|number| net.save(0, &format!("{number}"), &text(number)));
-    net.run(WHILE);
+    net.run(SHORT);
     (0..4).for_each(|number| net.remove(0, &format!("{number}")));
-    net.run(WHILE);
+    net.run(SHORT);
     net.peers[1].disk.set_space(0);
     (4..9).for_each(|number| net.remove(0, &format!("{number}")));
     (20..25).for_each(|number| net.save(0, &format!("{number}"), &text(number)));
@@ -386,20 +386,20 @@ fn old_version_is_fetched_from_a_peer_into_the_store() {
     let long = "old and long ".repeat(20_000);
     for (name, text) in [("a", "old"), ("b", &*long)] {
         net.save(0, name, text);
-        net.run(WHILE);
+        net.run(SHORT);
         let tree = net.peers[0].engine.as_ref().unwrap().history().tree();
         let Entry::File { content, size, .. } = tree.at(&path(name)).unwrap().entry else { unreachable!() };
         net.save(0, name, "new");
-        net.run(WHILE);
+        net.run(SHORT);
         net.peers[0].told.clear();
         net.peers[0].engine.as_mut().unwrap().bring(content, size).unwrap();
-        net.run(WHILE);
+        net.run(SHORT);
         assert!(net.peers[0].told.contains(&Notice::Brought { content, is_here: true }), "{:?}", net.peers[0].told);
         assert_eq!(files_with(&net, 0, "old").len(), 1, "{name}");
         net.remove(0, name);
-        net.run(WHILE);
+        net.run(SHORT);
         net.peers[0].engine.as_mut().unwrap().forget(&path(name)).unwrap().unwrap();
-        net.run(WHILE);
+        net.run(SHORT);
         assert_eq!(files_with(&net, 0, "old").len(), 0, "{name}");
     }
 }
@@ -411,7 +411,7 @@ fn forget_erases_renamed_and_conflicting_versions_of_a_file() {
     net.save(0, "old", "secret one");
     net.save(0, "backup", "secret one");
     net.save(0, "twin", "harmless");
-    net.run(WHILE);
+    net.run(SHORT);
     net.remove(0, "backup"); // like an editor's temporary backup file
     net.save(1, "old", "secret two");
     net.run(later);
@@ -422,17 +422,17 @@ fn forget_erases_renamed_and_conflicting_versions_of_a_file() {
     net.save(1, "new", "secret right");
     net.run(later);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     let copy = net.agreed().into_keys().find(|path| path.contains("conflict")).unwrap();
     net.remove(0, &copy);
     net.save(1, "new", "harmless"); // same content as `twin`, which must not be erased
     net.run(later);
     let engine = net.peers[1].engine.as_mut().unwrap();
     let forgotten = engine.forget(&path("new")).unwrap().unwrap();
-    assert_eq!(engine.history().still_have(&forgotten), [path("twin")]);
-    net.run(WHILE);
+    assert_eq!(engine.history().paths_with_forgotten_content(&forgotten), [path("twin")]);
+    net.run(SHORT);
     net.remove(0, "twin");
-    net.run(WHILE);
+    net.run(SHORT);
     for peer in 0..2 {
         for text in ["secret one", "secret two", "secret left", "secret right"] {
             assert_eq!(files_with(&net, peer, text), Vec::<String>::new(), "{text} at peer {peer}");
@@ -460,7 +460,7 @@ fn new_and_restarted_peers_read_the_compressed_log() {
         net.start(peer);
     }
     net.connect_all();
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed().len(), 100);
     assert_eq!(crate::sync::read_log(&net.peers[2].disk.peer(), true).unwrap().events().count(), 100);
 }
@@ -472,7 +472,7 @@ fn peer_offline_for_a_year_resurrects_and_loses_no_files() {
     for name in ["deleted", "changed here", "changed there", "changed by both", "same"] {
         net.save(0, name, "old");
     }
-    net.run(WHILE);
+    net.run(SHORT);
     net.stop(2, true);
     net.remove(0, "deleted");
     net.save(0, "changed here", "here");
@@ -482,7 +482,7 @@ fn peer_offline_for_a_year_resurrects_and_loses_no_files() {
         // Remove all old versions.
         net.peers[peer].engine.as_mut().unwrap().clean(Keep { age: Duration::ZERO, bytes: 0 }, false);
     }
-    net.run(WHILE);
+    net.run(SHORT);
     net.peers[2].is_ahead = -(YEAR.as_nanos() as i64); // its clock is also a year behind
     net.save(2, "changed there", "there");
     net.save(2, "changed by both", "there");

@@ -9,8 +9,8 @@ use crate::merge::{Author, Batch, Change, DeviceId, Entry, Known, WallTime};
 use crate::sim::net::{Net, id, path};
 use crate::sync::{Access, Message};
 
-use super::rules::has_deleted_too_much;
-use super::{LONG, WHILE, files};
+use super::rules::net_with_held_deletion;
+use super::{LONG, SHORT, files};
 
 /// A read-only peer could otherwise bypass its restriction by signing with a new key.
 #[test]
@@ -21,7 +21,7 @@ fn read_only_peer_cannot_relay_events_of_unknown_devices() {
     net.peers[0].engine.as_mut().unwrap().allow(access(1, Access::ReadOnly));
     net.save(2, "a", "a stranger's");
     net.save(0, "b", "text");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!((net.tree(0), net.tree(1).len()), (files(&[("b", "text")]), 2));
     // Once the author has write access, its events are accepted from any peer.
     net.peers[0]
@@ -30,7 +30,7 @@ fn read_only_peer_cannot_relay_events_of_unknown_devices() {
         .unwrap()
         .allow([access(1, Access::ReadOnly), access(2, Access::ReadWrite)].into_iter().flatten().collect());
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed().len(), 2);
 }
 
@@ -43,18 +43,18 @@ fn rejected_changes_do_not_keep_other_peers_waiting() {
     net.peers[0].engine.as_mut().unwrap().allow(access);
     net.cut(1, 2);
     net.save(0, "a", "text");
-    net.run(WHILE);
+    net.run(SHORT);
     for text in ["mine", "mine again"] {
         net.save(1, "b", text);
-        net.run(WHILE);
+        net.run(SHORT);
         net.save(0, "c", text);
-        net.run(WHILE);
+        net.run(SHORT);
         assert_eq!((net.tree(0).len(), net.tree(1).len(), net.tree(2).len()), (2, 3, 2));
         let engine = |peer: usize| net.peers[peer].engine.as_ref().unwrap();
         assert!(engine(0).is_in_step(id(1)) && engine(0).is_in_step(id(2)) && engine(2).is_in_step(id(0)));
         assert!(engine(1).is_lacking(id(0)) && !engine(1).is_in_step(id(0)), "what it writes is not taken");
         net.connect(0, 1); // peer 1 resends its events after reconnecting
-        net.run(WHILE);
+        net.run(SHORT);
     }
 }
 
@@ -142,7 +142,7 @@ fn unavailable_content_is_reported_and_does_not_block() {
     net.cut(0, 2);
     net.cut(1, 2);
     net.save(0, "a", &"text".repeat(50_000));
-    net.run_until(WHILE, |net| net.peers[1].engine.as_ref().unwrap().history().events().count() == 1);
+    net.run_until(SHORT, |net| net.peers[1].engine.as_ref().unwrap().history().events().count() == 1);
     net.stop(0, false);
     net.connect(1, 2);
     net.run(LONG);
@@ -152,7 +152,7 @@ fn unavailable_content_is_reported_and_does_not_block() {
     assert_eq!(net.troubles().len(), 2);
     net.start(0);
     net.connect_all();
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!((net.agreed().len(), net.troubles().len()), (1, 0));
 }
 
@@ -161,7 +161,7 @@ fn unavailable_content_is_reported_and_does_not_block() {
 fn repeated_event_request_ends_the_pending_content_push() {
     let mut net = Net::new(2);
     (0..10).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
-    net.run(WHILE);
+    net.run(SHORT);
     let engine = net.peers[0].engine.as_mut().unwrap();
     engine.leave(id(1));
     engine.join(id(1));
@@ -179,10 +179,10 @@ fn large_file_is_fetched_from_all_peers_that_have_it() {
     (0..3).for_each(|peer| net.cut(peer, 3));
     let text: String = (0..400_000).map(|number| format!("{number} ")).collect();
     net.save(0, "large", &text);
-    net.run(WHILE);
+    net.run(SHORT);
     let before = [0, 1, 2].map(|peer| net.peers[peer].sent);
     net.connect_all();
-    net.run(WHILE);
+    net.run(SHORT);
     assert!(net.agreed()["large"].starts_with(&format!("{} bytes", text.len())));
     for (peer, before) in before.into_iter().enumerate() {
         let sent = net.peers[peer].sent - before;
@@ -201,16 +201,16 @@ fn peer_with_a_failed_install_is_not_in_sync() {
     let is_lacking = |net: &Net| net.peers[0].engine.as_ref().unwrap().is_lacking(id(1));
     assert!(!is_in_step(&net) && is_lacking(&net));
     // A peer that has not processed the latest events is not reported as lacking files.
-    net.peers[1].sleeps_until = net.now + WHILE;
+    net.peers[1].sleeps_until = net.now + SHORT;
     net.save(0, "b", "text");
-    net.run(WHILE / 2);
+    net.run(SHORT / 2);
     assert!(!is_in_step(&net) && !is_lacking(&net));
-    net.run(WHILE);
+    net.run(SHORT);
     assert!(is_lacking(&net));
     net.peers[1].disk.set_error(path("a"), None);
     assert!(net.run_until(LONG, is_in_step));
     assert_eq!(net.agreed().len(), 2);
     // A peer with a held mass deletion is not in sync either.
-    let net = has_deleted_too_much();
+    let net = net_with_held_deletion();
     assert!(!net.peers[1].engine.as_ref().unwrap().is_in_step(id(0)));
 }

@@ -3,14 +3,14 @@
 use crate::folder::FileSystem;
 use crate::sim::net::{Net, path};
 
-use super::{LONG, WHILE, files};
+use super::{LONG, SHORT, files};
 
 #[test]
 fn new_permissions_and_an_edit_by_another_peer_are_combined() {
     for editor in 0..2 {
         let mut net = Net::new(3);
         net.save(0, "run.sh", "old");
-        net.run(WHILE);
+        net.run(SHORT);
         net.cut(0, 1);
         net.save(editor, "run.sh", "newer");
         net.run(LONG);
@@ -18,7 +18,7 @@ fn new_permissions_and_an_edit_by_another_peer_are_combined() {
         net.set_mode(1 - editor, &path("run.sh"), 0o755).unwrap();
         net.cut(0, 2);
         net.cut(1, 2);
-        net.run(WHILE);
+        net.run(SHORT);
         net.connect_all();
         net.run(LONG);
         assert_eq!(net.agreed(), files(&[("run.sh", "new")]), "edited at peer {editor}");
@@ -34,13 +34,13 @@ fn chmod_and_edit_merge_if_both_peers_created_the_file() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     (0..2).for_each(|peer| net.save(peer, "run.sh", "old"));
-    net.run(WHILE);
+    net.run(SHORT);
     net.connect(0, 1);
     net.run(LONG);
     net.cut(0, 1);
     net.save(0, "run.sh", "new");
     net.set_mode(1, &path("run.sh"), 0o755).unwrap();
-    net.run(WHILE);
+    net.run(SHORT);
     net.connect(0, 1);
     net.run(LONG);
     assert_eq!(net.agreed(), files(&[("run.sh", "new")]));
@@ -55,7 +55,7 @@ fn new_permissions_survive_an_edit_by_a_peer_that_was_stopped() {
     net.run(LONG);
     net.stop(1, true);
     net.set_mode(0, &path("run.sh"), 0o755).unwrap();
-    net.run(WHILE);
+    net.run(SHORT);
     net.save(1, "run.sh", "new");
     net.start(1);
     net.connect_all();
@@ -74,13 +74,13 @@ fn chmod_of_the_losing_version_keeps_the_conflict_copy() {
     net.cut(1, 2);
     net.save(0, "a", "one");
     net.save(1, "a", "two");
-    net.run(WHILE);
+    net.run(SHORT);
     net.stop(0, true);
     net.set_mode(0, &path("a"), 0o600).unwrap();
     net.connect(1, 2);
     net.run(LONG);
     net.save(1, "a", "three");
-    net.run(WHILE);
+    net.run(SHORT);
     net.start(0);
     net.connect_all();
     net.run(LONG);

@@ -7,11 +7,11 @@ use crate::sim::disk::Quirks;
 use crate::sim::net::{Net, path};
 use netbelt_machines::sim::trace::Keep;
 
-use super::{LONG, WHILE};
+use super::{LONG, SHORT};
 
 /// The change that peer 0 makes. Peer 1 is killed while installing this change.
 #[derive(Clone, Copy, Debug)]
-enum Deed {
+enum Edit {
     Create,
     Replace,
     ReplaceLarge,
@@ -30,68 +30,68 @@ pub(super) fn large(what: &str) -> String {
 }
 
 /// Creates two disconnected peers, and makes the change on peer 0. Peer 1 receives the change when they reconnect.
-fn do_apart(deed: Deed, quirks: Quirks) -> Net {
+fn edit_while_disconnected(edit: Edit, quirks: Quirks) -> Net {
     let mut net = Net::with_disks(vec![quirks; 2], Keep::Nothing);
-    let before: &[(&str, &str)] = match deed {
-        Deed::Create | Deed::SaveTheSame | Deed::Link | Deed::Conflict => &[],
-        Deed::Replace => &[("a", "old")],
-        Deed::ReplaceLarge => &[("a", &large("old"))],
-        Deed::Rename => &[("b", "new")],
-        Deed::RenameOver => &[("a", "old"), ("b", "new")],
-        Deed::SetMode => &[("a", "new")],
+    let before: &[(&str, &str)] = match edit {
+        Edit::Create | Edit::SaveTheSame | Edit::Link | Edit::Conflict => &[],
+        Edit::Replace => &[("a", "old")],
+        Edit::ReplaceLarge => &[("a", &large("old"))],
+        Edit::Rename => &[("b", "new")],
+        Edit::RenameOver => &[("a", "old"), ("b", "new")],
+        Edit::SetMode => &[("a", "new")],
     };
     for (at, text) in before {
         net.save(0, at, text);
-        net.run(WHILE);
+        net.run(SHORT);
     }
     net.cut(0, 1);
-    match deed {
-        Deed::Create | Deed::Replace => net.save(0, "a", "new"),
-        Deed::ReplaceLarge => net.save(0, "a", &large("new")),
-        Deed::Rename | Deed::RenameOver => net.rename(0, "b", "a"),
-        Deed::SetMode => net.set_mode(0, &path("a"), 0o600).unwrap(),
-        Deed::SaveTheSame => (0..2).for_each(|peer| net.save(peer, "a", "new")),
-        Deed::Link => net.link(0, &path("a"), "new").unwrap(),
-        Deed::Conflict => {
+    match edit {
+        Edit::Create | Edit::Replace => net.save(0, "a", "new"),
+        Edit::ReplaceLarge => net.save(0, "a", &large("new")),
+        Edit::Rename | Edit::RenameOver => net.rename(0, "b", "a"),
+        Edit::SetMode => net.set_mode(0, &path("a"), 0o600).unwrap(),
+        Edit::SaveTheSame => (0..2).for_each(|peer| net.save(peer, "a", "new")),
+        Edit::Link => net.link(0, &path("a"), "new").unwrap(),
+        Edit::Conflict => {
             net.save(1, "a", "yours");
-            net.run(WHILE);
+            net.run(SHORT);
             net.save(0, "a", "new");
         }
     }
-    net.run(WHILE);
+    net.run(SHORT);
     net
 }
 
 struct Outcome {
     /// Description of the final state, if that state is wrong.
-    wrong: Option<String>,
+    failure: Option<String>,
     /// True if peer 1 finished its work before the kill.
-    is_over: bool,
+    has_finished: bool,
     /// True if the user of peer 1 overwrote the version from peer 0.
     has_replaced: bool,
 }
 
 /// Kills peer 1 after `calls` disk operations, and then overwrites the file as its user. If `again` is set, repeats both after that many
 /// operations of the restart.
-fn replace_after_kill(deed: Deed, quirks: Quirks, calls: u64, again: Option<u64>) -> Outcome {
-    let mut net = do_apart(deed, quirks);
+fn replace_after_kill(deed: Edit, quirks: Quirks, calls: u64, again: Option<u64>) -> Outcome {
+    let mut net = edit_while_disconnected(deed, quirks);
     let new = net.tree(0)["a"].clone();
     let mut texts = BTreeSet::from([new.clone()]);
-    if matches!(deed, Deed::Conflict) {
+    if matches!(deed, Edit::Conflict) {
         texts.insert(net.tree(1)["a"].clone());
     }
     net.peers[1].disk.stop_after(calls);
     net.connect(0, 1);
-    net.run(WHILE);
-    let mut is_over = net.peers[1].engine.is_some();
+    net.run(SHORT);
+    let mut has_finished = net.peers[1].engine.is_some();
     net.stop(1, false);
     let seen = net.tree(1).remove("a");
     texts.retain(|text| Some(text) != seen.as_ref());
     net.save(1, "a", "mine");
     if let Some(calls) = again {
         net.start_and_kill_after(1, calls);
-        net.run(WHILE);
-        is_over = net.peers[1].engine.is_some();
+        net.run(SHORT);
+        has_finished = net.peers[1].engine.is_some();
         net.stop(1, false);
         net.save(1, "a", "mine again");
     }
@@ -101,25 +101,25 @@ fn replace_after_kill(deed: Deed, quirks: Quirks, calls: u64, again: Option<u64>
     net.run(LONG);
     let (all, waiting) = (net.agreed(), net.waiting());
     let has_all = texts.iter().all(|text| all.values().any(|other| other == text));
-    let may_have_copy = matches!(deed, Deed::Conflict) && seen.as_ref() != Some(&new);
+    let may_have_copy = matches!(deed, Edit::Conflict) && seen.as_ref() != Some(&new);
     let is_right = has_all && (may_have_copy || all.len() == texts.len()) && waiting.is_empty();
     let wrong = || {
         format!(
             "{deed:?}, {quirks:?}, killed after {calls}, {again:?}: {seen:?} was replaced, and there is {all:?}, {waiting:?}"
         )
     };
-    Outcome { wrong: (!is_right).then(wrong), is_over, has_replaced: seen == Some(new) }
+    Outcome { failure: (!is_right).then(wrong), has_finished, has_replaced: seen == Some(new) }
 }
 
 /// Kills peer 1 after 0, 1, 2, ... disk operations, until it finishes its work before the kill.
 #[track_caller]
-fn kill_at_every_moment(deeds: &[Deed], quirks: Quirks) {
+fn kill_at_every_moment(deeds: &[Edit], quirks: Quirks) {
     let mut wrong = Vec::new();
     for deed in deeds {
         for calls in 0.. {
             let outcome = replace_after_kill(*deed, quirks, calls, None);
-            wrong.extend(outcome.wrong);
-            if outcome.is_over {
+            wrong.extend(outcome.failure);
+            if outcome.has_finished {
                 break;
             }
         }
@@ -129,41 +129,42 @@ fn kill_at_every_moment(deeds: &[Deed], quirks: Quirks) {
 
 #[test]
 fn file_overwritten_after_kill_gets_no_conflict_copy() {
-    kill_at_every_moment(&[Deed::Create, Deed::Replace, Deed::ReplaceLarge, Deed::Link], Quirks::default());
+    kill_at_every_moment(&[Edit::Create, Edit::Replace, Edit::ReplaceLarge, Edit::Link], Quirks::default());
 }
 
 #[test]
 fn renamed_file_overwritten_after_kill_gets_no_conflict_copy() {
-    kill_at_every_moment(&[Deed::Rename, Deed::RenameOver], Quirks::default());
+    kill_at_every_moment(&[Edit::Rename, Edit::RenameOver], Quirks::default());
 }
 
 #[test]
 fn same_content_overwritten_after_kill_gets_no_conflict_copy() {
-    kill_at_every_moment(&[Deed::SetMode, Deed::SaveTheSame], Quirks::default());
+    kill_at_every_moment(&[Edit::SetMode, Edit::SaveTheSame], Quirks::default());
 }
 
 #[test]
 fn kill_during_conflict_loses_no_unseen_version() {
-    kill_at_every_moment(&[Deed::Conflict], Quirks::default());
+    kill_at_every_moment(&[Edit::Conflict], Quirks::default());
 }
 
 #[test]
 fn kill_during_non_atomic_install_causes_no_extra_copy() {
     let quirks = Quirks { lacks_exchange: true, ..Quirks::default() };
-    kill_at_every_moment(&[Deed::Replace, Deed::RenameOver, Deed::Conflict], quirks);
+    kill_at_every_moment(&[Edit::Replace, Edit::RenameOver, Edit::Conflict], quirks);
 }
 
 #[test]
 fn file_overwritten_between_two_kills_gets_no_conflict_copy() {
     let mut wrong = Vec::new();
-    for deed in [Deed::Create, Deed::Replace, Deed::RenameOver, Deed::Conflict] {
+    for deed in [Edit::Create, Edit::Replace, Edit::RenameOver, Edit::Conflict] {
         let run = |calls, again| replace_after_kill(deed, Quirks::default(), calls, again);
         let first = (0..).find(|calls| run(*calls, None).has_replaced).expect("it gets the text");
         let mut is_over = false;
-        for run in
-            (0..).map(|again| run(first, Some(again))).take_while(|run| !std::mem::replace(&mut is_over, run.is_over))
+        for run in (0..)
+            .map(|again| run(first, Some(again)))
+            .take_while(|run| !std::mem::replace(&mut is_over, run.has_finished))
         {
-            wrong.extend(run.wrong);
+            wrong.extend(run.failure);
         }
     }
     assert!(wrong.is_empty(), "{}: {wrong:#?}", wrong.len());

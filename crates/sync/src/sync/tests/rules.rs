@@ -7,19 +7,19 @@ use crate::merge::RelPath;
 use crate::sim::net::{Net, path};
 use crate::sync::Keep;
 
-use super::{LONG, WHILE, files};
+use super::{LONG, SHORT, files};
 
 #[test]
 fn changes_propagate_to_all_peers() {
     let mut net = Net::new(3);
-    net.run(WHILE);
+    net.run(SHORT);
     net.save(0, "a", "one");
     net.save(1, "b/c", "two");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("a", "one"), ("b", "/"), ("b/c", "two")]));
     net.save(2, "a", "three");
     net.remove(0, "b/c");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("a", "three"), ("b", "/")]));
 }
 
@@ -27,20 +27,20 @@ fn changes_propagate_to_all_peers() {
 fn concurrent_edits_keep_both_versions() {
     let mut net = Net::new(2);
     net.save(0, "a.txt", "old");
-    net.run(WHILE);
+    net.run(SHORT);
     net.cut(0, 1);
     net.save(0, "a.txt", "zero");
     net.save(1, "a.txt", "one");
-    net.run(WHILE);
+    net.run(SHORT);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     let all = net.agreed();
     assert_eq!(all["a.txt"], "one", "the newer one");
     assert_eq!(all.len(), 2, "{all:?}");
     let copy = all.iter().find(|(_, text)| *text == "zero").unwrap().0.clone();
     assert!(copy.starts_with("a.sync-conflict-") && copy.ends_with(".txt"), "{copy}");
     net.remove(0, &copy);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("a.txt", "one")]), "a copy that is deleted stays so");
 }
 
@@ -50,7 +50,7 @@ fn clock_skew_only_affects_which_version_wins_a_conflict() {
         let mut net = Net::new(2);
         net.peers[1].is_ahead = ahead * 1_000_000_000;
         net.save(0, "a", "0");
-        net.run(WHILE);
+        net.run(SHORT);
         // An edit replaces the version that its user has seen, regardless of the clocks.
         for (peer, text) in [(1, "1"), (0, "2"), (1, "3"), (0, "4")] {
             net.save(peer, "a", text);
@@ -62,7 +62,7 @@ fn clock_skew_only_affects_which_version_wins_a_conflict() {
         net.save(1, "a", "6");
         net.run(Duration::from_secs(15));
         net.connect(0, 1);
-        net.run(WHILE);
+        net.run(SHORT);
         let all = net.agreed();
         assert_eq!((all.len(), &*all["a"]), (2, if ahead > 0 { "6" } else { "5" }), "{all:?}");
         assert!(["5", "6"].iter().all(|text| all.values().any(|is| is == text)), "{all:?}");
@@ -78,14 +78,14 @@ fn new_peer_gets_all_files_then_only_changed_chunks() {
     for number in 0..50 {
         net.save(0, &format!("d/{number}"), &format!("text {number}"));
     }
-    net.run(WHILE);
+    net.run(SHORT);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed().len(), 52);
     let before = net.bytes;
     assert!(before >= large.len());
     net.save(0, "large", &(large.clone() + "and more"));
-    net.run(WHILE);
+    net.run(SHORT);
     net.agreed();
     assert!(net.bytes - before < large.len() / 2, "{} bytes for a few more", net.bytes - before);
 }
@@ -96,11 +96,11 @@ fn directory_rename_transfers_no_content() {
     for number in 0..50 {
         net.save(0, &format!("d/{number}"), &format!("text {number}"));
     }
-    net.run(WHILE);
+    net.run(SHORT);
     net.agreed();
     let before = net.bytes;
     net.rename(0, "d", "e");
-    net.run(WHILE);
+    net.run(SHORT);
     let all = net.agreed();
     assert!(all.contains_key("e/7") && !all.contains_key("d") && all.len() == 51, "{all:?}");
     assert_eq!(net.bytes, before);
@@ -113,15 +113,15 @@ fn changes_made_while_a_peer_is_stopped_sync_after_restart() {
         net.save(0, "a", "1");
         net.save(0, "b", "1");
         net.save(0, "c", "1");
-        net.run(WHILE);
+        net.run(SHORT);
         net.stop(1, in_order);
         net.save(0, "a", "2");
         net.remove(0, "c");
         net.save(1, "b", "3"); // peer 1 is stopped
-        net.run(WHILE);
+        net.run(SHORT);
         net.start(1);
         net.connect(0, 1);
-        net.run(WHILE);
+        net.run(SHORT);
         assert_eq!(net.agreed(), files(&[("a", "2"), ("b", "3")]), "in order: {in_order}");
     }
 }
@@ -132,16 +132,16 @@ fn swapped_file_and_directory_names_propagate() {
     net.save(0, "a", "1");
     net.save(0, "b", "2");
     net.save(0, "d/x", "3");
-    net.run(WHILE);
+    net.run(SHORT);
     net.rename(0, "a", "t");
     net.rename(0, "b", "a");
     net.rename(0, "t", "b");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("a", "2"), ("b", "1"), ("d", "/"), ("d/x", "3")]));
     net.rename(0, "d", "t");
     net.rename(0, "a", "d");
     net.rename(0, "t", "a");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("a", "/"), ("a/x", "3"), ("b", "1"), ("d", "2")]));
 }
 
@@ -149,11 +149,11 @@ fn swapped_file_and_directory_names_propagate() {
 fn sync_resumes_without_loss_after_a_full_disk() {
     let mut net = Net::new(2);
     net.save(0, "a", "1");
-    net.run(WHILE);
+    net.run(SHORT);
     net.peers[1].disk.set_space(0);
     net.save(0, "a", "2");
     net.save(0, "b", "3");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.tree(1)["a"], "1", "the old one stays");
     net.peers[1].disk.set_space(1 << 30);
     net.run(Duration::from_secs(90));
@@ -164,7 +164,7 @@ fn sync_resumes_without_loss_after_a_full_disk() {
 #[test]
 fn full_log_resumes_soon_after_space_is_freed() {
     let mut net = Net::new(2);
-    net.run(WHILE);
+    net.run(SHORT);
     net.peers[1].disk.set_space(0);
     for number in 0..50 {
         net.save(0, &format!("{number}"), "text");
@@ -172,7 +172,7 @@ fn full_log_resumes_soon_after_space_is_freed() {
     }
     assert!(net.tree(1).is_empty());
     net.peers[1].disk.set_space(1 << 30);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed().len(), 50);
 }
 
@@ -183,15 +183,15 @@ fn deletion_delayed_by_full_log_leaves_no_conflict_copy() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", "mine");
-    net.run(WHILE);
+    net.run(SHORT);
     net.peers[0].disk.set_space(0);
     net.remove(0, "a");
     net.save(1, "a", "yours");
-    net.run(WHILE);
+    net.run(SHORT);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     net.remove(1, "a");
-    net.run(WHILE);
+    net.run(SHORT);
     net.peers[0].disk.set_space(1 << 30);
     net.connect(0, 1); // peer 0 receives the other tombstone before its retry
     net.run(LONG);
@@ -204,9 +204,9 @@ fn deletion_delayed_by_full_log_leaves_no_conflict_copy() {
 fn rename_of_a_locally_saved_file_is_detected() {
     let mut net = Net::new(2);
     net.save(0, "a", "text");
-    net.run(WHILE);
+    net.run(SHORT);
     net.rename(0, "a", "b");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("b", "text")]));
     let history = net.peers[1].engine.as_ref().unwrap().history();
     assert!(history.events().any(|event| event.change.moved_from == Some(path("a"))));
@@ -224,7 +224,7 @@ fn deletion_between_power_failure_and_restart_is_published() {
         net.peers[peer].disk.editor().remove_file(&path(["a", "b"][peer])).unwrap();
         net.start(peer);
         net.connect(0, 1);
-        net.run(WHILE);
+        net.run(SHORT);
     }
     assert_eq!(net.agreed(), files(&[("c", "c")]));
 }
@@ -244,7 +244,7 @@ fn rename_between_power_failure_and_restart_is_published() {
     net.rename(0, "d", "e");
     net.start(0);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("c", "text"), ("e", "/"), ("e/b", "newer")]));
 }
 
@@ -253,7 +253,7 @@ fn deletion_of_ignored_files_does_not_propagate() {
     let mut net = Net::new(2);
     net.save(0, "films/a", "1");
     net.save(0, "b", "2");
-    net.run(WHILE);
+    net.run(SHORT);
     net.stop(1, true);
     let disk = net.peers[1].disk.editor();
     let ignore = RelPath::private("ignore");
@@ -262,7 +262,7 @@ fn deletion_of_ignored_files_does_not_propagate() {
     disk.remove_directory(&path("films")).unwrap();
     net.start(1);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.tree(0), files(&[("films", "/"), ("films/a", "1"), ("b", "2")]));
     assert_eq!(net.tree(1), files(&[("b", "2")]));
 }
@@ -271,10 +271,10 @@ fn deletion_of_ignored_files_does_not_propagate() {
 #[test]
 fn new_ignore_rule_applies_to_file_created_right_after_it() {
     let mut net = Net::new(2);
-    net.run(WHILE);
+    net.run(SHORT);
     net.save(0, ".syncignore", "*.log");
     net.save(0, "a.log", "text");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.tree(1), files(&[(".syncignore", "*.log")]));
 }
 
@@ -286,11 +286,11 @@ fn unmounted_disk_causes_no_deletions() {
     net.peers[0].disk.set_mounted(&path("photos"), true).unwrap();
     net.save(0, "photos/a", "1");
     net.save(0, "b", "2");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("photos", "/"), ("photos/a", "1"), ("b", "2")]));
     net.peers[0].disk.set_mounted(&path("photos"), false).unwrap();
     net.peers[0].engine.as_mut().unwrap().scan_all();
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.tree(1), files(&[("photos", "/"), ("photos/a", "1"), ("b", "2")]));
     // A permission change of the mount point must not cause deletions either.
     net.peers[1].disk.editor().set_mode(&path("photos"), 0o700).unwrap();
@@ -299,7 +299,7 @@ fn unmounted_disk_causes_no_deletions() {
     assert_eq!(net.tree(1), files(&[("photos", "/"), ("photos/a", "1"), ("b", "2")]));
     net.peers[0].disk.set_mounted(&path("photos"), true).unwrap();
     net.peers[0].engine.as_mut().unwrap().scan_all();
-    net.run(WHILE);
+    net.run(SHORT);
     net.agreed();
 }
 
@@ -310,12 +310,12 @@ fn identical_and_conflicting_large_files_all_arrive() {
     net.save(0, "same 1", &large(0));
     net.save(0, "same 2", &large(0));
     net.save(0, "changed", &large(7));
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed().len(), 3);
     net.cut(0, 1);
     net.save(0, "changed", &(large(7) + "0"));
     net.save(1, "changed", &(large(7) + "1"));
-    net.run(WHILE);
+    net.run(SHORT);
     net.connect(0, 1);
     net.run(LONG);
     assert_eq!(net.agreed().len(), 4);
@@ -325,9 +325,9 @@ fn identical_and_conflicting_large_files_all_arrive() {
 fn mass_deletion_is_held_until_the_user_confirms_it() {
     let mut net = Net::new(2);
     (0..12).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
-    net.run(WHILE);
+    net.run(SHORT);
     (0..11).for_each(|number| net.remove(0, &format!("{number}")));
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (1, 12), "nothing is deleted elsewhere");
     let doubtful = net.peers[0].engine.as_ref().unwrap().doubtful_deletes();
     assert_eq!(doubtful, Some(11));
@@ -335,29 +335,29 @@ fn mass_deletion_is_held_until_the_user_confirms_it() {
     net.start(0);
     net.peers[0].engine.as_mut().unwrap().allow_deletes(11);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("11", "text 11")]));
 }
 
 /// A peer that keeps no old versions cannot undo a received mass deletion, so its own user must confirm the deletion too.
 #[test]
 fn remote_mass_deletion_is_held_if_no_old_versions_are_kept() {
-    let mut net = has_deleted_too_much();
+    let mut net = net_with_held_deletion();
     net.peers[1].engine.as_mut().unwrap().keep_old_versions(Keep { age: Duration::ZERO, bytes: u64::MAX });
     net.peers[0].engine.as_mut().unwrap().allow_held(12);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (0, 14));
     net.peers[1].engine.as_mut().unwrap().allow_held(usize::MAX);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[]));
 }
 
 /// Regression: the engine kept retrying to install the file in the missing directory.
 #[test]
 fn new_remote_file_recreates_directory_with_held_deletion() {
-    let mut net = has_deleted_too_much();
+    let mut net = net_with_held_deletion();
     net.save(1, "0/new", "new");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.tree(0), files(&[("0", "/"), ("0/new", "new")]));
     assert_eq!(net.tree(1).len(), 15, "the other deletions are still held");
 }
@@ -367,22 +367,22 @@ fn new_remote_file_recreates_directory_with_held_deletion() {
 fn slow_deletion_of_many_files_is_held_as_a_whole() {
     let mut net = Net::new(2);
     (0..100).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
-    net.run(WHILE);
+    net.run(SHORT);
     for number in 0..99 {
         net.remove(0, &format!("{number}"));
         net.run(Duration::from_millis(200));
     }
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (1, 100));
 }
 
 /// Creates two peers. Peer 0 has deleted all 12 files by mistake, and the deletion is held.
-pub(super) fn has_deleted_too_much() -> Net {
+pub(super) fn net_with_held_deletion() -> Net {
     let mut net = Net::new(2);
     (0..12).for_each(|number| net.save(0, &format!("{}/{number}", number % 2), &format!("text {number}")));
-    net.run(WHILE);
+    net.run(SHORT);
     (0..2).for_each(|number| net.remove(0, &format!("{number}")));
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (0, 14));
     net
 }
@@ -390,7 +390,7 @@ pub(super) fn has_deleted_too_much() -> Net {
 /// Regression: each directory alone was below the threshold for a mass deletion, so restoring the first deleted the second on all peers.
 #[test]
 fn restoring_part_of_a_held_deletion_keeps_the_rest_held() {
-    let mut net = has_deleted_too_much();
+    let mut net = net_with_held_deletion();
     let engine = net.peers[0].engine.as_mut().unwrap();
     let held = engine.held_back(&path("0"));
     assert_eq!(held.len(), 7);
@@ -409,10 +409,10 @@ fn restoring_part_of_a_held_deletion_keeps_the_rest_held() {
 /// Regression: when a peer edited one of the held files, that file's deletion was evaluated alone and fell below the threshold.
 #[test]
 fn remote_edits_do_not_release_a_held_deletion() {
-    let mut net = has_deleted_too_much();
+    let mut net = net_with_held_deletion();
     for number in 0..12 {
         net.save(1, &format!("{}/{number}", number % 2), &format!("newer {number}"));
-        net.run(WHILE);
+        net.run(SHORT);
         assert_eq!(net.tree(1).len(), 14, "{number}");
     }
 }
@@ -422,7 +422,7 @@ fn remote_edits_do_not_release_a_held_deletion() {
 fn large_file_with_a_single_chunk_is_transferred() {
     let mut net = Net::new(2);
     net.save(0, "a", &"a".repeat(100_000));
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed().len(), 1);
 }
 
@@ -445,22 +445,22 @@ fn file_changed_during_transfer_reuses_downloaded_chunks() {
 fn directory_unreadable_at_restart_accepts_new_permissions() {
     let mut net = Net::new(2);
     net.save(0, "d/a", "1");
-    net.run(WHILE);
+    net.run(SHORT);
     let set_mode = |net: &mut Net, mode| {
         net.peers[0].disk.editor().set_mode(&path("d"), mode).unwrap();
         net.peers[0].engine.as_mut().unwrap().touch(path("d"), false);
     };
     set_mode(&mut net, 0);
-    net.run(WHILE);
+    net.run(SHORT);
     net.stop(1, true);
     net.start(1);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     set_mode(&mut net, 0o755);
     net.run(Duration::from_secs(70));
     assert_eq!(net.peers[1].disk.stat(&path("d")).unwrap().mode & 0o777, 0o755);
     net.save(0, "d/b", "2");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("d", "/"), ("d/a", "1"), ("d/b", "2")]));
 }
 
@@ -468,10 +468,10 @@ fn directory_unreadable_at_restart_accepts_new_permissions() {
 fn unreadable_directory_is_published_once_it_is_readable() {
     let mut net = Net::new(2);
     net.save(0, "d/a", "1");
-    net.run(WHILE);
+    net.run(SHORT);
     net.peers[0].disk.set_error(path("e"), Some(rustix::io::Errno::ACCESS));
     net.rename(0, "d", "e");
-    net.run(WHILE);
+    net.run(SHORT);
     net.peers[0].disk.set_error(path("e"), None);
     net.run(Duration::from_secs(10));
     assert_eq!(net.agreed(), files(&[("e", "/"), ("e/a", "1")]));
@@ -481,7 +481,7 @@ fn unreadable_directory_is_published_once_it_is_readable() {
 fn constantly_changing_file_does_not_block_other_files() {
     let mut net = Net::new(2);
     net.save(0, "a", "1");
-    net.run(WHILE);
+    net.run(SHORT);
     net.cut(0, 1);
     net.remove(0, "a");
     net.save(0, "a/x", "2");
@@ -508,9 +508,9 @@ fn new_peer_receives_more_small_files_than_its_buffer_holds() {
     for number in 0..6000 {
         net.save(0, &format!("d{}/{number}", number % 50), &format!("text {number}"));
     }
-    net.run(WHILE);
+    net.run(SHORT);
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.tree(1).len(), 6050, "{:?}", net.state());
 }
 
@@ -522,7 +522,7 @@ fn replacing_a_file_with_a_directory_deletes_the_file() {
         net.cut(0, 1);
         net.save(0, "d", "file");
         net.save(1, "d/a", "1");
-        net.run(WHILE);
+        net.run(SHORT);
         net.connect(0, 1);
         for _ in 0..steps {
             net.step();
@@ -543,14 +543,14 @@ fn chained_renames_complete_after_an_access_error_clears() {
     let mut net = Net::new(2);
     net.save(0, "a", "1");
     net.save(0, "b", "2");
-    net.run(WHILE);
+    net.run(SHORT);
     net.cut(0, 1);
     net.rename(0, "b", "c");
     net.rename(0, "a", "b");
-    net.run(WHILE);
+    net.run(SHORT);
     net.peers[1].disk.set_error(path("b"), Some(rustix::io::Errno::ACCESS));
     net.connect(0, 1);
-    net.run(WHILE);
+    net.run(SHORT);
     net.peers[1].disk.set_error(path("b"), None);
     net.run(Duration::from_secs(100));
     assert_eq!(net.agreed(), files(&[("b", "1"), ("c", "2")]));
@@ -561,13 +561,13 @@ fn chained_renames_complete_after_an_access_error_clears() {
 fn short_lived_file_does_not_remain_on_peers() {
     for steps in 0..8 {
         let mut net = Net::new(2);
-        net.run(WHILE);
+        net.run(SHORT);
         net.save(0, "a/b", "text");
         for _ in 0..steps {
             net.step();
         }
         net.remove(0, "a");
-        net.run(WHILE);
+        net.run(SHORT);
         assert_eq!(net.agreed(), files(&[]), "{steps} steps");
     }
 }
@@ -596,7 +596,7 @@ fn large_directory_can_be_renamed_repeatedly() {
     for (from, to) in [("d", "e"), ("e", "c"), ("c", "d")] {
         let before = net.bytes;
         net.rename(0, from, to);
-        net.run(WHILE);
+        net.run(SHORT);
         assert_eq!(net.agreed().len(), 1501, "{from} to {to}");
         assert_eq!(net.tree(1)[to], "/");
         assert_eq!(net.bytes, before, "no content travels");
@@ -608,7 +608,7 @@ fn large_directory_can_be_renamed_repeatedly() {
 fn deleted_directory_is_recreated_while_a_peer_adds_files() {
     let mut net = Net::new(2);
     net.save(0, "d/old", "old");
-    net.run(WHILE);
+    net.run(SHORT);
     net.remove(1, "d/old");
     net.remove(1, "d");
     for number in 0..30 {
@@ -622,19 +622,19 @@ fn deleted_directory_is_recreated_while_a_peer_adds_files() {
 #[test]
 fn held_deletion_stays_held_after_many_files_are_added() {
     for is_restarted in [false, true] {
-        let mut net = has_deleted_too_much();
+        let mut net = net_with_held_deletion();
         if is_restarted {
             net.stop(0, true);
             net.start(0);
             net.connect(0, 1);
         }
         (0..100).for_each(|number| net.save(0, &format!("new/{number}"), "new"));
-        net.run(WHILE);
+        net.run(SHORT);
         assert_eq!((net.tree(0).len(), net.tree(1).len()), (101, 115), "restarted: {is_restarted}");
         net.peers[0].engine.as_mut().unwrap().allow_held(12);
-        net.run(WHILE);
+        net.run(SHORT);
         net.peers[1].engine.as_mut().unwrap().allow_held(12);
-        net.run(WHILE);
+        net.run(SHORT);
         assert_eq!(net.agreed().len(), 101);
     }
 }
@@ -649,19 +649,19 @@ fn git_gc_is_not_held_as_a_mass_deletion() {
     (0..5).for_each(|number| net.save(0, &format!("{number}"), "text"));
     net.save(0, "p/.git/HEAD", "main");
     net.save(0, "p/.git/gc.pid", "1");
-    net.run(WHILE);
+    net.run(SHORT);
     net.save(0, "p/.git/objects/pack/1", "all objects");
     (0..9).for_each(|number| net.remove(0, &format!("p/.git/objects/{number:02x}")));
     net.remove(0, "p/.git/gc.pid");
-    net.run(WHILE);
+    net.run(SHORT);
     net.remove(0, "1");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!(net.agreed().len(), 10);
     // If the whole repository is deleted, its objects count towards a mass deletion.
     (0..50).for_each(|number| net.save(0, &format!("p/.git/objects/00/{number}"), &format!("object {number}")));
     net.run(Duration::from_secs(70));
     net.remove(0, "p");
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (4, 61));
 }
 
@@ -682,15 +682,15 @@ fn hurry_publishes_a_rate_limited_file_immediately() {
 /// Regression: a confirmation stayed valid forever for the same paths.
 #[test]
 fn each_mass_deletion_needs_a_new_confirmation() {
-    let mut net = has_deleted_too_much();
+    let mut net = net_with_held_deletion();
     for peer in 0..2 {
         net.peers[peer].engine.as_mut().unwrap().allow_held(12);
-        net.run(WHILE);
+        net.run(SHORT);
     }
     assert_eq!(net.agreed(), files(&[]));
     (0..12).for_each(|number| net.save(0, &format!("{}/{number}", number % 2), "again"));
     net.run(Duration::from_secs(70));
     (0..2).for_each(|number| net.remove(0, &format!("{number}")));
-    net.run(WHILE);
+    net.run(SHORT);
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (0, 14));
 }

@@ -8,12 +8,12 @@ use super::replaced::large;
 use super::{LONG, files};
 
 /// Creates two peers, and gives the disk of peer 1 the given quirks.
-fn beside(quirks: Quirks) -> Net {
+fn net_with_quirks(quirks: Quirks) -> Net {
     Net::with_disks(vec![Quirks::default(), quirks], Keep::Nothing)
 }
 
 fn ignoring_case() -> Net {
-    beside(Quirks { folds_case: true, lacks_exchange: true, ..Quirks::default() })
+    net_with_quirks(Quirks { folds_case: true, lacks_exchange: true, ..Quirks::default() })
 }
 
 /// Regression: the renamed file was deleted on the case-insensitive disk, and on all peers after a restart.
@@ -78,7 +78,7 @@ fn large_file_is_not_blocked_by_duplicate_with_case_conflict() {
 
 #[test]
 fn normalised_file_name_propagates_to_all_peers() {
-    let mut net = beside(Quirks { normalises: true, ..Quirks::default() });
+    let mut net = net_with_quirks(Quirks { normalises: true, ..Quirks::default() });
     net.save(0, "\u{e4}", "text");
     net.run(LONG);
     assert_eq!(net.agreed(), files(&[("a\u{308}", "text")]));
@@ -90,7 +90,7 @@ fn normalised_file_name_propagates_to_all_peers() {
 /// Regression: all peers received an empty directory with the normalised name.
 #[test]
 fn directory_name_altered_by_disk_is_reported_not_published() {
-    let mut net = beside(Quirks { normalises: true, ..Quirks::default() });
+    let mut net = net_with_quirks(Quirks { normalises: true, ..Quirks::default() });
     net.save(0, "\u{e4}/1", "one");
     net.save(0, "other", "text");
     net.run(LONG);

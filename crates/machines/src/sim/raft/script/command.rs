@@ -25,7 +25,7 @@ pub enum Own {
 pub(super) const USAGES: &[&str] =
     &["propose N TEXT", "read N", "snapshot N", "transfer N M", "add N [OPTION=..]", "remove N", "progress N"];
 
-pub(super) fn read(name: &str, words: &mut Words<'_>) -> Result<Option<Own>, String> {
+pub(super) fn parse(name: &str, words: &mut Words<'_>) -> Result<Option<Own>, String> {
     Ok(Some(match name {
         "propose" => {
             let (node, text) = words.node_and_text("TEXT")?;

@@ -22,7 +22,7 @@ mod play;
 mod view;
 
 use command::Own;
-use node::{Application, Asked, ReadAnswer, Setting, Settings, decode, encode};
+use node::{Application, ReadAnswer, RequestKind, Setting, Settings, decode, encode};
 
 pub use node::RaftScript;
 
@@ -62,7 +62,7 @@ impl Scripted for RaftScript {
     }
 
     fn setting(name: &str, value: &str) -> Option<Setting> {
-        Setting::read(name, value)
+        Setting::parse(name, value)
     }
 
     fn set(settings: &mut Settings, setting: &Setting) {
@@ -70,7 +70,7 @@ impl Scripted for RaftScript {
     }
 
     fn command(name: &str, words: &mut Words<'_>) -> Result<Option<Own>, String> {
-        command::read(name, words)
+        command::parse(name, words)
     }
 
     fn names(own: &Own) -> Vec<usize> {
@@ -125,7 +125,7 @@ impl Scripted for RaftScript {
         }
         let data = &application.data;
         let offer = |(to, number)| raft::Command::OfferChunk { to, number, data: encode(data), done: true };
-        application.wanted.drain(..).map(offer).collect()
+        application.requested_chunks.drain(..).map(offer).collect()
     }
 
     fn on_event(&mut self, node: usize, raft: &Raft, state: &mut Application, event: Event) -> Result<(), String> {
@@ -139,18 +139,18 @@ impl Scripted for RaftScript {
                 }
             }
             Event::Proposed { ticket, .. } | Event::SteppedDown { ticket } => {
-                state.asked.remove(&ticket);
+                state.pending.remove(&ticket);
             }
             Event::ReadReady { tickets } => {
                 for ticket in tickets {
-                    if let Some(Asked::Read) = state.asked.remove(&ticket) {
+                    if let Some(RequestKind::Read) = state.pending.remove(&ticket) {
                         self.answer(ReadAnswer { node, found: Some((state.applied.0, state.data.clone())) });
                     }
                 }
             }
             Event::Dropped { tickets } => {
                 for ticket in tickets {
-                    if let Some(Asked::Read) = state.asked.remove(&ticket) {
+                    if let Some(RequestKind::Read) = state.pending.remove(&ticket) {
                         self.answer(ReadAnswer { node, found: None });
                     }
                 }
@@ -160,10 +160,10 @@ impl Scripted for RaftScript {
             }
             Event::RoleChanged { .. } | Event::ConfigurationChanged(_) | Event::ChunksUnwanted { .. } => {}
             Event::Refused { ticket, why } => {
-                state.asked.remove(&ticket);
+                state.pending.remove(&ticket);
                 self.refused.insert(ticket, why);
             }
-            Event::ChunkWanted { to, number } => state.wanted.push((to, number)),
+            Event::ChunkWanted { to, number } => state.requested_chunks.push((to, number)),
             Event::Chunk { number, data } => {
                 if number == 0 {
                     state.incoming.clear();

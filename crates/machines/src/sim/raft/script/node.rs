@@ -51,7 +51,7 @@ pub enum Setting {
 }
 
 impl Setting {
-    pub(super) fn read(name: &str, value: &str) -> Option<Self> {
+    pub(super) fn parse(name: &str, value: &str) -> Option<Self> {
         let is_on = match value {
             "on" => Some(true),
             "off" => Some(false),
@@ -100,18 +100,18 @@ pub struct Application {
     /// The snapshot chunks received from the leader so far.
     pub(super) incoming: Vec<Bytes>,
     /// The snapshot chunks that followers need, as pairs of follower and chunk number.
-    pub(super) wanted: Vec<(NodeId, u64)>,
-    pub(super) asked: BTreeMap<Ticket, Asked>,
+    pub(super) requested_chunks: Vec<(NodeId, u64)>,
+    pub(super) pending: BTreeMap<Ticket, RequestKind>,
 }
 
-pub(super) enum Asked {
+pub(super) enum RequestKind {
     Other,
     Read,
 }
 
 /// Rebuilds the machine and the application of a node from its disk.
-pub(super) fn recover(state: &Node<RaftScript>, node: usize, began: usize) -> (Raft, Application) {
-    let config = config(state, node, began);
+pub(super) fn recover(state: &Node<RaftScript>, node: usize, initial_nodes: usize) -> (Raft, Application) {
+    let config = config(state, node, initial_nodes);
     let mut recovery = Recovery::new(config.initial.clone());
     let (mut parts, mut data) = (Vec::new(), Vec::new());
     for record in state.disk.iter().cloned() {
@@ -128,9 +128,9 @@ pub(super) fn recover(state: &Node<RaftScript>, node: usize, began: usize) -> (R
 }
 
 /// Returns the Raft configuration of a node. A node that is added later starts with an empty member list.
-fn config(state: &Node<RaftScript>, node: usize, began: usize) -> Config {
+fn config(state: &Node<RaftScript>, node: usize, initial_nodes: usize) -> Config {
     let Settings { pre_vote, check_quorum, max_append } = state.settings;
-    let voters = (1..=began).filter(|_| node <= began).map(NodeId::numbered);
+    let voters = (1..=initial_nodes).filter(|_| node <= initial_nodes).map(NodeId::numbered);
     let usual = Config::new(NodeId::numbered(node), (state.boot + 1) << 32, voters);
     Config {
         pre_vote,

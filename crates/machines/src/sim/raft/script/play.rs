@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde_json::json;
 
-use super::node::{Asked, RaftScript, Setting, encode, number};
+use super::node::{RaftScript, RequestKind, Setting, encode, number};
 use crate::node_id::NodeId;
 use crate::protocol::Input;
 use crate::raft::{self, Change, Position, RoleName, Ticket};
@@ -16,10 +16,10 @@ pub(super) fn propose(nodes: &mut Nodes<RaftScript>, node: usize, text: &str) ->
     if raft.role() != RoleName::Leader {
         return Ok(Answer::Refused(Refusal::NotLeader { leader: raft.leader().map(number) }));
     }
-    let ticket = ticket(nodes, node, Asked::Other);
+    let ticket = ticket(nodes, node, RequestKind::Other);
     let command = Bytes::copy_from_slice(text.as_bytes());
     nodes.step(node, Input::Requested(raft::Command::Propose { ticket, command }))?;
-    Ok(Answer::Told(place(nodes.machine(node).expect("it is up").log().last())))
+    Ok(Answer::Told(position_facts(nodes.machine(node).expect("it is up").log().last())))
 }
 
 pub(super) fn read(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Answer, String> {
@@ -27,7 +27,7 @@ pub(super) fn read(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Answer,
         return Ok(Answer::is_down(node));
     }
     nodes.own.latest_reads.remove(&node);
-    let ticket = ticket(nodes, node, Asked::Read);
+    let ticket = ticket(nodes, node, RequestKind::Read);
     nodes.step(node, Input::Requested(raft::Command::Read { ticket }))?;
     Ok(Answer::Asked)
 }
@@ -49,7 +49,7 @@ pub(super) fn transfer(nodes: &mut Nodes<RaftScript>, node: usize, to: usize) ->
     if nodes.machine(node).is_none() {
         return Ok(Answer::is_down(node));
     }
-    let ticket = ticket(nodes, node, Asked::Other);
+    let ticket = ticket(nodes, node, RequestKind::Other);
     nodes.step(node, Input::Requested(raft::Command::Transfer { ticket, to: Some(NodeId::numbered(to)) }))?;
     Ok(nodes.own.refused.remove(&ticket).map_or(Answer::Done, |why| Answer::not_now(why.to_string())))
 }
@@ -76,23 +76,23 @@ fn change(nodes: &mut Nodes<RaftScript>, change: Change) -> Result<Answer, Strin
         Some((raft.hard_state().current_term, node))
     });
     let Some((_, leader)) = leaders.max() else { return Ok(Answer::not_now("no node leads".to_owned())) };
-    let ticket = ticket(nodes, leader, Asked::Other);
+    let ticket = ticket(nodes, leader, RequestKind::Other);
     nodes.step(leader, Input::Requested(raft::Command::Change { ticket, change }))?;
     if let Some(why) = nodes.own.refused.remove(&ticket) {
         return Ok(Answer::not_now(why.to_string()));
     }
-    Ok(Answer::Told(place(nodes.machine(leader).expect("it is up").log().configuration_position())))
+    Ok(Answer::Told(position_facts(nodes.machine(leader).expect("it is up").log().configuration_position())))
 }
 
-fn ticket(nodes: &mut Nodes<RaftScript>, node: usize, asked: Asked) -> Ticket {
+fn ticket(nodes: &mut Nodes<RaftScript>, node: usize, asked: RequestKind) -> Ticket {
     nodes.own.latest_ticket += 1;
     let ticket = Ticket(nodes.own.latest_ticket);
     if let Some(up) = nodes.up_mut(node) {
-        up.application.asked.insert(ticket, asked);
+        up.application.pending.insert(ticket, asked);
     }
     ticket
 }
 
-fn place(position: Position) -> Facts {
+fn position_facts(position: Position) -> Facts {
     facts([("index", json!(position.index.0)), ("term", json!(position.term.0))])
 }

@@ -4,34 +4,34 @@ use super::*;
 
 #[test]
 fn log_truncated_at_any_byte_keeps_earlier_batches() {
-    let small = Small::new();
+    let small = SmallLog::new();
     for len in 0..384 {
         let files = small.damage(3, |file| file.truncate(len));
-        small.expect_what_remains(len, &files, &format!("last segment cut to {len} bytes"));
+        small.expect_recovery(len, &files, &format!("last segment cut to {len} bytes"));
     }
 }
 
 #[test]
 fn log_zeroed_from_any_byte_keeps_earlier_batches() {
-    let small = Small::new();
+    let small = SmallLog::new();
     for from in 0..384 {
         let files = small.damage(3, |file| file[from..].fill(0));
-        small.expect_what_remains(from, &files, &format!("last segment zero from byte {from}"));
+        small.expect_recovery(from, &files, &format!("last segment zero from byte {from}"));
     }
 }
 
 #[test]
 fn truncated_or_zeroed_earlier_segment_is_rejected() {
-    let small = Small::new();
+    let small = SmallLog::new();
     for segment in [1, 2] {
-        let written = small.places[segment as usize * 3 - 1].end;
+        let written = small.positions[segment as usize * 3 - 1].end;
         for at in 0..384 {
             small.damage(segment, |file| file.truncate(at));
-            let (named, _) = refusal(&small.dir, small.options).expect("a segment cut short");
+            let (named, _) = error_position(&small.dir, small.options).expect("a segment cut short");
             assert_eq!(named, segment, "cut to {at}");
             if small.files[&small.file(segment)][at.min(written)..written].iter().any(|byte| *byte != 0) {
                 small.damage(segment, |file| file[at..].fill(0));
-                let (named, _) = refusal(&small.dir, small.options).expect("a segment zeroed");
+                let (named, _) = error_position(&small.dir, small.options).expect("a segment zeroed");
                 assert!(named == segment || named == segment + 1, "zero from {at}");
             }
         }
@@ -40,7 +40,7 @@ fn truncated_or_zeroed_earlier_segment_is_rejected() {
 
 #[test]
 fn any_bit_flip_is_rejected_or_loses_at_most_last_batch() {
-    let small = Small::new();
+    let small = SmallLog::new();
     let last = small.last();
     let all = flat(&small.batches);
     let but_last = flat(&small.batches[..8]);
@@ -56,13 +56,14 @@ fn any_bit_flip_is_rejected_or_loses_at_most_last_batch() {
             continue;
         }
         // The error must point to the damaged frame, the start of the unused space, or a field of the segment header.
-        let (named, offset) = refusal(&small.dir, small.options).expect(&context);
-        let in_segment = |place: &&Written| place.segment == segment;
-        let blamed = match small.places.iter().filter(in_segment).find(|place| (place.start..place.end).contains(&at)) {
-            Some(place) => place.start,
-            None if at < HEADER => offset as usize,
-            None => small.places.iter().rfind(in_segment).unwrap().end,
-        };
+        let (named, offset) = error_position(&small.dir, small.options).expect(&context);
+        let in_segment = |place: &&BatchPosition| place.segment == segment;
+        let blamed =
+            match small.positions.iter().filter(in_segment).find(|place| (place.start..place.end).contains(&at)) {
+                Some(place) => place.start,
+                None if at < HEADER => offset as usize,
+                None => small.positions.iter().rfind(in_segment).unwrap().end,
+            };
         assert_eq!((named, offset as usize), (segment, blamed), "{context}");
         assert!(offset as usize <= at, "{context}");
         assert_eq!(snapshot(&small.dir), damaged, "a refused log is left as it was: {context}");
@@ -71,13 +72,13 @@ fn any_bit_flip_is_rejected_or_loses_at_most_last_batch() {
 
 #[test]
 fn damage_in_both_of_last_two_batches_is_rejected() {
-    let small = Small::new();
-    let [.., before, last] = small.places[..] else { panic!() };
+    let small = SmallLog::new();
+    let [.., before, last] = small.positions[..] else { panic!() };
     small.damage(3, |file| {
         file[before.end - 9] ^= 1;
         file[last.end - 9] ^= 1;
     });
-    assert_eq!(refusal(&small.dir, small.options), Some((3, before.start as u64)));
+    assert_eq!(error_position(&small.dir, small.options), Some((3, before.start as u64)));
 }
 
 #[test]
@@ -85,7 +86,7 @@ fn lost_sectors_of_last_write_drop_only_last_batch() {
     let root = tempfile::tempdir().unwrap();
     let batches = [sample(2, 2, 100), sample(1, 6, 400)].concat();
     let places = write_log(root.path(), options(4096), &batches);
-    let Written { start, end, .. } = places[2];
+    let BatchPosition { start, end, .. } = places[2];
     let file = segment::path(root.path(), 1);
     let whole = fs::read(&file).unwrap();
     let sectors: Vec<_> = (start / 512..end.div_ceil(512)).collect();
@@ -107,7 +108,7 @@ fn lost_sectors_of_last_write_drop_only_last_batch() {
 
 #[test]
 fn garbage_after_last_batch_is_truncated() {
-    let small = Small::new();
+    let small = SmallLog::new();
     let end = small.last().end;
     for at in [end, end + 1, end + 8, 383] {
         small.damage(3, |file| file[at..].fill(0xa5));
@@ -118,12 +119,12 @@ fn garbage_after_last_batch_is_truncated() {
     small.damage(3, |file| file.extend([0; 100]));
     small.expect_prefix(9, true, "zeros beyond");
     small.damage(2, |file| file.push(0));
-    assert_eq!(refusal(&small.dir, small.options), Some((2, 384)));
+    assert_eq!(error_position(&small.dir, small.options), Some((2, 384)));
 }
 
 #[test]
 fn torn_tail_is_reported_up_to_last_non_zero_byte() {
-    let small = Small::new();
+    let small = SmallLog::new();
     let last = small.last();
     small.damage(3, |file| file[last.start + 40..].fill(0));
     let (_, cut) = reopened(&small.dir, small.options);
@@ -164,7 +165,7 @@ fn forged_frame_in_value_is_valid_only_with_correct_salt() {
         torn[last.start..last.start + frame::HEADER_BYTES].fill(0);
         fs::write(segment::path(&dir, 1), torn).unwrap();
         match forged {
-            true => assert_eq!(refusal(&dir, options(1024)), Some((1, last.start as u64))),
+            true => assert_eq!(error_position(&dir, options(1024)), Some((1, last.start as u64))),
             false => assert_eq!(reopened(&dir, options(1024)).0, flat(&first)),
         }
     }
@@ -184,5 +185,5 @@ fn frame_that_breaks_checksum_chain_is_rejected() {
     let from = places[1].start;
     spliced[from..].copy_from_slice(&fs::read(segment::path(&theirs, 1)).unwrap()[from..]);
     fs::write(&file, spliced).unwrap();
-    assert_eq!(refusal(&ours, options(1024)), Some((1, from as u64)));
+    assert_eq!(error_position(&ours, options(1024)), Some((1, from as u64)));
 }

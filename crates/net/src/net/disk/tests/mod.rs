@@ -22,14 +22,14 @@ type Files = BTreeMap<PathBuf, Vec<u8>>;
 
 /// The position of a written batch.
 #[derive(Clone, Copy, Debug)]
-struct Written {
+struct BatchPosition {
     segment: u64,
     start: usize,
     end: usize,
 }
 
-impl Written {
-    const fn place(&self) -> LogOffset {
+impl BatchPosition {
+    const fn log_offset(&self) -> LogOffset {
         LogOffset { segment: self.segment, offset: self.start as u64 }
     }
 }
@@ -51,15 +51,15 @@ fn open(dir: &Path, options: Options) -> Result<(Log, Recovered), Error> {
     recovery.finish().map(|(log, cut)| (log, Recovered { records, cut }))
 }
 
-fn append(log: &mut Log, records: &[Vec<u8>]) -> Written {
+fn append(log: &mut Log, records: &[Vec<u8>]) -> BatchPosition {
     let mut batch = Batch::new();
     records.iter().for_each(|record| batch.push(record));
     let size = padded(frame::HEADER_BYTES + batch.bytes());
     let LogOffset { segment, offset } = log.append(&mut batch).expect("append").expect("some records");
-    Written { segment, start: offset as usize, end: offset as usize + size }
+    BatchPosition { segment, start: offset as usize, end: offset as usize + size }
 }
 
-fn write_log(dir: &Path, options: Options, batches: &[Records]) -> Vec<Written> {
+fn write_log(dir: &Path, options: Options, batches: &[Records]) -> Vec<BatchPosition> {
     let (mut log, _) = open(dir, options).expect("open");
     batches.iter().map(|records| append(&mut log, records)).collect()
 }
@@ -90,7 +90,7 @@ fn reopened(dir: &Path, options: Options) -> (Records, Option<Cut>) {
 }
 
 /// Opens the log and returns the segment and offset of a corruption or format error. Returns `None` for any other result.
-fn refusal(dir: &Path, options: Options) -> Option<(u64, u64)> {
+fn error_position(dir: &Path, options: Options) -> Option<(u64, u64)> {
     let number = |file: &Path| file.file_stem().unwrap().to_str().unwrap().parse().unwrap();
     match open(dir, options) {
         Err(Error::Corrupt { file, offset, .. }) => Some((number(&file), offset)),
@@ -107,32 +107,32 @@ fn sample(batches: usize, records: usize, bytes: usize) -> Vec<Records> {
 }
 
 /// A log with three segments of three batches each, and free space after the last batch.
-struct Small {
+struct SmallLog {
     _root: TempDir,
     dir: PathBuf,
     options: Options,
     batches: Vec<Records>,
-    places: Vec<Written>,
+    positions: Vec<BatchPosition>,
     files: Files,
 }
 
-impl Small {
-    fn new() -> Small {
+impl SmallLog {
+    fn new() -> SmallLog {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("log");
         let options = options(384);
         let batches = sample(9, 2, 30);
-        let places = write_log(&dir, options, &batches);
-        assert_eq!(places.iter().map(|place| place.segment).collect::<Vec<_>>(), [1, 1, 1, 2, 2, 2, 3, 3, 3]);
+        let positions = write_log(&dir, options, &batches);
+        assert_eq!(positions.iter().map(|place| place.segment).collect::<Vec<_>>(), [1, 1, 1, 2, 2, 2, 3, 3, 3]);
         let mut files = snapshot(&dir);
         files.remove(&dir.join("next.tmp"));
-        let small = Small { _root: root, dir, options, batches, places, files };
+        let small = SmallLog { _root: root, dir, options, batches, positions, files };
         assert!(small.last().end < 384, "there is room after the last batch");
         small
     }
 
-    fn last(&self) -> Written {
-        self.places[self.places.len() - 1]
+    fn last(&self) -> BatchPosition {
+        self.positions[self.positions.len() - 1]
     }
 
     fn file(&self, segment: u64) -> PathBuf {
@@ -148,21 +148,21 @@ impl Small {
     }
 
     /// Returns the number of intact batches in the log if its last segment has the content `bytes`.
-    fn whole(&self, bytes: &[u8]) -> usize {
+    fn intact_batches(&self, bytes: &[u8]) -> usize {
         let original = &self.files[&self.file(3)];
-        let intact = |i: usize| (0..self.places[i].end).all(|at| bytes.get(at).unwrap_or(&0) == &original[at]);
+        let intact = |i: usize| (0..self.positions[i].end).all(|at| bytes.get(at).unwrap_or(&0) == &original[at]);
         6 + (6..9).take_while(|i| intact(*i)).count()
     }
 
     /// Checks the recovery of a log whose last segment kept only its first `kept` bytes.
-    fn expect_what_remains(&self, kept: usize, files: &Files, context: &str) {
+    fn expect_recovery(&self, kept: usize, files: &Files, context: &str) {
         if kept < HEADER {
-            assert_eq!(refusal(&self.dir, self.options), Some((3, 0)), "{context}");
+            assert_eq!(error_position(&self.dir, self.options), Some((3, 0)), "{context}");
             return;
         }
         let bytes = &files[&self.file(3)];
-        let whole = self.whole(bytes);
-        let end = if whole == 6 { HEADER } else { self.places[whole - 1].end };
+        let whole = self.intact_batches(bytes);
+        let end = if whole == 6 { HEADER } else { self.positions[whole - 1].end };
         let torn = bytes.iter().skip(end).any(|byte| *byte != 0);
         self.expect_prefix(whole, torn, context);
     }
@@ -172,7 +172,7 @@ impl Small {
         let (mut log, recovered) = open(&self.dir, self.options).expect(context);
         assert_eq!(recovered.records, flat(&self.batches[..whole]), "{context}");
         assert_eq!(recovered.cut.is_some(), cut, "{context}");
-        let end = if whole == 6 { HEADER } else { self.places[whole - 1].end };
+        let end = if whole == 6 { HEADER } else { self.positions[whole - 1].end };
         if let Some(found) = recovered.cut {
             assert_eq!((found.file, found.offset as usize), (self.file(3), end), "{context}");
         }
@@ -258,7 +258,7 @@ fn log_reopens_with_different_salt_and_segment_size() {
 
 #[test]
 fn log_opens_after_crash_at_any_step_of_rotation() {
-    let small = Small::new();
+    let small = SmallLog::new();
     let header = small.files[&small.file(3)][..HEADER].to_vec();
     let blank = [header.clone(), vec![0; 384 - HEADER]].concat();
     let six = |mut files: Files| {
@@ -293,7 +293,7 @@ fn crash_while_creating_first_segment_leaves_empty_log() {
 
 #[test]
 fn newer_format_error_names_both_versions() {
-    let small = Small::new();
+    let small = SmallLog::new();
     for segment in [1, 3] {
         small.damage(segment, |file| file[8] = 2);
         let error = open(&small.dir, small.options).unwrap_err();
@@ -306,32 +306,32 @@ fn newer_format_error_names_both_versions() {
 
 #[test]
 fn missing_segment_is_named_in_error() {
-    let small = Small::new();
+    let small = SmallLog::new();
     for segment in [1, 2] {
         let mut files = small.files.clone();
         files.remove(&small.file(segment));
         restore(&small.dir, &files);
-        assert_eq!(refusal(&small.dir, small.options), Some((segment, 0)));
+        assert_eq!(error_position(&small.dir, small.options), Some((segment, 0)));
     }
 }
 
 #[test]
 fn foreign_or_misnumbered_segment_is_rejected() {
-    let (ours, theirs) = (Small::new(), Small::new());
+    let (ours, theirs) = (SmallLog::new(), SmallLog::new());
     let mut batches = theirs.batches.clone();
     batches[5][0][0] ^= 1;
     fs::remove_dir_all(&theirs.dir).unwrap();
     write_log(&theirs.dir, theirs.options, &batches);
     ours.damage(3, |file| *file = fs::read(theirs.file(3)).unwrap());
-    assert_eq!(refusal(&ours.dir, ours.options), Some((3, segment::CHAIN_AT as u64)));
+    assert_eq!(error_position(&ours.dir, ours.options), Some((3, segment::CHAIN_AT as u64)));
     ours.damage(3, |file| file.clone_from(&ours.files[&ours.file(2)]));
-    assert_eq!(refusal(&ours.dir, ours.options), Some((3, 16)));
+    assert_eq!(error_position(&ours.dir, ours.options), Some((3, 16)));
 }
 
 #[test]
 fn misnamed_log_file_is_rejected_and_other_files_are_ignored() {
     for name in ["1.log", "00000000000000000001x.log", "+0000000000000000001.log", "old.log"] {
-        let small = Small::new();
+        let small = SmallLog::new();
         fs::write(small.dir.join("notes.txt"), "kept").unwrap();
         assert_eq!(reopened(&small.dir, small.options).0, flat(&small.batches));
         assert!(small.dir.join("notes.txt").exists());
@@ -345,19 +345,19 @@ fn misnamed_log_file_is_rejected_and_other_files_are_ignored() {
 fn file_of_newer_version_is_reported_as_newer() {
     for name in ["00000000000000000009.log2", "00000000000000000002-0000000064-x.first", "00000000000000000002.first3"]
     {
-        let small = Small::new();
+        let small = SmallLog::new();
         fs::write(small.dir.join(name), "").unwrap();
         let error = open(&small.dir, small.options).unwrap_err();
         assert!(matches!(&error, Error::NewerFile { file } if file.ends_with(name)), "{error}");
     }
-    let small = Small::new();
+    let small = SmallLog::new();
     fs::write(small.dir.join("00000000000000000002-0000000064.first"), "more").unwrap();
     assert!(matches!(open(&small.dir, small.options), Err(Error::NewerFile { .. })));
 }
 
 #[test]
 fn read_only_access_leaves_even_torn_log_unchanged() {
-    let small = Small::new();
+    let small = SmallLog::new();
     let read = |dir: &Path| Log::read(dir).unwrap().map(|record| record.unwrap().to_vec()).collect::<Vec<_>>();
     for torn in [false, true] {
         if torn {
@@ -378,11 +378,11 @@ fn reserve_follows_snapshot_size_and_is_released_once() {
     let (mut log, _) = open(root.path(), options(4096)).unwrap();
     let (reserve, file) = (Reserve::default(), root.path().join("reserve"));
     log.keep(reserve.clone());
-    let mut keeper = log.keeper.take().unwrap();
+    let mut keeper = log.reserve_file.take().unwrap();
     let mut keeps = |snapshot: u64, segments: u64| {
-        reserve.is_for(snapshot);
-        keeper.on_longer_log();
-        keeper.tend();
+        reserve.set_snapshot_bytes(snapshot);
+        keeper.on_new_segment();
+        keeper.resize_if_needed();
         while keeper.is_resizing() {
             std::thread::yield_now();
         }
@@ -393,17 +393,17 @@ fn reserve_follows_snapshot_size_and_is_released_once() {
     keeps(5_000, 3);
     drop(keeper);
     let other = Reserve::default();
-    other.is_for(5_000);
+    other.set_snapshot_bytes(5_000);
     log.keep(other.clone());
     assert_eq!(other.bytes(), 3 * 4096, "it was kept by an earlier life");
-    let mut keeper = log.keeper.take().unwrap();
-    assert!(keeper.gives_back() && !file.exists() && other.bytes() == 0);
-    assert!(!keeper.gives_back());
-    keeper.on_longer_log();
-    keeper.tend();
+    let mut keeper = log.reserve_file.take().unwrap();
+    assert!(keeper.release() && !file.exists() && other.bytes() == 0);
+    assert!(!keeper.release());
+    keeper.on_new_segment();
+    keeper.resize_if_needed();
     assert!(!keeper.is_resizing() && !file.exists(), "the snapshot needs the space");
-    keeper.on_shorter_log();
-    keeper.tend();
+    keeper.on_compaction();
+    keeper.resize_if_needed();
     while keeper.is_resizing() {
         std::thread::yield_now();
     }
@@ -421,7 +421,7 @@ fn segment_size_out_of_range_is_rejected() {
 
 #[test]
 fn log_rejects_appends_after_failed_write_until_reopened() {
-    let small = Small::new();
+    let small = SmallLog::new();
     let (mut log, _) = open(&small.dir, small.options).unwrap();
     log.segment.file = File::open(&log.segment.path).unwrap(); // Read-only: the next write fails.
     let mut batch = Batch::new();
@@ -435,7 +435,7 @@ fn log_rejects_appends_after_failed_write_until_reopened() {
 
 #[test]
 fn background_fill_error_is_reported_only_at_rotation() {
-    let small = Small::new();
+    let small = SmallLog::new();
     let (mut log, _) = open(&small.dir, small.options).unwrap();
     fs::create_dir(small.dir.join("next.tmp")).unwrap(); // Cannot be opened for writing.
     append(&mut log, &[vec![1; 8]]);
@@ -467,7 +467,7 @@ fn full_disk_and_exceeded_quota_give_no_space_error() {
 
 #[test]
 fn corruption_error_names_file_offset_and_remedy() {
-    let small = Small::new();
+    let small = SmallLog::new();
     small.damage(1, |file| file[70] ^= 1);
     let text = open(&small.dir, small.options).unwrap_err().to_string();
     assert!(text.contains(small.file(1).to_str().unwrap()), "{text}");
@@ -483,7 +483,7 @@ fn intact_frame_with_wrong_record_length_is_rejected() {
     batch.frame[frame::HEADER_BYTES] = 4;
     log.append(&mut batch).unwrap();
     drop(log);
-    assert_eq!(refusal(root.path(), options(1024)), Some((1, 64)));
+    assert_eq!(error_position(root.path(), options(1024)), Some((1, 64)));
 }
 
 /// Direct I/O writes whole blocks, so an append rewrites the end of the previous frame.
@@ -561,7 +561,7 @@ proptest! {
     fn random_damage_is_rejected_or_loses_only_the_tail(
         segment in 1u64..4, at in 0usize..384, bytes in prop::collection::vec(any::<u8>(), 1..200),
     ) {
-        let small = Small::new();
+        let small = SmallLog::new();
         let end = (at + bytes.len()).min(384);
         let files = small.damage(segment, |file| file[at..end].copy_from_slice(&bytes[..end - at]));
         if files == small.files {
@@ -570,7 +570,7 @@ proptest! {
         match open(&small.dir, small.options) {
             Ok((_, recovered)) => {
                 // More than one batch may be lost only if the damage also destroys the last batch's header.
-                let whole = small.whole(&files[&small.file(3)]);
+                let whole = small.intact_batches(&files[&small.file(3)]);
                 prop_assert_eq!(segment, 3);
                 prop_assert_eq!(recovered.records, flat(&small.batches[..whole]));
                 prop_assert!(whole >= 8 || (at < small.last().start && end > small.last().start));

@@ -7,7 +7,7 @@ fn records(names: &[&str]) -> Records {
 }
 
 /// A log of five segments with two batches each.
-struct Five {
+struct FiveSegments {
     _root: TempDir,
     dir: PathBuf,
     options: Options,
@@ -16,8 +16,8 @@ struct Five {
     places: Vec<LogOffset>,
 }
 
-impl Five {
-    fn new() -> Five {
+impl FiveSegments {
+    fn new() -> FiveSegments {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("log");
         let options = options(1024);
@@ -25,8 +25,8 @@ impl Five {
         let batches: Vec<Records> = (1..=10).map(|number| vec![vec![number; 450]]).collect();
         let written: Vec<_> = batches.iter().map(|batch| append(&mut log, batch)).collect();
         assert_eq!(written.iter().map(|batch| batch.segment).collect::<Vec<_>>(), [1, 1, 2, 2, 3, 3, 4, 4, 5, 5]);
-        let places = written.iter().map(Written::place).collect();
-        Five { _root: root, dir, options, log, batches, places }
+        let places = written.iter().map(BatchPosition::log_offset).collect();
+        FiveSegments { _root: root, dir, options, log, batches, places }
     }
 
     /// Compacts the log to the first or second batch of `segment`, and waits until the old segments are removed.
@@ -57,7 +57,7 @@ impl Five {
 
 #[test]
 fn compacted_log_starts_at_given_batch() {
-    let mut five = Five::new();
+    let mut five = FiveSegments::new();
     let second = five.compact_to(4, 2);
     assert_eq!(five.log.segments(), 2);
     assert!((1..4).all(|segment| !five.file(segment).exists()) && five.file(4).exists());
@@ -74,7 +74,7 @@ fn compacted_log_starts_at_given_batch() {
 
 #[test]
 fn old_marker_without_offset_starts_log_at_segment() {
-    let mut five = Five::new();
+    let mut five = FiveSegments::new();
     append(&mut five.log, &records(&["more"]));
     fs::write(five.dir.join("00000000000000000004.first"), "").unwrap();
     let (mut log, recovered) = open(&five.dir, five.options).unwrap();
@@ -91,7 +91,7 @@ fn old_marker_without_offset_starts_log_at_segment() {
 
 #[test]
 fn interrupted_removal_keeps_records_and_resumes_on_open() {
-    let mut five = Five::new();
+    let mut five = FiveSegments::new();
     let before = snapshot(&five.dir);
     five.compact_to(4, 2);
     let after = snapshot(&five.dir);
@@ -123,13 +123,13 @@ fn interrupted_removal_keeps_records_and_resumes_on_open() {
 
 #[test]
 fn lost_segment_is_not_mistaken_for_compaction() {
-    let mut five = Five::new();
+    let mut five = FiveSegments::new();
     let whole = snapshot(&five.dir);
     for lost in 1..=4 {
         let mut files = whole.clone();
         files.remove(&five.file(lost));
         restore(&five.dir, &files);
-        assert_eq!(refusal(&five.dir, five.options), Some((lost, 0)), "segment {lost} of a whole log");
+        assert_eq!(error_position(&five.dir, five.options), Some((lost, 0)), "segment {lost} of a whole log");
     }
     restore(&five.dir, &whole);
     let place = five.compact_to(2, 2);
@@ -138,7 +138,11 @@ fn lost_segment_is_not_mistaken_for_compaction() {
         let mut files = begun.clone();
         files.remove(&five.file(lost));
         restore(&five.dir, &files);
-        assert_eq!(refusal(&five.dir, five.options), Some((lost, 0)), "segment {lost} of a log that begins with 2");
+        assert_eq!(
+            error_position(&five.dir, five.options),
+            Some((lost, 0)),
+            "segment {lost} of a log that begins with 2"
+        );
     }
     restore(&five.dir, &BTreeMap::from([(five.mark(place), vec![])]));
     let error = open(&five.dir, five.options).unwrap_err().to_string();
@@ -146,16 +150,16 @@ fn lost_segment_is_not_mistaken_for_compaction() {
     let mut files = begun.clone();
     files.remove(&five.mark(place));
     restore(&five.dir, &files);
-    assert_eq!(refusal(&five.dir, five.options), Some((1, 0)), "without its mark a log begins with segment 1");
+    assert_eq!(error_position(&five.dir, five.options), Some((1, 0)), "without its mark a log begins with segment 1");
     let mut files = begun;
     files.insert(five.mark(LogOffset { offset: place.offset + 8, ..place }), vec![]);
     restore(&five.dir, &files);
-    assert_eq!(refusal(&five.dir, five.options), Some((2, place.offset + 8)), "no batch begins there");
+    assert_eq!(error_position(&five.dir, five.options), Some((2, place.offset + 8)), "no batch begins there");
 }
 
 #[test]
 fn damage_in_compacted_log_is_rejected() {
-    let mut five = Five::new();
+    let mut five = FiveSegments::new();
     five.compact_to(4, 2);
     let mut files = snapshot(&five.dir);
     files.remove(&five.dir.join("next.tmp"));
@@ -163,14 +167,14 @@ fn damage_in_compacted_log_is_rejected() {
         let mut damaged = files.clone();
         damaged.get_mut(&five.file(4)).unwrap()[at] ^= 1;
         restore(&five.dir, &damaged);
-        assert_eq!(refusal(&five.dir, five.options).map(|(segment, _)| segment), Some(4), "byte {at}");
+        assert_eq!(error_position(&five.dir, five.options).map(|(segment, _)| segment), Some(4), "byte {at}");
         assert!(snapshot(&five.dir) == damaged, "a refused log is left as it was");
     }
 }
 
 #[test]
 fn log_keeps_working_if_segment_removal_fails() {
-    let mut five = Five::new();
+    let mut five = FiveSegments::new();
     fs::remove_file(five.file(1)).unwrap();
     fs::create_dir(five.file(1)).unwrap(); // removing a directory as a file fails
     five.compact_to(5, 1);
@@ -181,25 +185,25 @@ fn log_keeps_working_if_segment_removal_fails() {
 
 /// A step of the property test.
 #[derive(Clone, Debug)]
-enum Deed {
+enum Action {
     Append(Records),
     /// Appends a batch and marks it as the next compaction point.
     Mark(Records),
     /// Compacts the log to the last marked batch.
-    Begin,
+    Compact,
     /// Waits for pending segment removals.
     Wait,
     Reopen,
 }
 
-fn any_deed() -> impl Strategy<Value = Deed> {
+fn any_action() -> impl Strategy<Value = Action> {
     let batch = prop::collection::vec(prop::collection::vec(any::<u8>(), 0..200), 1..5);
     prop_oneof![
-        4 => batch.clone().prop_map(Deed::Append),
-        1 => batch.prop_map(Deed::Mark),
-        1 => Just(Deed::Begin),
-        1 => Just(Deed::Wait),
-        1 => Just(Deed::Reopen),
+        4 => batch.clone().prop_map(Action::Append),
+        1 => batch.prop_map(Action::Mark),
+        1 => Just(Action::Compact),
+        1 => Just(Action::Wait),
+        1 => Just(Action::Reopen),
     ]
 }
 
@@ -207,30 +211,30 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
 
     #[test]
-    fn reopened_log_has_all_records_since_last_compaction(deeds in prop::collection::vec(any_deed(), 0..60)) {
+    fn reopened_log_has_all_records_since_last_compaction(actions in prop::collection::vec(any_action(), 0..60)) {
         let root = tempfile::tempdir().unwrap();
         let options = options(1024);
         let (mut log, _) = open(root.path(), options).unwrap();
         let mut expected = Records::new();
         let mut marked = None;
-        for deed in deeds {
+        for deed in actions {
             match deed {
-                Deed::Append(records) => {
+                Action::Append(records) => {
                     append(&mut log, &records);
                     expected.extend(records);
                 }
-                Deed::Mark(records) => {
-                    marked = Some((append(&mut log, &records).place(), expected.len()));
+                Action::Mark(records) => {
+                    marked = Some((append(&mut log, &records).log_offset(), expected.len()));
                     expected.extend(records);
                 }
-                Deed::Begin => {
+                Action::Compact => {
                     if let Some((place, before)) = marked.take() {
                         log.compact_to(place).unwrap();
                         expected.drain(..before);
                     }
                 }
-                Deed::Wait => log.removing.finish(),
-                Deed::Reopen => {
+                Action::Wait => log.removing.finish(),
+                Action::Reopen => {
                     drop(log);
                     let recovered;
                     (log, recovered) = open(root.path(), options).unwrap();
@@ -252,12 +256,12 @@ fn released_reserve_is_restored_before_log_grows() {
     let reserve = Reserve::default();
     log.keep(reserve.clone());
     let mut batches = (1..=4).map(|number| append(&mut log, &[vec![number; 3 << 20]]));
-    let last = batches.by_ref().last().unwrap().place();
-    assert!(log.keeper.as_mut().unwrap().gives_back());
+    let last = batches.by_ref().last().unwrap().log_offset();
+    assert!(log.reserve_file.as_mut().unwrap().release());
     log.compact_to(last).unwrap();
     assert!(log.removing.is_finished());
     append(&mut log, &[vec![0; 8]]);
-    while log.keeper.as_ref().unwrap().is_resizing() {
+    while log.reserve_file.as_ref().unwrap().is_resizing() {
         std::thread::yield_now();
     }
     assert_eq!(reserve.bytes(), 4 << 20);

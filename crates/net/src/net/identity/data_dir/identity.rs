@@ -27,7 +27,7 @@ pub(super) struct Identity {
     pub(super) tool: String,
     pub(super) id: String,
     pub(super) incarnation: RandomId,
-    pub(super) file: FileName,
+    pub(super) file: FileId,
     pub(super) members: BTreeMap<String, String>,
     /// True if the node must wait for its peers until `peers.json` has `begun` set. False in files of versions that did not wait.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -36,19 +36,19 @@ pub(super) struct Identity {
 
 /// Identifies a file in the file system. A copy has a different inode or a different creation time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct FileName {
+pub(super) struct FileId {
     pub(super) inode: u64,
     /// Creation time in nanoseconds since 1970, if the file system reports it.
     pub(super) born: Option<u64>,
 }
 
-impl FileName {
+impl FileId {
     pub(super) fn of(file: &Metadata) -> Self {
         let born = file.created().ok().and_then(|born| born.duration_since(UNIX_EPOCH).ok());
         Self { inode: file.ino(), born: born.map(|since| since.as_nanos() as u64) }
     }
 
-    pub(super) fn is_possibly(self, other: Self) -> bool {
+    pub(super) fn may_be_same_file(self, other: Self) -> bool {
         self.inode == other.inode && (self.born.is_none() || other.born.is_none() || self.born == other.born)
     }
 }
@@ -64,7 +64,7 @@ impl Identity {
 
     pub(super) fn write(&mut self, path: &Path) -> Result<(), DataDirError> {
         write_durably(path, IDENTITY, |file| {
-            self.file = FileName::of(file);
+            self.file = FileId::of(file);
             serde_json::to_vec(self).expect("an identity is JSON")
         })
     }

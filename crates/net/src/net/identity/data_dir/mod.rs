@@ -36,7 +36,7 @@ pub use files::{DataDirError, VERSION};
 pub use identity::FORMAT;
 pub use remains::Remains;
 
-use identity::{FileName, Identity, LOCK, lock};
+use identity::{FileId, Identity, LOCK, lock};
 
 /// A data directory that this process has locked exclusively.
 #[derive(Debug)]
@@ -72,7 +72,7 @@ impl DataDir {
         create_durably(path)?;
         let identity_file = path.join(IDENTITY);
         if replacement::is_interrupted(path)? {
-            replacement::settle(path, &lock(path, false)?)?;
+            replacement::finish_or_discard(path, &lock(path, false)?)?;
         }
         if !identity_file.try_exists().map_err(io_error("examine", &identity_file))? {
             // An interrupted first start can leave only these files behind.
@@ -96,12 +96,12 @@ impl DataDir {
             tool: claim.tool.to_owned(),
             id: claim.id.to_owned(),
             incarnation: claim.incarnation,
-            file: FileName { inode: 0, born: None },
+            file: FileId { inode: 0, born: None },
             members: claim.members.clone(),
             founding: claim.members.len() > 1,
         });
-        let file = || fs::metadata(&identity_file).map(|file| FileName::of(&file));
-        if is_new || !identity.file.is_possibly(file().map_err(io_error("examine", &identity_file))?) {
+        let file = || fs::metadata(&identity_file).map(|file| FileId::of(&file));
+        if is_new || !identity.file.may_be_same_file(file().map_err(io_error("examine", &identity_file))?) {
             if !is_new && !claim.moved {
                 return Err(DataDirError::Copied { path: path.to_owned(), id: identity.id });
             }

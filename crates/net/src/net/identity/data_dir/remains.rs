@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::identity::{Identity, lock};
-use super::replacement::{BEFORE, LOG, READY, is_interrupted, move_into, settle, sync};
+use super::replacement::{BEFORE, LOG, STAGING, finish_or_discard, is_interrupted, move_into, sync};
 use crate::net::identity::files::{DataDirError, IDENTITY, io_error, write_durably};
 use crate::net::identity::random_id::RandomId;
 
@@ -47,7 +47,7 @@ impl Remains {
             return Err(DataDirError::Nothing(path.to_owned()));
         }
         let lock = lock(path, false)?;
-        settle(path, &lock)?;
+        finish_or_discard(path, &lock)?;
         let identity = Identity::read(path)?.ok_or_else(|| DataDirError::Nothing(path.to_owned()))?;
         identity.check(path, tool, id)?;
         Ok(Self { path: path.to_owned(), identity, lock: Some(lock) })
@@ -73,14 +73,14 @@ impl Remains {
     /// # Errors
     /// If the staging directory cannot be created.
     pub fn new_log(&self) -> Result<PathBuf, DataDirError> {
-        let ready = self.path.join(READY);
+        let ready = self.path.join(STAGING);
         fs::create_dir(&ready).map_err(io_error("create", &ready))?;
         Ok(ready.join(LOG))
     }
 
     /// Abandons the replacement and deletes the staged files.
     pub fn give_up(self) {
-        let _ = fs::remove_dir_all(self.path.join(READY)); // on failure, the next `take` removes the files
+        let _ = fs::remove_dir_all(self.path.join(STAGING)); // on failure, the next `take` removes the files
     }
 
     /// Installs the staged log, a new `incarnation` and the `protocol` version. The node then takes its cluster membership from that log,
@@ -90,7 +90,7 @@ impl Remains {
     /// If an I/O operation fails. The directory is then either unchanged, or the next process to open it completes the replacement.
     pub fn replace(mut self, before: &str, incarnation: RandomId, protocol: u32) -> Result<PathBuf, DataDirError> {
         let lock = self.lock.take().expect("it was taken");
-        let (ready, old) = (self.path.join(READY), self.path.join(before));
+        let (ready, old) = (self.path.join(STAGING), self.path.join(before));
         write_durably(&ready, BEFORE, |_| before.as_bytes().to_vec())?;
         let mut identity = Identity { incarnation, members: BTreeMap::new(), founding: false, ..self.identity };
         identity.stamp(protocol);
@@ -99,7 +99,7 @@ impl Remains {
         let _ = fs::remove_dir(&old); // an interrupted attempt may have left an empty directory
         fs::create_dir(&old).map_err(io_error("create", &old))?;
         move_into(&old, &self.path, IDENTITY)?;
-        settle(&self.path, &lock)?;
+        finish_or_discard(&self.path, &lock)?;
         Ok(old)
     }
 }
@@ -152,7 +152,7 @@ mod tests {
         let opened = open(dir).unwrap();
         assert!(!opened.is_new() && opened.incarnation() == RandomId(8) && opened.first_members().is_empty());
         assert_eq!(fs::read_to_string(dir.join("log/1")).unwrap(), "new");
-        assert!(!dir.join("peers.json").exists() && !dir.join("starts.json").exists() && !dir.join(READY).exists());
+        assert!(!dir.join("peers.json").exists() && !dir.join("starts.json").exists() && !dir.join(STAGING).exists());
         assert_eq!(fs::read_to_string(dir.join("before-1/log/1")).unwrap(), "old");
         let old = open(&dir.join("before-1")).expect("it is a directory like any other");
         assert_eq!((old.incarnation(), old.first_members().len()), (RandomId(7), 2));
@@ -177,7 +177,7 @@ mod tests {
             let dir = directory();
             let remains = take(dir.path());
             make_log(&remains);
-            let (at, ready, old) = (dir.path(), dir.path().join(READY), dir.path().join("before-1"));
+            let (at, ready, old) = (dir.path(), dir.path().join(STAGING), dir.path().join("before-1"));
             write_durably(&ready, BEFORE, |_| b"before-1".to_vec()).unwrap();
             let mut identity =
                 Identity { incarnation: RandomId(8), members: BTreeMap::new(), ..remains.identity.clone() };

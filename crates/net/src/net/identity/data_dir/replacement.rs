@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use crate::net::identity::files::{DataDirError, IDENTITY, PEERS, STARTS, io_error};
 
 /// The staging directory, in which the new content is prepared.
-pub(super) const READY: &str = "new-cluster.tmp";
+pub(super) const STAGING: &str = "new-cluster.tmp";
 /// File in the staging directory that names the subdirectory for the old content.
 pub(super) const BEFORE: &str = "before";
 pub(super) const LOG: &str = "log";
@@ -20,12 +20,12 @@ pub(super) const LOG: &str = "log";
 /// Returns true if a replacement stopped after the old identity file was moved out and before the new one was moved in.
 pub(super) fn is_interrupted(path: &Path) -> Result<bool, DataDirError> {
     let is_there = |file: PathBuf| file.try_exists().map_err(io_error("examine", &file));
-    Ok(!is_there(path.join(IDENTITY))? && is_there(path.join(READY).join(IDENTITY))?)
+    Ok(!is_there(path.join(IDENTITY))? && is_there(path.join(STAGING).join(IDENTITY))?)
 }
 
 /// Completes a replacement if the old netbelt.json has been moved out, and otherwise discards it. The caller must hold the lock.
-pub(super) fn settle(path: &Path, _lock: &File) -> Result<(), DataDirError> {
-    let ready = path.join(READY);
+pub(super) fn finish_or_discard(path: &Path, _lock: &File) -> Result<(), DataDirError> {
+    let ready = path.join(STAGING);
     if is_interrupted(path)? {
         let name = ready.join(BEFORE);
         let before = fs::read_to_string(&name).map_err(io_error("read", &name))?;

@@ -59,7 +59,7 @@ impl Hello {
 
     /// Returns true if boot `start` is too old to be in this hello and no proof is included, so the sender may still prove it on request.
     pub fn may_prove(&self, start: u64) -> bool {
-        self.proof.is_none() && self.starts.is_before_told(start)
+        self.proof.is_none() && self.starts.is_before_oldest(start)
     }
 
     pub(super) fn introduction(&self) -> Introduction {

@@ -32,9 +32,9 @@ mod refusals;
 pub use hello::{Hello, Known};
 pub use peer_rejected::{Membership, PeerRejected};
 
-use bootstrap::{Bootstrap, Heard};
+use bootstrap::{Bootstrap, PeerStatus};
 use peers_file::{Peer, PeersFile};
-use refusals::Refusals;
+use refusals::Rejections;
 
 /// The stored identities of this node's peers, and the rules for accepting a peer.
 #[derive(Debug)]
@@ -48,8 +48,8 @@ pub struct KnownPeers {
     bootstrap: Mutex<Option<Bootstrap>>,
     has_begun: watch::Sender<bool>,
     /// For each member, the boot of this node that the member remembers. `None` until the member has reported a boot.
-    remembered: Mutex<BTreeMap<String, Option<u64>>>,
-    refusals: Mutex<Refusals>,
+    known_boots: Mutex<BTreeMap<String, Option<u64>>>,
+    rejections: Mutex<Rejections>,
     membership: Membership,
     /// The highest term that this node has seen, see [`KnownPeers::has_seen_term`].
     term: AtomicU64,
@@ -71,8 +71,8 @@ impl KnownPeers {
             file: Mutex::new(file),
             bootstrap: Mutex::new(None),
             has_begun: watch::Sender::new(true),
-            remembered: Mutex::default(),
-            refusals: Mutex::default(),
+            known_boots: Mutex::default(),
+            rejections: Mutex::default(),
             membership: Membership::default(),
             term: AtomicU64::new(0),
             disk: OnceLock::new(),
@@ -94,13 +94,14 @@ impl KnownPeers {
 
     /// Sets the kind of membership, which determines the wording of rejection messages.
     #[must_use]
-    pub fn of(self, membership: Membership) -> Self {
+    pub fn with_membership(self, membership: Membership) -> Self {
         Self { membership, ..self }
     }
+    netbelt_machines::renamed!(of(self: Self, membership: Membership) -> Self => Self::with_membership);
 
     /// Returns the message to send to a rejected peer.
-    pub fn says(&self, why: &PeerRejected) -> String {
-        let said = self.membership.says(why);
+    pub fn rejection_message(&self, why: &PeerRejected) -> String {
+        let said = self.membership.rejection_message(why);
         let begins_anew = matches!(why, PeerRejected::OtherIncarnation { .. } | PeerRejected::Emptied { .. });
         match self.term.load(Ordering::Relaxed) {
             term @ 1.. if self.membership == Membership::Fixed && begins_anew => {
@@ -109,6 +110,7 @@ impl KnownPeers {
             _ => said,
         }
     }
+    netbelt_machines::renamed!(says(self: &Self, why: &PeerRejected) -> String => Self::rejection_message);
 
     /// Records a term. With fixed membership, the rejection message for a peer that lost its data names the highest term.
     pub fn has_seen_term(&self, term: u64) {
@@ -120,8 +122,8 @@ impl KnownPeers {
         drop(self.disk.set(disk));
     }
 
-    fn stands_still(&self) -> Option<String> {
-        self.disk.get().and_then(DiskMetrics::stands_still)
+    fn stall_reason(&self) -> Option<String> {
+        self.disk.get().and_then(DiskMetrics::stall_reason)
     }
 
     /// Returns the random id of this node's data directory.
@@ -148,7 +150,7 @@ impl KnownPeers {
                 ours,
                 theirs: cluster,
             }),
-            None => self.keep(&mut file, "its cluster", |file| file.cluster = Some(cluster)),
+            None => self.persist(&mut file, "its cluster", |file| file.cluster = Some(cluster)),
         }
     }
 
@@ -160,7 +162,7 @@ impl KnownPeers {
         Hello {
             cluster: file.cluster,
             incarnation: self.incarnation,
-            starts: starts.latest_told(),
+            starts: starts.recent(),
             proof: asked.and_then(|number| starts.of(number)),
             has_begun: Some(!self.is_new()),
             knows: known
@@ -170,11 +172,12 @@ impl KnownPeers {
 
     /// Returns the number of the boot by which the sender of `hello` knows this node, if that boot is stored but too old to be in every
     /// hello.
-    pub fn asked(&self, hello: &Hello) -> Option<u64> {
+    pub fn boot_to_prove(&self, hello: &Hello) -> Option<u64> {
         let number = hello.knows.filter(|known| known.incarnation == self.incarnation)?.start?;
         let starts = lock(&self.starts);
-        (starts.of(number).is_some() && starts.latest_told().of(number).is_none()).then_some(number)
+        (starts.of(number).is_some() && starts.recent().of(number).is_none()).then_some(number)
     }
+    netbelt_machines::renamed!(asked(self: &Self, hello: &Hello) -> Option<u64> => Self::boot_to_prove);
 
     /// Accepts or rejects `peer` based on its `hello`. `member` is the peer's entry in the configuration, if any.
     ///
@@ -184,13 +187,13 @@ impl KnownPeers {
     /// # Errors
     /// If the peer is rejected.
     pub fn meet(&self, peer: &str, hello: &Hello, member: Option<&MemberAddr>) -> Result<(), PeerRejected> {
-        self.take(peer, hello, member)?;
-        lock(&self.refusals).takes(peer);
-        self.note_what_is_remembered(peer, hello);
+        self.check_and_store(peer, hello, member)?;
+        lock(&self.rejections).accept(peer);
+        self.record_known_boot(peer, hello);
         Ok(())
     }
 
-    fn take(&self, peer: &str, hello: &Hello, member: Option<&MemberAddr>) -> Result<(), PeerRejected> {
+    fn check_and_store(&self, peer: &str, hello: &Hello, member: Option<&MemberAddr>) -> Result<(), PeerRejected> {
         let (me, name) = (self.me.clone(), peer.to_owned());
         let mut file = self.file();
         if let (Some(ours), Some(theirs)) = (file.cluster, hello.cluster)
@@ -210,7 +213,7 @@ impl KnownPeers {
         let met = Peer { incarnation: hello.incarnation, start, removed: false, met_early };
         let remembered = known.filter(|known| !known.removed).map(|known| known.incarnation.0);
         let said = hello.introduction();
-        let is_taken = founding::takes(!self.is_new(), remembered, file.awaited.contains(peer), &said);
+        let is_taken = founding::accepts_peer(!self.is_new(), remembered, file.awaited.contains(peer), &said);
         match (member, known) {
             (None, Some(known)) if known.removed && known.incarnation == hello.incarnation => {
                 Err(PeerRejected::Removed { me, peer: name })
@@ -245,8 +248,8 @@ impl KnownPeers {
     }
 
     /// Records which boot of this node `peer` remembers, and deletes boot ids that no member needs any more.
-    fn note_what_is_remembered(&self, peer: &str, hello: &Hello) {
-        let mut remembered = lock(&self.remembered);
+    fn record_known_boot(&self, peer: &str, hello: &Hello) {
+        let mut remembered = lock(&self.known_boots);
         let Some(said) = remembered.get_mut(peer) else { return };
         *said = match hello.knows {
             Some(known) if known.incarnation == self.incarnation => known.start,
@@ -254,7 +257,7 @@ impl KnownPeers {
         };
         let oldest = remembered.values().copied().min().flatten(); // None is less than any number
         if let Some(oldest) = oldest
-            && self.stands_still().is_none()
+            && self.stall_reason().is_none()
             && let Err(why) = lock(&self.starts).forget_before(oldest, &self.dir)
         {
             tracing::debug!("the marks of old starts stay: {why}");
@@ -262,7 +265,7 @@ impl KnownPeers {
     }
 
     fn remember(&self, file: &mut PeersFile, peer: String, met: Peer) -> Result<(), PeerRejected> {
-        let kept = self.keep(file, &peer, |file| {
+        let kept = self.persist(file, &peer, |file| {
             file.awaited.remove(&peer);
             file.peers.insert(peer.clone(), met.clone());
         });
@@ -293,9 +296,9 @@ impl KnownPeers {
     /// # Errors
     /// If the write fails.
     pub fn set_members(&self, members: &BTreeMap<&str, bool>) -> Result<(), PeerRejected> {
-        lock(&self.remembered).retain(|name, _| members.contains_key(name.as_str()));
+        lock(&self.known_boots).retain(|name, _| members.contains_key(name.as_str()));
         for name in members.keys().filter(|name| **name != self.me) {
-            lock(&self.remembered).entry((*name).to_owned()).or_default();
+            lock(&self.known_boots).entry((*name).to_owned()).or_default();
         }
         let mut file = self.file();
         let is_up_to_date = |(name, peer): (&String, &Peer)| {
@@ -305,7 +308,7 @@ impl KnownPeers {
         if file.peers.iter().all(is_up_to_date) {
             return Ok(());
         }
-        self.keep(&mut file, "the members", |file| {
+        self.persist(&mut file, "the members", |file| {
             file.peers.retain(|name, peer| !(peer.removed && members.get(name.as_str()) == Some(&false)));
             for (name, peer) in &mut file.peers {
                 let is_member = members.contains_key(name.as_str());
@@ -325,7 +328,7 @@ impl KnownPeers {
         if file.peers.get(peer).is_none_or(|known| known.removed) {
             return Ok(false);
         }
-        self.keep(&mut file, peer, |file| {
+        self.persist(&mut file, peer, |file| {
             if let Some(known) = file.peers.get_mut(peer) {
                 known.start = None;
             }
@@ -342,7 +345,7 @@ impl KnownPeers {
         if !file.peers.contains_key(peer) && !file.awaited.contains(peer) {
             return Ok(false);
         }
-        self.keep(&mut file, peer, |file| {
+        self.persist(&mut file, peer, |file| {
             file.peers.remove(peer);
             file.awaited.insert(peer.to_owned());
         })?;
@@ -365,20 +368,22 @@ impl KnownPeers {
 
     /// Makes a new node also wait for the peers at `addrs`, whose names are not known yet.
     #[must_use]
-    pub fn and_for_unnamed(self, addrs: BTreeSet<String>) -> Self {
+    pub fn waiting_for_unnamed(self, addrs: BTreeSet<String>) -> Self {
         if let Some(bootstrap) = lock(&self.bootstrap).as_mut() {
-            bootstrap.also_waits_for(addrs);
+            bootstrap.set_unnamed(addrs);
         }
         self
     }
+    netbelt_machines::renamed!(and_for_unnamed(self: Self, addrs: BTreeSet<String>) -> Self => Self::waiting_for_unnamed);
 
     /// Sets the full list of peers to wait for, once all their names are known.
-    pub fn are_named(&self, peers: BTreeSet<String>) {
+    pub fn set_peer_names(&self, peers: BTreeSet<String>) {
         if let Some(bootstrap) = lock(&self.bootstrap).as_mut() {
-            bootstrap.are_named(peers);
+            bootstrap.set_peer_names(peers);
         }
-        self.may_begin_now();
+        self.try_finish_founding();
     }
+    netbelt_machines::renamed!(are_named(self: &Self, peers: BTreeSet<String>) => Self::set_peer_names);
 
     /// Returns true while the node waits for the founding. Until then it must not send or accept protocol messages.
     pub fn is_new(&self) -> bool {
@@ -391,37 +396,39 @@ impl KnownPeers {
     }
 
     /// Records the hello of `peer` for the founding. Call this after the peer was accepted or rejected.
-    pub fn heard(&self, peer: &str, hello: &Hello) {
-        self.note(peer, Heard::from(hello, self.incarnation));
+    pub fn record_hello(&self, peer: &str, hello: &Hello) {
+        self.record_status(peer, PeerStatus::from(hello, self.incarnation));
     }
+    netbelt_machines::renamed!(heard(self: &Self, peer: &str, hello: &Hello) => Self::record_hello);
 
     /// Records that `peer` is unreachable, unless it has already given a definite response.
-    pub fn heard_nothing(&self, peer: &str) {
-        if !lock(&self.bootstrap).as_ref().is_some_and(|bootstrap| bootstrap.has_heard(peer)) {
-            self.note(peer, Heard::Nothing);
+    pub fn record_unreachable(&self, peer: &str) {
+        if !lock(&self.bootstrap).as_ref().is_some_and(|bootstrap| bootstrap.has_definite_status(peer)) {
+            self.record_status(peer, PeerStatus::Unreachable);
         }
     }
+    netbelt_machines::renamed!(heard_nothing(self: &Self, peer: &str) => Self::record_unreachable);
 
-    fn note(&self, peer: &str, heard: Heard) {
+    fn record_status(&self, peer: &str, status: PeerStatus) {
         if !self.is_new() {
             return;
         }
         if let Some(bootstrap) = lock(&self.bootstrap).as_mut() {
-            bootstrap.note(peer, heard);
+            bootstrap.record_status(peer, status);
         }
-        self.may_begin_now();
+        self.try_finish_founding();
     }
 
     /// Completes the founding if all its conditions are met.
-    fn may_begin_now(&self) {
+    fn try_finish_founding(&self) {
         let mut file = self.file();
         let mut slot = lock(&self.bootstrap);
         let Some(bootstrap) = slot.as_mut() else { return };
         if !bootstrap.may_begin(&file) {
             return;
         }
-        let awaited = bootstrap.unheard();
-        let kept = self.keep(&mut file, "that it has begun", |file| {
+        let awaited = bootstrap.exempt_peers();
+        let kept = self.persist(&mut file, "that it has begun", |file| {
             file.begun = true;
             file.awaited.clone_from(&awaited);
         });
@@ -447,43 +454,49 @@ impl KnownPeers {
     /// Returns a message that explains what the founding waits for, or `None` if the node is not waiting.
     pub fn waits_for(&self) -> Option<String> {
         let slot = lock(&self.bootstrap);
-        slot.as_ref().map(|bootstrap| bootstrap.waits_for(&self.me, &lock(&self.refusals)))
+        slot.as_ref().map(|bootstrap| bootstrap.waits_for(&self.me, &lock(&self.rejections)))
     }
 
     /// Records why `peer` rejects this node. `None` clears the rejection.
     pub fn refused_by(&self, peer: &str, why: Option<&str>) {
-        lock(&self.refusals).refused_by(peer, why);
+        lock(&self.rejections).set_rejected_by(peer, why);
     }
 
     /// Returns a known reason why this node cannot serve clients: it waits for the founding, a peer rejects it, or it rejects a member that
     /// lost its data.
     pub fn refusal(&self) -> Option<String> {
-        self.waits_for().or_else(|| lock(&self.refusals).first())
+        self.waits_for().or_else(|| lock(&self.rejections).first())
     }
 
     /// Returns the peers that reject this node, with their messages.
     pub fn refusals(&self) -> BTreeMap<String, String> {
-        lock(&self.refusals).of_this().clone()
+        lock(&self.rejections).received().clone()
     }
 
     /// Returns the peers that this node rejects, with the messages.
     pub fn turned_away(&self) -> BTreeMap<String, String> {
-        lock(&self.refusals).of_others().clone()
+        lock(&self.rejections).sent().clone()
     }
 
     /// Records that this node rejects `peer`. Logs the reason only once, because rejected peers keep retrying.
     pub fn turn_away(&self, peer: &str, why: &PeerRejected) {
-        lock(&self.refusals).turn_away(peer, why, self.says(why));
+        lock(&self.rejections).reject(peer, why, self.rejection_message(why));
     }
 
     /// Logs that this node disconnected `peer`. A repeated reason is logged only if the connection had been stable (`was_stable`).
-    pub fn hung_up(&self, peer: &str, why: &str, was_there: bool) {
-        lock(&self.refusals).hung_up(peer, why, was_there);
+    pub fn log_disconnect(&self, peer: &str, why: &str, was_stable: bool) {
+        lock(&self.rejections).log_disconnect(peer, why, was_stable);
     }
+    netbelt_machines::renamed!(hung_up(self: &Self, peer: &str, why: &str, was_stable: bool) => Self::log_disconnect);
 
     /// Writes a changed copy of `file` to the disk, and updates `file` in memory only if the write succeeds.
-    fn keep(&self, file: &mut PeersFile, what: &str, change: impl FnOnce(&mut PeersFile)) -> Result<(), PeerRejected> {
-        if let Some(why) = self.stands_still() {
+    fn persist(
+        &self,
+        file: &mut PeersFile,
+        what: &str,
+        change: impl FnOnce(&mut PeersFile),
+    ) -> Result<(), PeerRejected> {
+        if let Some(why) = self.stall_reason() {
             return Err(PeerRejected::Forgetful { me: self.me.clone(), peer: what.to_owned(), why });
         }
         let mut changed = file.clone();

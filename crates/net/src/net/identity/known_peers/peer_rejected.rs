@@ -70,7 +70,7 @@ pub enum Membership {
 
 impl Membership {
     /// Returns the rejection message, worded for this kind of membership.
-    pub(super) fn says(self, why: &PeerRejected) -> String {
+    pub(super) fn rejection_message(self, why: &PeerRejected) -> String {
         match (self, why) {
             (
                 Self::Fixed | Self::Replicated,

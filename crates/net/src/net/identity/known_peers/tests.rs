@@ -5,7 +5,7 @@ use std::fs;
 use super::*;
 use crate::net::identity::boot_history::Boot;
 
-const HERE: RandomId = RandomId(1);
+const OWN_INCARNATION: RandomId = RandomId(1);
 
 fn hello(cluster: Option<u64>, incarnation: u64) -> Hello {
     Hello {
@@ -24,7 +24,7 @@ fn starts(number: u64, marks: &[u64]) -> BootHistory {
 }
 
 fn try_open(dir: &Path) -> Result<KnownPeers, DataDirError> {
-    KnownPeers::open(dir, "n1", HERE, starts(1, &[1]))
+    KnownPeers::open(dir, "n1", OWN_INCARNATION, starts(1, &[1]))
 }
 
 fn open(dir: &Path) -> KnownPeers {
@@ -156,7 +156,7 @@ fn unknown_node_is_accepted_only_with_matching_cluster_id() {
     assert!(matches!(known.meet("n4", &hello(Some(98), 7), ANY), Err(PeerRejected::OtherCluster { .. })));
     known.meet("n4", &hello(Some(99), 7), None).unwrap();
     assert!(matches!(known.set_cluster(RandomId(98)), Err(PeerRejected::OtherCluster { .. })));
-    assert_eq!(open(dir.path()).hello("n5", None), hello(Some(99), HERE.0));
+    assert_eq!(open(dir.path()).hello("n5", None), hello(Some(99), OWN_INCARNATION.0));
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn latest_rejection_is_reported_until_peer_accepts() {
 }
 
 /// Returns the hello of a node without data. `knows` is the incarnation that this node has stored for n1.
-fn new(incarnation: u64, knows: Option<u64>) -> Hello {
+fn new_node_hello(incarnation: u64, knows: Option<u64>) -> Hello {
     let knows = knows.map(|incarnation| Known { incarnation: RandomId(incarnation), start: Some(1) });
     Hello { has_begun: Some(false), knows, ..hello(None, incarnation) }
 }
@@ -205,9 +205,9 @@ fn waiting(dir: &Path, they_have_no_data: bool) -> KnownPeers {
     if known.has_waited() { known } else { known.waiting_for(peers, they_have_no_data) }
 }
 
-fn says(known: &KnownPeers, peer: &str, hello: &Hello) -> Result<(), PeerRejected> {
+fn receive_hello(known: &KnownPeers, peer: &str, hello: &Hello) -> Result<(), PeerRejected> {
     let met = known.meet(peer, hello, ANY);
-    known.heard(peer, hello);
+    known.record_hello(peer, hello);
     met
 }
 
@@ -215,20 +215,21 @@ fn says(known: &KnownPeers, peer: &str, hello: &Hello) -> Result<(), PeerRejecte
 fn founding_completes_durably_once_all_peers_vouch() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), false);
-    says(&known, "n2", &new(7, None)).unwrap();
-    says(&known, "n3", &new(8, Some(HERE.0))).unwrap();
+    receive_hello(&known, "n2", &new_node_hello(7, None)).unwrap();
+    receive_hello(&known, "n3", &new_node_hello(8, Some(OWN_INCARNATION.0))).unwrap();
     assert!(known.is_new() && known.hello("n2", None).knows.is_some_and(|knows| knows.incarnation == RandomId(7)));
     assert!(known.refusal().is_some_and(|why| why.contains("waits for n2") && why.contains("docs/nodes.md")));
     // After a restart the peers must vouch again, but their stored incarnations remain.
     let known = waiting(dir.path(), false);
-    says(&known, "n2", &new(7, Some(HERE.0))).unwrap();
+    receive_hello(&known, "n2", &new_node_hello(7, Some(OWN_INCARNATION.0))).unwrap();
     assert!(known.is_new());
-    says(&known, "n3", &Hello { has_begun: Some(true), ..new(8, Some(HERE.0)) }).unwrap();
+    receive_hello(&known, "n3", &Hello { has_begun: Some(true), ..new_node_hello(8, Some(OWN_INCARNATION.0)) })
+        .unwrap();
     assert!(!known.is_new() && known.refusal().is_none());
     let known = waiting(dir.path(), false);
     assert!(!known.is_new(), "it has begun for ever");
     for (peer, incarnation) in [("n2", 17), ("n3", 18)] {
-        let refused = says(&known, peer, &new(incarnation, None)).unwrap_err();
+        let refused = receive_hello(&known, peer, &new_node_hello(incarnation, None)).unwrap_err();
         assert!(matches!(refused, PeerRejected::Emptied { .. }), "{refused}");
         let said = format!(
             "{peer} has a new, empty data directory, and n1 has data. Keep the data directory of n1, and see docs/nodes.md, 'A \
@@ -236,16 +237,16 @@ fn founding_completes_durably_once_all_peers_vouch() {
         );
         assert_eq!(refused.to_string(), said);
     }
-    says(&known, "n2", &new(7, None)).expect("it may have crashed before it had begun");
+    receive_hello(&known, "n2", &new_node_hello(7, None)).expect("it may have crashed before it had begun");
 }
 
 #[test]
 fn founding_is_blocked_by_any_node_with_data() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), true);
-    says(&known, "n2", &new(7, Some(HERE.0))).unwrap();
-    says(&known, "n3", &Hello { knows: new(8, Some(70)).knows, ..hello(Some(99), 8) }).unwrap();
-    known.heard_nothing("n3");
+    receive_hello(&known, "n2", &new_node_hello(7, Some(OWN_INCARNATION.0))).unwrap();
+    receive_hello(&known, "n3", &Hello { knows: new_node_hello(8, Some(70)).knows, ..hello(Some(99), 8) }).unwrap();
+    known.record_unreachable("n3");
     let why = known.refusal().unwrap();
     for text in ["n3 has data of cluster 0000000000000063", "Keep the data directory of n3", "docs/nodes.md"] {
         assert!(why.contains(text), "{why}");
@@ -255,9 +256,9 @@ fn founding_is_blocked_by_any_node_with_data() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), true);
     drop(known.meet("n4", &hello(Some(99), 9), None).unwrap_err());
-    known.heard("n4", &hello(Some(99), 9));
+    known.record_hello("n4", &hello(Some(99), 9));
     for peer in ["n2", "n3"] {
-        says(&known, peer, &new(7, Some(HERE.0))).unwrap();
+        receive_hello(&known, peer, &new_node_hello(7, Some(OWN_INCARNATION.0))).unwrap();
     }
     assert!(known.is_new());
 }
@@ -266,15 +267,18 @@ fn founding_is_blocked_by_any_node_with_data() {
 fn peer_absent_at_founding_may_join_empty_only_once() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), true);
-    says(&known, "n2", &new(7, Some(HERE.0))).unwrap();
+    receive_hello(&known, "n2", &new_node_hello(7, Some(OWN_INCARNATION.0))).unwrap();
     assert!(known.is_new(), "n3 has not been asked");
-    known.heard_nothing("n3");
+    known.record_unreachable("n3");
     assert!(!known.is_new());
     let known = waiting(dir.path(), false);
     assert!(!known.is_new());
-    says(&known, "n3", &new(8, None)).expect("it is awaited");
-    assert!(matches!(says(&known, "n3", &new(9, None)), Err(PeerRejected::Emptied { .. })));
-    assert!(matches!(says(&waiting(dir.path(), false), "n3", &new(9, None)), Err(PeerRejected::Emptied { .. })));
+    receive_hello(&known, "n3", &new_node_hello(8, None)).expect("it is awaited");
+    assert!(matches!(receive_hello(&known, "n3", &new_node_hello(9, None)), Err(PeerRejected::Emptied { .. })));
+    assert!(matches!(
+        receive_hello(&waiting(dir.path(), false), "n3", &new_node_hello(9, None)),
+        Err(PeerRejected::Emptied { .. })
+    ));
 }
 
 #[test]
@@ -282,9 +286,9 @@ fn old_version_cannot_vouch_and_its_cluster_id_implies_data() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), false);
     let older = Hello { has_begun: None, ..hello(None, 7) };
-    says(&known, "n2", &older).unwrap();
+    receive_hello(&known, "n2", &older).unwrap();
     assert!(known.refusal().is_some_and(|why| why.contains("n2 (has an older version")));
-    says(&known, "n2", &Hello { cluster: Some(RandomId(99)), ..older }).unwrap();
+    receive_hello(&known, "n2", &Hello { cluster: Some(RandomId(99)), ..older }).unwrap();
     assert!(known.refusal().is_some_and(|why| why.contains("n2 has data of cluster")));
 }
 
@@ -302,12 +306,12 @@ fn boot_of_any_age_is_proved_on_request() {
     let n2 = KnownPeers::open(mine.path(), "n2", RandomId(7), latest.unwrap()).unwrap();
     let unasked = n2.hello("n1", None);
     assert!(matches!(known.meet("n2", &unasked, ANY), Err(PeerRejected::OtherPast { start: 1, .. })));
-    let asked = n2.asked(&known.hello("n2", None));
+    let asked = n2.boot_to_prove(&known.hello("n2", None));
     assert_eq!(asked, Some(1));
     let copy = Hello { proof: Some(Boot { number: 1, id: RandomId(5) }), ..unasked };
     assert!(known.meet("n2", &copy, ANY).is_err());
     known.meet("n2", &n2.hello("n1", asked), ANY).unwrap();
-    assert_eq!(n2.asked(&known.hello("n2", None)), None, "the latest is known now");
+    assert_eq!(n2.boot_to_prove(&known.hello("n2", None)), None, "the latest is known now");
 }
 
 #[test]
@@ -337,10 +341,10 @@ fn boot_ids_are_kept_until_all_members_know_later_boot() {
         .unwrap();
         BootHistory::begin(dir.path(), RandomId(1001)).unwrap()
     };
-    let known = KnownPeers::open(dir.path(), "n1", HERE, mine).unwrap();
+    let known = KnownPeers::open(dir.path(), "n1", OWN_INCARNATION, mine).unwrap();
     known.set_members(&BTreeMap::from([("n1", true), ("n2", true), ("n3", true)])).unwrap();
     let remembers = |incarnation, start| {
-        let knows = Some(Known { incarnation: HERE, start: Some(start) });
+        let knows = Some(Known { incarnation: OWN_INCARNATION, start: Some(start) });
         Hello { knows, ..hello(None, incarnation) }
     };
     let oldest = |known: &KnownPeers| (1..).find(|number| known.hello("n2", Some(*number)).proof.is_some());

@@ -1,0 +1,105 @@
+//! The state of pending queries, and a cache of addresses that do not respond.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::api::RequestId;
+use super::endpoint::{Endpoint, Family};
+use super::id::Id;
+use super::lookup::LookupQuery;
+use super::storing::Step;
+use crate::protocol::Time;
+
+/// How long after sending a query the node still accepts a late response.
+pub(super) const LATE_RESPONSE_LIMIT: Duration = Duration::from_secs(10);
+
+/// The transaction id of a query, which the response repeats.
+pub(super) type Transaction = [u8; 4];
+
+/// Identifies the search that a query belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum SearchId {
+    /// A search that the application requested.
+    Application(RequestId),
+    /// A search for this node's own id. Joins are numbered, because responses to an earlier join may still arrive.
+    Join(Family, u64),
+}
+
+/// The reason why a query is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// One step of a search. If `wants_both` is true, the query requests both IPv4 and IPv6 nodes.
+    Search { search: SearchId, next: LookupQuery, wants_both: bool },
+    /// One step of a store request, on the node at index `place` of the request. `is_retry` is true for the second attempt.
+    Store { store: RequestId, place: usize, step: Step, is_retry: bool },
+    /// The `get` or the `put` with which this node hands over an item to another node.
+    Offer { target: Id, is_put: bool, is_retry: bool },
+    /// Checks whether a node is alive.
+    Ping,
+    /// Refreshes a bucket by requesting the nodes near this id.
+    Refresh(Id),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PendingQuery {
+    pub(super) to: Endpoint,
+    /// The expected id of the queried node, or `None` if only its address is known.
+    pub(super) id: Option<Id>,
+    pub(super) purpose: Purpose,
+    pub(super) sent_at: Time,
+    pub(super) state: State,
+    /// False if the query is exempt from the rate limit (`Pace`).
+    pub(super) is_charged: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum State {
+    /// The rate limit (`Pace`) delays the query.
+    Queued,
+    Sent,
+    /// The query has timed out, but a late response is still accepted.
+    TimedOut,
+}
+
+/// Frees the root node that an empty map keeps. These few bytes count when 10,000 nodes are simulated.
+pub(super) fn free_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
+    if map.is_empty() {
+        *map = BTreeMap::new();
+    }
+}
+
+/// Addresses whose queries timed out, each with the time of the last timeout and the number of consecutive timeouts.
+#[derive(Debug, Default)]
+pub(super) struct Unresponsive(BTreeMap<Endpoint, (Time, u8)>);
+
+impl Unresponsive {
+    /// How long searches skip an unresponsive address, even if other nodes list it.
+    const SKIP_DURATION: Duration = Duration::from_secs(60);
+    /// Consecutive timeouts after which an address is skipped. A single timeout may just be a lost datagram.
+    const MIN_TIMEOUTS: u8 = 2;
+    const CAPACITY: usize = 1024;
+
+    pub(super) fn on_timeout(&mut self, now: Time, at: Endpoint) {
+        if self.0.len() < Self::CAPACITY || self.0.contains_key(&at) {
+            let (last, count) = self.0.entry(at).or_insert((now, 0));
+            *count = if now.since(*last) < Self::SKIP_DURATION { count.saturating_add(1) } else { 1 };
+            *last = now;
+        }
+    }
+
+    /// Removes the addresses whose last timeout is old.
+    pub(super) fn prune(&mut self, now: Time) {
+        self.0.retain(|_, (last, _)| now.since(*last) < Self::SKIP_DURATION);
+        free_if_empty(&mut self.0);
+    }
+
+    pub(super) fn on_response(&mut self, at: Endpoint) {
+        self.0.remove(&at);
+    }
+
+    pub(super) fn contains(&self, now: Time, at: Endpoint) -> bool {
+        self.0
+            .get(&at)
+            .is_some_and(|(last, count)| *count >= Self::MIN_TIMEOUTS && now.since(*last) < Self::SKIP_DURATION)
+    }
+}

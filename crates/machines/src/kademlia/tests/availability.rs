@@ -1,0 +1,231 @@
+//! Tests that items stay available while the network changes, and that the reported copies exist.
+
+use std::time::Duration;
+
+use ed25519_dalek::SigningKey;
+
+use super::net::{Net, at, config};
+use crate::dht::string;
+use crate::kademlia::{
+    Body, Command, Config, Endpoint, Event, Family, Item, Kademlia, LIFETIME, Limits, Method, Query, Search, Store,
+    StoredItem, Want,
+};
+use crate::protocol::Time;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn item(number: usize) -> Item {
+    Item::immutable(string(number.to_string().as_bytes()))
+}
+
+fn version(seq: i64, value: &[u8]) -> Item {
+    Item::mutable(&SigningKey::from_bytes(&[7; 32]), "".into(), seq, string(value))
+}
+
+fn join(net: &mut Net, number: u8, config: Config) {
+    net.start(at(number), Config { contacts: vec![at(1), at(2)], ..config });
+}
+
+/// Starts a read-only node, as dht-put does.
+fn client(net: &mut Net, entrance: Endpoint) -> Endpoint {
+    net.start(at(250), Config { read_only: true, ..config(250) });
+    net.command(at(250), Command::Bootstrap(vec![entrance]));
+    at(250)
+}
+
+/// Returns the running nodes, from the closest to the farthest.
+fn by_distance(net: &Net, item: &Item) -> Vec<Endpoint> {
+    let mut nodes: Vec<_> = net.hosts.keys().copied().filter(|node| !net.offline.contains(node)).collect();
+    nodes.sort_by_key(|node| net.node(*node).id(Family::V4).map(|id| id.distance(item.target())));
+    nodes
+}
+
+fn has(net: &Net, node: Endpoint, item: &Item) -> bool {
+    net.node(node).item(Family::V4, item.target()) == Some(item)
+}
+
+#[track_caller]
+fn assert_on_closest(net: &Net, item: &Item) {
+    let lacking: Vec<_> = by_distance(net, item).into_iter().take(8).filter(|node| !has(net, *node, item)).collect();
+    assert_eq!(lacking, []);
+}
+
+#[test]
+fn new_nodes_receive_items_close_to_their_id() {
+    let mut net = Net::with_nodes(3);
+    let items: Vec<_> = (0..20).map(item).chain([version(1, b"a")]).collect();
+    items.iter().for_each(|item| drop(net.put(at(1), item)));
+    (4..=40).for_each(|number| join(&mut net, number, config(number)));
+    net.run(MINUTE);
+    items.iter().for_each(|item| assert_on_closest(&net, item));
+}
+
+#[test]
+fn item_moves_to_next_closest_nodes_when_holders_stop() {
+    let mut net = Net::with_nodes(20);
+    net.put(at(1), &item(0));
+    net.offline.extend(by_distance(&net, &item(0)).into_iter().take(5));
+    net.run(45 * MINUTE);
+    assert_on_closest(&net, &item(0));
+}
+
+#[test]
+fn items_survive_rolling_restart_without_state() {
+    let mut net = Net::with_nodes(3);
+    net.put(at(1), &item(0));
+    for number in 1..=3 {
+        join(&mut net, number, config(100 + number));
+        net.run(Duration::from_secs(1));
+    }
+    assert_on_closest(&net, &item(0));
+}
+
+#[test]
+fn handover_does_not_extend_the_lifetime() {
+    let mut net = Net::with_nodes(2);
+    net.put(at(1), &item(0));
+    net.run(LIFETIME - 10 * MINUTE);
+    join(&mut net, 3, config(3));
+    net.run(8 * MINUTE);
+    assert!(has(&net, at(3), &item(0)));
+    net.run(4 * MINUTE);
+    assert!(!has(&net, at(3), &item(0)));
+}
+
+#[test]
+fn search_finds_item_stored_beyond_closest_nodes() {
+    let mut net = Net::with_nodes(40);
+    let holder = by_distance(&net, &item(0))[20];
+    let asker = client(&mut net, at(1));
+    let mut places = net.search(asker, Search::Places { target: item(0).target(), count: 24 }).places;
+    places.retain(|place| place.contact.at == holder);
+    assert_eq!(net.store(asker, Store::Item { item: item(0), cas: None }, places).copies, 1);
+    assert_eq!(net.get(asker, &item(0)).item, Some(item(0)));
+}
+
+#[test]
+fn search_waits_for_a_slow_node_but_not_for_ever() {
+    let mut net = Net::with_nodes(8);
+    let asker = client(&mut net, at(1));
+    net.put(asker, &version(1, b"old"));
+    let mut places = net.get(asker, &version(1, b"")).places;
+    places.retain(|place| place.contact.at == at(5));
+    net.store(asker, Store::Item { item: version(2, b"new"), cas: None }, places);
+    net.slow.insert(at(5));
+    let found = net.get(asker, &version(1, b""));
+    assert_eq!((found.item, found.silent_closest), (Some(version(2, b"new")), 0));
+    net.offline.insert(at(5));
+    let (asker, began) = (client(&mut net, at(1)), net.now);
+    let found = net.get(asker, &version(1, b""));
+    assert_eq!((found.item, found.silent_closest, found.is_late), (Some(version(1, b"old")), 1, false));
+    assert!(net.now.since(began) < Duration::from_millis(1200));
+}
+
+#[test]
+fn copy_counts_only_if_it_is_read_back() {
+    let mut net = Net::with_nodes(3);
+    let asker = client(&mut net, at(1));
+    net.tamper = |from, reply| reply.item = reply.item.take().filter(|_| from != at(2));
+    let stored = net.put(asker, &item(0));
+    assert_eq!((stored.copies, stored.missing), (2, 1));
+}
+
+#[test]
+fn nodes_at_one_public_address_each_keep_a_copy() {
+    let mut net = Net::with_nodes(0);
+    let public = |port: u8| Endpoint::new([203, 0, 113, 1].into(), port.into());
+    (1..=6).for_each(|port| net.start(public(port), Config { contacts: vec![public(1)], ..config(port) }));
+    net.run(MINUTE);
+    let asker = client(&mut net, public(3));
+    assert_eq!(net.put(asker, &item(0)).copies, 6);
+}
+
+#[test]
+fn update_reaches_all_holders_if_value_fills_datagram() {
+    let mut net = Net::with_nodes(8);
+    for seq in 1..=2 {
+        let asker = client(&mut net, at(1));
+        assert_eq!(net.put(asker, &version(seq, &[0; 995])).copies, 8);
+    }
+}
+
+#[test]
+fn full_store_rejects_new_items_and_keeps_the_others() {
+    let mut net = Net::with_nodes(0);
+    net.start(at(1), Config { limits: Limits { items: 10, ..Limits::default() }, ..config(1) });
+    let asker = client(&mut net, at(1));
+    net.put(asker, &version(1, b"a"));
+    let refused: Vec<_> = (1..30).map(|number| net.put(asker, &item(number)).refused.contains_key(&202)).collect();
+    assert_eq!(refused, [[false; 9].as_slice(), &[true; 20]].concat());
+    assert!((1..10).all(|number| has(&net, at(1), &item(number))));
+    assert_eq!(net.put(asker, &version(2, b"b")).copies, 1, "an update needs no further room");
+    assert_eq!(net.events.iter().filter(|(_, event)| matches!(event, Event::Full { .. })).count(), 20);
+}
+
+#[test]
+fn put_finds_the_few_nodes_that_store_items() {
+    let mut net = Net::with_nodes(100);
+    net.tamper = |from, reply| reply.token = reply.token.take().filter(|_| [at(17), at(51), at(88)].contains(&from));
+    for number in 0..10 {
+        let asker = client(&mut net, at(1));
+        assert_eq!(net.put(asker, &item(number)).copies, 3, "item {number}");
+        assert_eq!(net.get(asker, &item(number)).item, Some(item(number)));
+    }
+}
+
+#[test]
+fn cas_goes_only_to_nodes_that_returned_the_item() {
+    let mut net = Net::with_nodes(3);
+    let asker = client(&mut net, at(1));
+    let mut places = net.get(asker, &version(1, b"")).places;
+    places.retain(|place| place.contact.at == at(2));
+    net.store(asker, Store::Item { item: version(1, b"a"), cas: None }, places);
+    let places = net.get(asker, &version(1, b"")).places;
+    assert_eq!(net.store(asker, Store::Item { item: version(2, b"b"), cas: Some(1) }, places).copies, 3);
+    let has_cas = |body: &Body| matches!(body, Body::Query(Query { method: Method::Put { cas: Some(_), .. }, .. }));
+    let recipients: Vec<_> =
+        net.sent.iter().filter(|(.., message)| has_cas(&message.body)).map(|(_, to, _)| *to).collect();
+    assert_eq!(recipients, [at(2)]);
+}
+
+#[test]
+fn only_the_first_query_wants_nodes_of_both_networks() {
+    let mut net = Net::with_nodes(20);
+    net.start(at(99), Config { read_only: true, networks: vec![(Family::V4, None), (Family::V6, None)], ..config(99) });
+    net.command(at(99), Command::Bootstrap(vec![at(1)]));
+    net.put(at(99), &item(0));
+    let wants = |body: &Body| matches!(body, Body::Query(query) if query.want != Want::default());
+    assert_eq!(net.sent.iter().filter(|(from, _, message)| *from == at(99) && wants(&message.body)).count(), 1);
+}
+
+#[test]
+fn search_repeats_a_lost_query_to_a_close_node() {
+    let mut net = Net::with_nodes(1);
+    net.put(at(1), &version(1, b"a"));
+    let asker = client(&mut net, at(1));
+    net.run(MINUTE);
+    net.loses_next = Some(asker);
+    assert_eq!(net.get(asker, &version(1, b"")).item, Some(version(1, b"a")));
+}
+
+#[test]
+fn restarted_node_gets_the_items_that_it_has_missed() {
+    let mut net = Net::with_nodes(3);
+    net.offline.insert(at(3));
+    net.put(at(1), &item(0));
+    net.offline.clear();
+    let id = net.contact(3).id;
+    join(&mut net, 3, Config { networks: vec![(Family::V4, Some(id))], ..config(103) });
+    net.run(Duration::from_secs(2));
+    assert!(has(&net, at(3), &item(0)));
+}
+
+#[test]
+fn restore_keeps_newest_version_and_ignores_address_limit() {
+    let limits = Limits { items_per_source: 1, ..Limits::default() };
+    let (mut node, from) = (Kademlia::new(Config { limits, ..config(1) }), Endpoint::new([203, 0, 113, 1].into(), 1));
+    for item in [item(0), version(2, b"b"), version(1, b"a")] {
+        assert!(node.restore(&StoredItem { item, from, expires: Time::ZERO + MINUTE }));
+    }
+    assert_eq!(node.items_since(0).map(|stored| stored.item.clone()).collect::<Vec<_>>(), [item(0), version(2, b"b")]);
+}

@@ -1,0 +1,77 @@
+//! Adapts the election timeout and the disk stall timeout to slow disks and failed elections. This affects only timing, not safety.
+
+use std::hash::{Hash, Hasher};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use crate::mutant;
+use crate::protocol::Time;
+
+/// The election timeout stops growing after this number of consecutive failed elections.
+const MAX_FAILED_ELECTIONS: u32 = 4;
+
+/// Upper limit on the sync time that extends the timeouts, so that a node with a very slow disk still detects a dead leader.
+const MAX_SYNC_TIME: Duration = Duration::from_secs(1);
+
+/// The measurements that are used to extend the configured timeouts.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct AdaptiveTimeouts {
+    /// When the disk started its current write. `None` if all records are durable.
+    busy_since: Option<Time>,
+    /// How long the last two syncs took.
+    sync_times: [Duration; 2],
+    /// Number of consecutive failed elections.
+    failed_elections: u32,
+}
+
+/// Hashes nothing. The model checker lets timers expire at any time, so it must treat nodes that differ only in timeouts as equal.
+impl Hash for AdaptiveTimeouts {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
+}
+
+impl AdaptiveTimeouts {
+    /// Marks the disk as busy, unless it is busy already.
+    pub(super) fn on_persist(&mut self, now: Time) {
+        self.busy_since.get_or_insert(now);
+    }
+
+    /// Records the duration of a finished sync. `more` is true if further records are waiting for the disk.
+    pub(super) fn on_synced(&mut self, now: Time, took: Duration, more: bool) {
+        self.sync_times = [took, self.sync_times[0]];
+        self.busy_since = more.then_some(now);
+    }
+
+    /// Extends the election timeout, because the election may have failed only for lack of time.
+    pub(super) fn on_election_failed(&mut self) {
+        self.failed_elections = (self.failed_elections + 1).min(MAX_FAILED_ELECTIONS);
+    }
+
+    pub(super) const fn reset_failed_elections(&mut self) {
+        self.failed_elections = 0;
+    }
+
+    /// Returns the shorter of the last two sync times, so that a single slow sync is ignored.
+    fn usual_sync(&self) -> Duration {
+        if mutant!("impatient_with_slow_disks") {
+            return Duration::ZERO;
+        }
+        self.sync_times[0].min(self.sync_times[1]).min(MAX_SYNC_TIME)
+    }
+
+    /// Returns the configured election timeout, extended for a slow disk and for failed elections.
+    ///
+    /// An election takes up to four syncs: the candidate persists its vote, then the voters persist theirs, and each write may first wait
+    /// for a sync in progress. So the minimum timeout is raised to four sync times if necessary. A candidate does not know how slow the
+    /// voters' disks are, so it also extends the timeout after each failed election.
+    pub(super) fn election_timeout(&self, configured: &RangeInclusive<Duration>) -> RangeInclusive<Duration> {
+        let slow_disk = (4 * self.usual_sync()).saturating_sub(*configured.start());
+        let more = slow_disk + *configured.start() * self.failed_elections;
+        *configured.start() + more..=*configured.end() + more
+    }
+
+    /// Returns true if a write has been pending for at least `configured`, and for at least four times the usual sync time.
+    pub(super) fn disk_stands_still(&self, now: Time, configured: Duration) -> bool {
+        let patience = configured.max(self.usual_sync().saturating_mul(4));
+        self.busy_since.is_some_and(|since| now.since(since) >= patience)
+    }
+}

@@ -1,0 +1,184 @@
+//! Tests of the rollback of entries that a node has and its leader lacks.
+
+use bytes::Bytes;
+
+use super::node::{TestNode, answers, at, config, entries, epoch, events, leader, n, sent_to, state_chunks};
+use crate::kv::command::Operation;
+use crate::protocol::testing::StepEffects;
+use crate::protocol::{Input, Time};
+use crate::replica::{
+    Answer, Ask, Base, Body, Chunk, Command, Entry, Event, Offset, Payload, Position, Record, Rejected, Replica,
+    RoleName, StateHash, Timer,
+};
+
+fn rejected(did: &StepEffects<Replica>) -> Vec<Rejected> {
+    events(did, |event| if let Event::Rejected(rejected) = event { Some(rejected.clone()) } else { None })
+}
+
+/// Acts as a new leader that sends conflicting entries, overrules the node's objection, and sends the entries again.
+fn force_append(
+    node: &mut TestNode,
+    from: usize,
+    prev: Position,
+    entries: impl Fn() -> Vec<Entry>,
+) -> StepEffects<Replica> {
+    let did = node.append(from, prev, entries(), prev.offset.0);
+    assert!(rejected(&did).is_empty(), "{did:?}");
+    let last = entries().last().unwrap().position;
+    node.receive(from, last.epoch.term.0, Body::Alive { last, leader: Some(n(from)) });
+    node.append(from, prev, entries(), prev.offset.0)
+}
+
+/// Returns node 2 with entries 1 to 6 of term 1. The entries are in memory and also covered by a snapshot on disk.
+fn with_a_snapshot() -> TestNode {
+    let mut node = TestNode::new(config(2));
+    node.append(1, Position::ORIGIN, entries(1, 1..=6, "a"), 6);
+    node.ask(1, Ask::Snapshot);
+    while node.machine().snapshot_offset() < Offset(6) {
+        assert!(!node.fire(Timer::Snapshot).persisted.is_empty(), "it goes on");
+    }
+    node
+}
+
+#[test]
+fn diverged_writes_are_rolled_back_only_after_they_are_saved() {
+    let mut node = TestNode::new(config(2));
+    node.append(1, Position::ORIGIN, entries(1, 1..=6, "a"), 6);
+    let did = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
+    let [rejected] = &rejected(&did)[..] else { panic!("{did:?}") };
+    let offsets: Vec<_> = rejected.writes.iter().map(|write| write.position.offset.0).collect();
+    assert_eq!((rejected.fork, offsets, rejected.complete), (at(1, 4), vec![5, 6], true));
+    assert_eq!(node.value("a").as_deref(), Some("6"), "nothing goes before they are kept");
+    let fork = rejected.fork;
+    let did = node.step(Input::Requested(Command::Saved { fork }));
+    assert_eq!(events(&did, |event| if let Event::Cut { entries, .. } = event { Some(*entries) } else { None }), [2]);
+    assert_eq!((node.value("a").as_deref(), node.machine().log().last()), (Some("4"), at(1, 4)));
+    node.append(3, at(1, 4), entries(2, 5..=5, "b"), 5);
+    let node = TestNode::restarted(config(2), node.records);
+    assert_eq!((node.value("a").as_deref(), node.value("b").as_deref()), (Some("4"), Some("5")));
+}
+
+#[test]
+fn fork_inside_snapshot_makes_follower_request_full_copy() {
+    let mut node = with_a_snapshot();
+    let did = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
+    assert_eq!(rejected(&did).len(), 1);
+    let did = node.step(Input::Requested(Command::Saved { fork: at(1, 4) }));
+    assert!(node.machine().differs(), "it wants a whole copy");
+    assert!(matches!(&sent_to(&did, 3)[..], [Body::Histories { whole: true, .. }]), "{did:?}");
+    node.append(3, at(1, 4), entries(2, 5..=5, "b"), 5);
+    let mut node = TestNode::restarted(config(2), node.records);
+    assert_eq!(node.machine().log().last(), at(1, 6), "its disk can still be read");
+    // A later leader has the same entries as this node, so the full copy becomes unnecessary.
+    node.append_in_epoch(1, epoch(3), at(1, 6), Vec::new(), 6);
+    assert!(!node.machine().differs());
+}
+
+#[test]
+fn snapshot_values_are_saved_before_full_copy_replaces_them() {
+    let mut node = TestNode::restarted(config(2), with_a_snapshot().records);
+    let did = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
+    assert!(rejected(&did).is_empty(), "it does not know yet which values the leader has: {did:?}");
+    let histories = vec![(epoch(1), Offset(1)), (epoch(2), Offset(5))];
+    let base = Base { at: at(2, 5), bytes: 0, histories, ..Base::default() };
+    let chunks = state_chunks("b", "5").into_iter().chain([Bytes::new()]);
+    let mut did = StepEffects::default();
+    for (number, data) in (0..).zip(chunks) {
+        let (sent, later, done) = (node.bench.now, Vec::new(), data.is_empty());
+        let chunk = Chunk { epoch: epoch(2), sent, base: base.clone(), later, last: Offset(5), number, data, done };
+        did = node.receive(3, 2, Body::Chunk(chunk));
+    }
+    let [rejected] = &rejected(&did)[..] else { panic!("{did:?}") };
+    let Operation::Set { key, value, .. } = &rejected.writes[0].operation else { panic!("{rejected:?}") };
+    assert_eq!((&key[..], &value[..], rejected.writes.len()), (&b"a"[..], &b"6"[..], 1));
+    assert!(!rejected.complete, "values that were replaced before the snapshot are gone");
+    assert_eq!(node.value("a").as_deref(), Some("6"), "nothing goes before they are kept");
+    node.step(Input::Requested(Command::Saved { fork: rejected.fork }));
+    for node in [TestNode::restarted(config(2), node.records.clone()), node] {
+        assert_eq!((node.value("a"), node.value("b").as_deref()), (None, Some("5")));
+        assert_eq!(node.machine().log().last(), at(2, 5));
+    }
+}
+
+/// The node must install the copy although it has already applied later entries. Otherwise it could never follow the new leader.
+#[test]
+fn older_full_copy_is_installed_if_fork_is_compacted() {
+    let mut node = TestNode::restarted(config(2), with_a_snapshot().records);
+    let base = Base { at: at(1, 3), bytes: 0, histories: vec![(epoch(1), Offset(1))], ..Base::default() };
+    let chunks = state_chunks("b", "3").into_iter().chain([Bytes::new()]);
+    for (number, data) in (0..).zip(chunks) {
+        // Each chunk is sent three times, because the node first objects, then saves its writes, and only then accepts the copy.
+        for _ in 0..3 {
+            let (sent, later, done) = (node.bench.now, vec![(epoch(2), Offset(5))], data.is_empty());
+            let (base, data) = (base.clone(), data.clone());
+            let chunk = Chunk { epoch: epoch(2), sent, base, later, last: Offset(9), number, data, done };
+            let did = node.receive(3, 2, Body::Chunk(chunk));
+            for rejected in rejected(&did) {
+                node.step(Input::Requested(Command::Saved { fork: rejected.fork }));
+            }
+            node.receive(3, 2, Body::Alive { last: at(2, 9), leader: Some(n(3)) });
+        }
+    }
+    assert_eq!((node.machine().log().last(), node.value("b").as_deref()), (at(1, 3), Some("3")));
+}
+
+#[test]
+fn late_heartbeat_for_compacted_entry_is_acknowledged() {
+    let mut node = TestNode::restarted(config(2), with_a_snapshot().records);
+    let did = node.append(1, at(1, 4), Vec::new(), 4);
+    assert_eq!(
+        sent_to(&did, 1).last(),
+        Some(&Body::Appended { epoch: epoch(1), sent: Time::ZERO, matched: Offset(4) })
+    );
+}
+
+#[test]
+fn hash_from_another_epoch_is_ignored() {
+    let mut leader = leader(config(1));
+    let due = leader.machine().log().last().offset.next();
+    leader.ask(1, Ask::Verify);
+    for _ in 0..4 {
+        leader.fire(Timer::Hash);
+    }
+    leader.bench.advance_time(leader.machine().config().heartbeat); // the leader waits one heartbeat interval for the followers' hashes
+    let did = leader.fire(Timer::Heartbeat);
+    let hash = did.persisted.iter().find_map(|record| match record {
+        Record::Append(entries) => match &entries[0].payload {
+            Payload::Hash { hash, .. } => Some(*hash),
+            _ => None,
+        },
+        _ => None,
+    });
+    let (hash, at) = (hash.unwrap(), leader.machine().log().position(due).unwrap());
+    let other = StateHash([7; 32]);
+    leader.receive(2, 1, Body::Hashed { at: Position { epoch: epoch(9), ..at }, hash: other });
+    leader.receive(2, 1, Body::Hashed { at, hash });
+    let did = leader.receive(3, 1, Body::Hashed { at, hash });
+    let same = [(n(2), true), (n(3), true)].into();
+    assert_eq!(answers(&did), [Ok(Answer::Verified { at: due, hash, followers: same })]);
+}
+
+#[test]
+fn follower_delays_rollback_while_objection_is_unanswered() {
+    let mut node = TestNode::new(config(2));
+    node.append(1, Position::ORIGIN, entries(1, 1..=6, "a"), 6);
+    let again = |node: &mut TestNode| node.append(3, at(1, 4), entries(2, 5..=5, "b"), 4);
+    let did = again(&mut node);
+    assert_eq!(sent_to(&did, 3).last(), Some(&Body::Alive { last: at(1, 6), leader: None }));
+    assert!(rejected(&did).is_empty() && rejected(&again(&mut node)).is_empty());
+    node.bench.advance_time(node.machine().config().timeout());
+    assert_eq!(rejected(&again(&mut node)).len(), 1, "leaders of older versions do not answer");
+}
+
+#[test]
+fn leader_without_writes_hands_over_to_a_node_with_writes() {
+    let mut node = leader(config(1));
+    let did = node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
+    assert_eq!((node.machine().role(), sent_to(&did, 2).first()), (RoleName::Follower, Some(&Body::TakeOver)));
+
+    let mut node = leader(config(1));
+    node.write(1, "a", "1".into());
+    let did = node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
+    let last = node.machine().log().last();
+    assert_eq!(sent_to(&did, 2).last(), Some(&Body::Alive { last, leader: Some(n(1)) }), "it has as many writes");
+}

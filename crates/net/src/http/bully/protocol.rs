@@ -1,0 +1,28 @@
+//! The peer protocol of electors, and the conversion between elector ids and node names.
+
+use crate::http::roster::RosterProtocol;
+use crate::http::upgrade::PeerProtocol;
+use netbelt_machines::bully::Id;
+use netbelt_machines::node_id::NodeId;
+
+/// Version of the peer protocol.
+pub const PROTOCOL: u32 = 1;
+
+/// The peer protocol of the bully election. Node names are numbers.
+#[derive(Debug)]
+pub struct BullyProtocol;
+
+impl RosterProtocol for BullyProtocol {
+    const PROTOCOL: PeerProtocol = PeerProtocol { name: "netbelt-bully", number: PROTOCOL };
+
+    type Peer = Id;
+
+    fn peer(name: NodeId) -> Id {
+        name.as_str().parse().expect("the names on the roster are numbers")
+    }
+}
+
+/// Converts an elector id into a node name.
+pub fn name_of(id: Id) -> NodeId {
+    id.to_string().parse().expect("a number is a node id")
+}

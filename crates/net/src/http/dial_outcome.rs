@@ -1,0 +1,121 @@
+//! Classifies the result of dialling a peer of a [roster](super::roster): whether the peer rejects this node, and why.
+
+use std::collections::BTreeMap;
+
+use hyper::StatusCode;
+
+use super::upgrade::DialError;
+use netbelt_machines::node_id::NodeId;
+
+/// Error code: another node has the dialler's name. The dialler checks the code in `{"error":"..","code":".."}`, not the message.
+pub(super) const DUPLICATE: &str = "duplicate-id";
+/// Error code: a setting that must be the same on all nodes differs.
+pub(super) const OTHER_SETTINGS: &str = "other-settings";
+/// Error code: the dialler is not a peer of the node that it dialled.
+pub(super) const UNKNOWN_NODE: &str = "unknown-node";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum DialOutcome {
+    /// The peer has no permanent objection to this node, or was unreachable.
+    NoConflict,
+    /// Another node with this node's name is running.
+    Duplicate(String),
+    /// The configuration of this node does not match that of the peer.
+    Misconfigured(String),
+}
+
+impl DialOutcome {
+    /// Classifies a dial attempt by its rejection, if any. `is_new` is true if this node has a new data directory.
+    pub(super) fn classify(refusal: Option<Rejection<'_>>, is_new: bool) -> Self {
+        let Some(Rejection { status, code, why }) = refusal else { return Self::NoConflict };
+        let is_final =
+            matches!(status, StatusCode::CONFLICT | StatusCode::UPGRADE_REQUIRED | StatusCode::MISDIRECTED_REQUEST);
+        match code {
+            Some(DUPLICATE) => Self::Duplicate(why.to_owned()),
+            // Waiting cannot fix a wrong command line, so these errors are permanent even for a new node.
+            Some(OTHER_SETTINGS | UNKNOWN_NODE) => Self::Misconfigured(why.to_owned()),
+            // For a new node, other rejections are temporary: it waits until its peers know it.
+            Some(_) | None if is_final && !is_new => Self::Misconfigured(why.to_owned()),
+            Some(_) | None => Self::NoConflict,
+        }
+    }
+
+    /// Returns the peer's error message if the peer reported another node with this node's name.
+    pub(super) fn duplicate(&self) -> Option<&str> {
+        match self {
+            Self::Duplicate(why) => Some(why),
+            Self::NoConflict | Self::Misconfigured(_) => None,
+        }
+    }
+}
+
+/// Returns the error message of the first peer that reported another node with this node's name.
+pub(super) fn duplicate_in(calls: &BTreeMap<NodeId, DialOutcome>) -> Option<&str> {
+    calls.values().find_map(DialOutcome::duplicate)
+}
+
+/// Derives the error code from the message, because older versions send no code. Otherwise, during a rolling upgrade, a restarted node
+/// could not join an older peer that still holds the node's previous connection.
+fn code_from_message(why: &str) -> Option<&'static str> {
+    let words = [
+        ("there are two nodes ", DUPLICATE),
+        ("the settings of ", OTHER_SETTINGS),
+        (" is none of the peers of ", UNKNOWN_NODE),
+    ];
+    words.into_iter().find(|(words, _)| why.contains(words)).map(|(_, code)| code)
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Rejection<'a> {
+    pub(super) status: StatusCode,
+    pub(super) code: Option<&'a str>,
+    pub(super) why: &'a str,
+}
+
+/// Returns the peer's rejection, or `None` if the dial succeeded or failed for another reason.
+pub(super) fn rejection_in<T>(dialled: &Result<T, DialError>) -> Option<Rejection<'_>> {
+    match dialled {
+        Err(DialError::Refused { status, reason, code, .. }) => Some(Rejection {
+            status: *status,
+            code: code.as_deref().or_else(|| code_from_message(reason)),
+            why: reason,
+        }),
+        Ok(_) | Err(DialError::Connect { .. } | DialError::Http { .. } | DialError::TimedOut { .. }) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_node_tolerates_only_conflicts_without_error_code() {
+        let came =
+            |status, code, is_new| DialOutcome::classify(Some(Rejection { status, code, why: "reason" }), is_new);
+        let otherwise = || DialOutcome::Misconfigured("reason".to_owned());
+        for is_new in [false, true] {
+            assert!(came(StatusCode::CONFLICT, Some(DUPLICATE), is_new).duplicate().is_some());
+            for code in [OTHER_SETTINGS, UNKNOWN_NODE] {
+                assert_eq!(came(StatusCode::CONFLICT, Some(code), is_new), otherwise());
+            }
+            assert_eq!(came(StatusCode::SERVICE_UNAVAILABLE, None, is_new), DialOutcome::NoConflict);
+        }
+        assert_eq!(came(StatusCode::CONFLICT, None, false), otherwise());
+        assert_eq!(came(StatusCode::CONFLICT, None, true), DialOutcome::NoConflict);
+        assert_eq!(DialOutcome::classify(None, false), DialOutcome::NoConflict);
+    }
+
+    #[test]
+    fn rejection_without_code_is_classified_by_message() {
+        let refused = |reason: &str| {
+            let (addr, reason) = ("127.0.0.1:1".to_owned(), reason.to_owned());
+            let dialled: Result<(), _> =
+                Err(DialError::Refused { addr, status: StatusCode::CONFLICT, reason, code: None });
+            DialOutcome::classify(rejection_in(&dialled), true)
+        };
+        assert!(refused("there are two nodes 3: one answers at 127.0.0.1:1").duplicate().is_some());
+        assert!(matches!(refused("the settings of 3 are not those of 1"), DialOutcome::Misconfigured(_)));
+        assert!(matches!(refused("4 is none of the peers of 1, which are 2, 3"), DialOutcome::Misconfigured(_)));
+        assert_eq!(refused("3 has a new, empty data directory"), DialOutcome::NoConflict);
+    }
+}

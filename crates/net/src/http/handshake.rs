@@ -1,0 +1,152 @@
+//! The identity handshake of nodes with data directories during a connection [upgrade](super::upgrade), for any protocol.
+//!
+//! Each side checks the other against its [known peers](crate::net::identity::known_peers) before any message is exchanged, so the response
+//! also contains the [`hello`](super::hello) headers. Rejections contain them too, including the 503 that is sent while either side is new.
+//! This lets new nodes vouch for each other.
+//!
+//! A `knows` header in a request asks for a `start` header in the response. A `knows` header in a rejection makes the dialler retry with
+//! the requested `start`.
+
+use hyper::StatusCode;
+use hyper::header::HeaderMap;
+
+use super::hello::{hello_in, introduce};
+use super::peers::Verdict;
+use super::reply::{Reply, error};
+use super::upgrade::DialError;
+use crate::net::identity::known_peers::{Hello, Known, KnownPeers, PeerRejected};
+use crate::net::identity::random_id::MemberAddr;
+use netbelt_machines::node_id::NodeId;
+
+/// Error message for a peer that sends no identity headers.
+pub(super) const NO_HELLO: &str =
+    "a peer says which incarnation it is, and its starts: run the same version everywhere";
+
+/// The dialler's side of the handshake. If the peer rejects the dial and requests a boot history entry, the dial is retried once with that
+/// entry.
+pub(super) struct Handshake<'a> {
+    known: &'a KnownPeers,
+    to: NodeId,
+    /// Whether this node's data directory was new when the handshake started.
+    was_new: bool,
+    /// Number of the boot history entry that the peer has requested from this node.
+    requested_boot: Option<u64>,
+}
+
+impl<'a> Handshake<'a> {
+    pub(super) fn new(known: &'a KnownPeers, to: NodeId) -> Self {
+        Self { known, to, was_new: known.is_new(), requested_boot: None }
+    }
+
+    /// Writes this node's identity into `headers`.
+    pub(super) fn introduce(&self, headers: &mut HeaderMap) {
+        introduce(&self.known.hello(self.to.as_str(), self.requested_boot), headers);
+    }
+
+    /// Decides how to proceed after the peer's response. `member` is the peer's entry in the cluster configuration, if any.
+    pub(super) fn judge(&mut self, status: StatusCode, headers: &HeaderMap, member: Option<&MemberAddr>) -> Verdict {
+        let Self { known, to, was_new, .. } = *self;
+        let is_taken = status == StatusCode::SWITCHING_PROTOCOLS;
+        let hello = hello_in(headers);
+        if self.requested_boot.is_none() && !is_taken {
+            self.requested_boot = hello.as_ref().and_then(|hello| known.boot_to_prove(hello));
+            if self.requested_boot.is_some() {
+                return Verdict::Retry;
+            }
+        }
+        let met = hello.as_ref().map(|hello| {
+            let met = verify_peer(known, to, hello, member);
+            met.map_err(|rejected| known.turn_away(to.as_str(), &rejected)).is_ok()
+        });
+        if !is_taken {
+            let is_one_new = was_new || hello.is_some_and(|hello| hello.has_begun == Some(false));
+            let waits = met.is_some() && is_one_new && status == StatusCode::SERVICE_UNAVAILABLE;
+            return if waits { Verdict::Skip } else { Verdict::RejectedByPeer };
+        }
+        match met {
+            None => Verdict::Reject("it does not say who it is: run the same version everywhere"),
+            Some(true) if !was_new => Verdict::Accept,
+            Some(_) => Verdict::Skip,
+        }
+    }
+}
+
+/// Records the result of dialling `to`. Returns true if this node is new and got a 409, which is expected and is reported elsewhere.
+pub(super) fn record_dial<T>(known: &KnownPeers, to: NodeId, dialled: &Result<T, DialError>) -> bool {
+    match dialled {
+        Ok(_) => known.refused_by(to.as_str(), None),
+        Err(DialError::Refused {
+            status:
+                status @ (StatusCode::CONFLICT
+                | StatusCode::FORBIDDEN
+                | StatusCode::UPGRADE_REQUIRED
+                | StatusCode::MISDIRECTED_REQUEST),
+            reason,
+            ..
+        }) => {
+            known.refused_by(to.as_str(), Some(reason));
+            return known.is_new() && *status == StatusCode::CONFLICT;
+        }
+        Err(DialError::Refused { .. }) => {}
+        Err(DialError::Connect { .. } | DialError::Http { .. } | DialError::TimedOut { .. }) => {
+            known.record_unreachable(to.as_str());
+        }
+    }
+    false
+}
+
+/// Verifies and records the identity that `peer` sent. `member` is the peer's entry in the cluster configuration, if any.
+///
+/// # Errors
+/// Returns the reason if the peer must be rejected.
+pub(super) fn verify_peer(
+    known: &KnownPeers,
+    peer: NodeId,
+    hello: &Hello,
+    member: Option<&MemberAddr>,
+) -> Result<(), PeerRejected> {
+    let met = known.meet(peer.as_str(), hello, member);
+    known.record_hello(peer.as_str(), hello);
+    met
+}
+
+/// Records the rejection of `from` and builds the error response.
+pub(super) fn reject(known: &KnownPeers, from: NodeId, hello: &Hello, rejected: &PeerRejected) -> Box<Reply> {
+    // Do not record a rejection yet if the peer can retry with the requested boot history entry.
+    if !matches!(rejected, PeerRejected::OtherPast { start, .. } if hello.may_prove(*start)) {
+        known.turn_away(from.as_str(), rejected);
+    }
+    let status = match rejected {
+        PeerRejected::OtherCluster { .. }
+        | PeerRejected::OtherIncarnation { .. }
+        | PeerRejected::Emptied { .. }
+        | PeerRejected::OtherPast { .. } => StatusCode::CONFLICT,
+        PeerRejected::Removed { .. } | PeerRejected::NotAMember { .. } => StatusCode::FORBIDDEN,
+        PeerRejected::Forgetful { .. } => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    error_with_identity(known, from, hello, status, &known.rejection_message(rejected))
+}
+
+/// Returns this node's identity headers for a verified peer. While either node is new, returns a 503 response with these headers instead.
+pub(super) fn accept(known: &KnownPeers, id: NodeId, from: NodeId, hello: &Hello) -> Result<HeaderMap, Box<Reply>> {
+    let new = if known.is_new() { Some(id) } else { (hello.has_begun == Some(false)).then_some(from) };
+    if let Some(new) = new {
+        let why = format!("{new} has a new, empty data directory and waits for its peers");
+        return Err(error_with_identity(known, from, hello, StatusCode::SERVICE_UNAVAILABLE, &why));
+    }
+    let mut own = HeaderMap::new();
+    introduce_to(known, from, hello, &mut own);
+    Ok(own)
+}
+
+fn error_with_identity(known: &KnownPeers, from: NodeId, hello: &Hello, status: StatusCode, why: &str) -> Box<Reply> {
+    let mut refusal = Box::new(error(status, why));
+    introduce_to(known, from, hello, refusal.headers_mut());
+    refusal
+}
+
+fn introduce_to(known: &KnownPeers, from: NodeId, hello: &Hello, headers: &mut HeaderMap) {
+    let is_meant = |knows: &Known| knows.incarnation == known.incarnation();
+    let asked = hello.knows.filter(is_meant).and_then(|knows| knows.start);
+    introduce(&known.hello(from.as_str(), asked), headers);
+}

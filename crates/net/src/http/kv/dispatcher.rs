@@ -1,0 +1,494 @@
+//! Sends changes to all watchers from a single task. A node has one thread, and waking a thousand tasks on every commit would leave little
+//! time for writes.
+//!
+//! The task scans new changes once and matches them against the watchers' prefixes. Watchers with matching changes are queued and served
+//! round-robin. In each turn a watcher gets one page, provided that it has consumed the previous page. A watcher whose keys do not change
+//! costs nothing.
+//!
+//! The time spent in this task and in the watchers' connections is limited to 1/[`WATCH_SHARE`] of the thread's time. Above that limit,
+//! changes wait and are sent in batches. Watchers may therefore fall behind, but writes do not.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use serde::Serialize;
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::pages::{Cursor, Pages};
+use crate::http::hangup::TimeSpent;
+use crate::http::reply::BrokenOff;
+use crate::net::driver::Handle;
+use netbelt_machines::defaults::{
+    CLIENT_STALL, WATCH_BURST, WATCH_DEBT, WATCH_KEEP_ALIVE, WATCH_LOOK, WATCH_PAUSE, WATCH_REVIEW, WATCH_SHARE,
+    WATCH_SLICE, WATCH_TURNS,
+};
+use netbelt_machines::kv::changes::{Changes, Gone};
+use netbelt_machines::protocol::Protocol;
+use netbelt_machines::wire::sse;
+
+/// A client that watches for changes.
+#[derive(Debug)]
+pub(super) struct Watcher {
+    /// The watcher receives only changes to keys with this prefix.
+    pub(super) prefix: Bytes,
+    /// The position up to which changes were sent or skipped.
+    pub(super) cursor: Cursor,
+    /// The channel to the watcher's connection. It holds one page.
+    pub(super) parts: mpsc::Sender<Result<Bytes, BrokenOff>>,
+    /// Cancelling this token aborts the connection.
+    pub(super) abort: CancellationToken,
+}
+
+/// Sends the machine's changes to the watchers that arrive on `joining`. Returns when the node stops or `joining` is closed.
+pub(super) async fn run<P: Protocol + 'static>(
+    node: Handle<P>,
+    changes_of: fn(&P) -> &Changes,
+    mut joining: mpsc::Receiver<Watcher>,
+    mut announced: watch::Receiver<u64>,
+    spent: TimeSpent,
+) {
+    let clock = Clock::start();
+    let (mut dispatcher, mut budget) = (Dispatcher::default(), TimeBudget::default());
+    loop {
+        if !dispatcher.has_work(*announced.borrow()) {
+            let pause = if dispatcher.waiting.is_empty() { WATCH_REVIEW } else { WATCH_PAUSE };
+            tokio::select! {
+                watcher = joining.recv() => match watcher {
+                    Some(watcher) => dispatcher.join(watcher, *announced.borrow()),
+                    None => return,
+                },
+                news = announced.changed(), if !dispatcher.watchers.is_empty() => if news.is_err() { return },
+                () = sleep(pause), if !dispatcher.watchers.is_empty() => {}
+            }
+        }
+        while let Ok(watcher) = joining.try_recv() {
+            dispatcher.join(watcher, *announced.borrow());
+        }
+        dispatcher.requeue(Instant::now());
+        let through = *announced.borrow_and_update();
+        if dispatcher.has_work(through) {
+            let told = node.inspect(move |machine| {
+                let begun = Instant::now();
+                dispatcher.dispatch(changes_of(machine), through, begun);
+                (dispatcher, begun.elapsed())
+            });
+            let Ok((returned, took)) = told.await else { return };
+            dispatcher = returned;
+            spent.add(took);
+        }
+        // `spent` includes the time for sending the new pages, because the connections were woken before this task.
+        if let Some(pause) = budget.charge(spent.take(), clock.read()) {
+            sleep(pause).await;
+        }
+    }
+}
+
+/// All watchers and the queues that schedule them.
+#[derive(Debug, Default)]
+struct Dispatcher {
+    watchers: BTreeMap<u64, Entry>,
+    /// Watcher ids by prefix.
+    groups: BTreeMap<Bytes, BTreeSet<u64>>,
+    next_id: u64,
+    /// Version up to which changes were scanned. Watchers that are not queued have received all their changes up to this version.
+    scanned_version: u64,
+    /// Round-robin queue of the watchers that may have changes to receive.
+    ready: VecDeque<u64>,
+    /// Watchers that have not consumed their last page yet.
+    waiting: Vec<u64>,
+    pages: Pages,
+    last_stall_check: Option<Instant>,
+    last_keep_alive_check: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    watcher: Watcher,
+    /// When data was last sent to the watcher.
+    last_send: Option<Instant>,
+    /// When the watcher's channel was first found full. `None` once the channel has space again.
+    stall_start: Option<Instant>,
+    /// Whether the watcher is in `ready` or `waiting`. Its cursor is up to date only while this is true.
+    is_queued: bool,
+}
+
+/// The next step for a watcher after its turn.
+enum Next {
+    /// Queue the watcher for another turn.
+    Turn,
+    /// Wait until the watcher has consumed its last page.
+    Wait,
+    /// The watcher is up to date.
+    Idle,
+    /// Remove the watcher.
+    Remove,
+}
+
+impl Dispatcher {
+    /// Returns true if a watcher is ready for a turn, or if changes up to version `through` still need to be scanned.
+    fn has_work(&self, through: u64) -> bool {
+        !self.ready.is_empty() || (!self.watchers.is_empty() && self.scanned_version < through)
+    }
+
+    fn join(&mut self, watcher: Watcher, through: u64) {
+        if self.watchers.is_empty() {
+            self.scanned_version = through; // no watcher needed the earlier changes
+        }
+        let id = self.next_id;
+        self.next_id += 1;
+        self.groups.entry(watcher.prefix.clone()).or_default().insert(id);
+        self.watchers.insert(id, Entry { watcher, last_send: None, stall_start: None, is_queued: true });
+        self.ready.push_back(id);
+    }
+
+    fn remove(&mut self, id: u64) {
+        let Some(Entry { watcher, .. }) = self.watchers.remove(&id) else { return };
+        if let Some(group) = self.groups.get_mut(&watcher.prefix) {
+            group.remove(&id);
+            if group.is_empty() {
+                self.groups.remove(&watcher.prefix);
+            }
+        }
+    }
+
+    /// Queues the watchers that have consumed their page, have stalled for too long, have disconnected or are due for a keep-alive.
+    fn requeue(&mut self, now: Instant) {
+        let passed = |since: Option<Instant>, time| since.is_none_or(|since| now - since >= time);
+        let Self { watchers, ready, .. } = self;
+        if passed(self.last_stall_check, WATCH_PAUSE) {
+            self.last_stall_check = Some(now);
+            self.waiting.retain(|id| {
+                let stays = watchers.get(id).is_some_and(|Entry { watcher, stall_start, .. }| {
+                    watcher.parts.capacity() == 0 && !watcher.parts.is_closed() && !passed(*stall_start, CLIENT_STALL)
+                });
+                if !stays {
+                    ready.push_back(*id);
+                }
+                stays
+            });
+        }
+        if passed(self.last_keep_alive_check, WATCH_REVIEW) {
+            self.last_keep_alive_check = Some(now);
+            for (id, entry) in watchers.iter_mut().filter(|(_, entry)| !entry.is_queued) {
+                if passed(entry.last_send, WATCH_KEEP_ALIVE) || entry.watcher.parts.is_closed() {
+                    entry.queue(self.scanned_version);
+                    ready.push_back(*id);
+                }
+            }
+        }
+    }
+
+    /// Scans new changes up to version `through`, then serves ready watchers for one short time slice.
+    fn dispatch(&mut self, changes: &Changes, through: u64, now: Instant) {
+        self.scan(changes, through);
+        // Give each watcher at most one turn, because it cannot consume its page until this function returns.
+        for _ in 0..self.ready.len().min(WATCH_TURNS) {
+            let Some(id) = self.ready.pop_front() else { break };
+            match self.turn(id, changes, now) {
+                Next::Turn => self.ready.push_back(id),
+                Next::Wait => self.waiting.push(id),
+                Next::Idle => {}
+                Next::Remove => self.remove(id),
+            }
+            if now.elapsed() > WATCH_SLICE {
+                break;
+            }
+        }
+    }
+
+    /// Scans the next changes up to version `through`, and queues the watchers whose prefix matches a changed key.
+    fn scan(&mut self, changes: &Changes, through: u64) {
+        let from = self.scanned_version;
+        if from >= through {
+            return;
+        }
+        let new = changes.after(from).map(|new| {
+            let keys = new.take(WATCH_LOOK).take_while(|change| change.version <= through);
+            let mut keys: Vec<&[u8]> = keys.map(|change| &*change.key).collect();
+            self.scanned_version = from + keys.len() as u64; // each version has exactly one change
+            keys.sort_unstable();
+            keys
+        });
+        if new.is_err() {
+            self.scanned_version = through; // the changes were discarded, so all watchers get a turn to detect the gap
+        }
+        for (prefix, group) in &self.groups {
+            let is_theirs = new.as_ref().map_or(true, |keys| {
+                let first = keys.partition_point(|key| key < prefix);
+                keys.get(first).is_some_and(|key| key.starts_with(prefix))
+            });
+            if !is_theirs {
+                continue;
+            }
+            for id in group {
+                let Some(entry) = self.watchers.get_mut(id) else { continue };
+                if !entry.is_queued && entry.watcher.cursor.after < self.scanned_version {
+                    entry.queue(from);
+                    self.ready.push_back(*id);
+                }
+            }
+        }
+    }
+
+    fn turn(&mut self, id: u64, changes: &Changes, now: Instant) -> Next {
+        let Some(Entry { watcher, last_send, stall_start, is_queued }) = self.watchers.get_mut(&id) else {
+            return Next::Remove;
+        };
+        let place = match watcher.parts.try_reserve() {
+            Ok(place) => place,
+            Err(TrySendError::Closed(())) => return Next::Remove,
+            Err(TrySendError::Full(())) => {
+                if now - *stall_start.get_or_insert(now) < CLIENT_STALL {
+                    return Next::Wait;
+                }
+                watcher.abort.cancel();
+                return Next::Remove;
+            }
+        };
+        *stall_start = None;
+        let is_shared = self.groups.get(&watcher.prefix).is_some_and(|group| group.len() > 1);
+        if last_send.is_none() {
+            *last_send = Some(now);
+            place.send(Ok(keep_alive(watcher.cursor)));
+            return Next::Turn;
+        }
+        let (bytes, next) =
+            match self.pages.next(changes, self.scanned_version, &watcher.prefix, watcher.cursor, is_shared) {
+                Ok(page) if !page.bytes.is_empty() => {
+                    watcher.cursor = page.end;
+                    (page.bytes, Next::Turn)
+                }
+                Ok(page) => {
+                    watcher.cursor = page.end;
+                    if watcher.cursor.after < self.scanned_version {
+                        return Next::Turn; // more changes remain to be checked
+                    }
+                    *is_queued = false;
+                    if last_send.is_some_and(|last_send| now - last_send < WATCH_KEEP_ALIVE) {
+                        return Next::Idle;
+                    }
+                    (keep_alive(watcher.cursor), Next::Idle)
+                }
+                Err(gone) if watcher.cursor.value_offset == 0 => (gone_event(gone), Next::Remove),
+                Err(_) => {
+                    watcher.abort.cancel(); // a `gone` event cannot be sent in the middle of another event
+                    return Next::Remove;
+                }
+            };
+        place.send(Ok(bytes));
+        *last_send = Some(now);
+        next
+    }
+}
+
+impl Entry {
+    /// Marks the watcher as queued, and advances its cursor to at least `version`.
+    fn queue(&mut self, version: u64) {
+        self.is_queued = true;
+        self.watcher.cursor = self.watcher.cursor.max(Cursor::after(version));
+    }
+}
+
+impl Drop for Dispatcher {
+    /// Aborts the connections of stalled watchers. They would never read the end of the stream, and would delay the node's shutdown.
+    fn drop(&mut self) {
+        for Entry { watcher, .. } in self.watchers.values().filter(|entry| entry.stall_start.is_some()) {
+            watcher.abort.cancel();
+        }
+    }
+}
+
+/// Encodes a keep-alive that contains only the watcher's current version as the event id.
+fn keep_alive(at: Cursor) -> Bytes {
+    let mut out = BytesMut::new();
+    sse::put_id(&mut out, at.after);
+    out.freeze()
+}
+
+/// Encodes the final `gone` event for a watcher whose changes were discarded. The id `gone` identifies browsers that reconnect afterwards.
+fn gone_event(gone: Gone) -> Bytes {
+    #[derive(Serialize)]
+    struct Data {
+        error: String,
+        oldest: u64,
+    }
+    let mut out = BytesMut::new();
+    sse::put(&mut out, None, "gone", &Data { error: gone.to_string(), oldest: gone.oldest });
+    sse::put_id(&mut out, sse::GONE);
+    out.freeze()
+}
+
+/// Measures the time available to this thread: the elapsed time minus the time spent waiting for a processor.
+struct Clock {
+    started: Instant,
+    /// The thread's Linux `schedstat` file. Its second field is the time spent waiting for a processor, in nanoseconds.
+    schedstat: Option<File>,
+}
+
+impl Clock {
+    fn start() -> Self {
+        Self { started: Instant::now(), schedstat: File::open("/proc/thread-self/schedstat").ok() }
+    }
+
+    fn read(&self) -> Duration {
+        let mut text = [0; 64];
+        let len = self.schedstat.as_ref().and_then(|waits| waits.read_at(&mut text, 0).ok()).unwrap_or_default();
+        let waited = std::str::from_utf8(&text[..len]).ok().and_then(|text| text.split(' ').nth(1)?.parse().ok());
+        self.started.elapsed().saturating_sub(Duration::from_nanos(waited.unwrap_or_default()))
+    }
+}
+
+/// The time budget for sending changes, implemented as a token bucket.
+#[derive(Debug, Default)]
+struct TimeBudget {
+    /// Remaining budget in nanoseconds. A negative value means that the dispatcher must pause.
+    balance: i64,
+    last_update: Duration,
+}
+
+impl TimeBudget {
+    /// Refills the budget up to thread time `now` and subtracts `spent`. Returns how long to pause if the budget is overdrawn.
+    fn charge(&mut self, spent: Duration, now: Duration) -> Option<Duration> {
+        let nanos = |time: Duration| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX);
+        let earned = nanos(now.saturating_sub(self.last_update) / WATCH_SHARE);
+        let left = self.balance.saturating_add(earned).min(nanos(WATCH_BURST)).saturating_sub(nanos(spent));
+        self.balance = left.max(-nanos(WATCH_DEBT));
+        self.last_update = now;
+        u64::try_from(-self.balance).ok().filter(|debt| *debt > 0).map(|debt| Duration::from_nanos(debt) * WATCH_SHARE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use netbelt_machines::kv::changes::Change;
+
+    fn changes(keys: &[&str]) -> Changes {
+        let mut changes = Changes::default();
+        for (version, key) in (1..).zip(keys) {
+            changes.push(Change {
+                version,
+                key: Bytes::from((*key).to_owned()),
+                value: Some(Bytes::from_static(b"v")),
+            });
+        }
+        changes
+    }
+
+    type PageReceiver = mpsc::Receiver<Result<Bytes, BrokenOff>>;
+
+    fn join(teller: &mut Dispatcher, prefix: &str, after: u64, through: u64) -> (PageReceiver, CancellationToken) {
+        let (parts, ear) = mpsc::channel(1);
+        let cut = CancellationToken::new();
+        let (prefix, cursor) = (Bytes::from(prefix.to_owned()), Cursor::after(after));
+        teller.join(Watcher { prefix, cursor, parts, abort: cut.clone() }, through);
+        (ear, cut)
+    }
+
+    /// Runs the dispatcher until it is idle, and returns the text that each receiver got.
+    fn run_until_idle(
+        teller: &mut Dispatcher,
+        receivers: &mut [&mut PageReceiver],
+        changes: &Changes,
+        through: u64,
+    ) -> Vec<String> {
+        let mut heard = vec![String::new(); receivers.len()];
+        loop {
+            teller.dispatch(changes, through, Instant::now());
+            let mut any = false;
+            for (ear, heard) in receivers.iter_mut().zip(&mut heard) {
+                while let Ok(part) = ear.try_recv() {
+                    heard.push_str(std::str::from_utf8(&part.unwrap()).unwrap());
+                    any = true;
+                }
+            }
+            if !any && !teller.has_work(through) {
+                return heard;
+            }
+        }
+    }
+
+    fn ids(heard: &str) -> Vec<&str> {
+        heard.lines().filter_map(|line| line.strip_prefix("id: ")).collect()
+    }
+
+    #[test]
+    fn only_watchers_with_matching_prefix_are_served() {
+        let (mut teller, all) = (Dispatcher::default(), changes(&["a/1", "b/1", "a/2", "b/2", "a/3", "a"]));
+        let (mut a, _) = join(&mut teller, "a/", 0, 0);
+        let (mut b, _) = join(&mut teller, "b/", 1, 0);
+        let (mut other, _) = join(&mut teller, "a/4", 0, 0);
+        let heard = run_until_idle(&mut teller, &mut [&mut a, &mut b, &mut other], &all, 4);
+        assert_eq!(
+            heard.iter().map(|heard| ids(heard)).collect::<Vec<_>>(),
+            [vec!["0", "1", "3"], vec!["1", "2", "4"], vec!["0"]]
+        );
+        teller.scan(&all, 6);
+        assert_eq!(teller.ready, [0], "of three, one has something to hear");
+        let heard = run_until_idle(&mut teller, &mut [&mut a, &mut b, &mut other], &all, 6);
+        assert_eq!(heard.iter().map(|heard| ids(heard)).collect::<Vec<_>>(), [vec!["5"], vec![], vec![]]);
+    }
+
+    #[test]
+    fn large_batch_of_changes_is_scanned_completely() {
+        let (mut teller, mut keys) = (Dispatcher::default(), vec!["other"; 3 * WATCH_LOOK]);
+        keys.push("mine");
+        let (through, all) = (keys.len() as u64, changes(&keys));
+        let (mut ear, _) = join(&mut teller, "mine", 0, 0);
+        assert_eq!(ids(&run_until_idle(&mut teller, &mut [&mut ear], &all, 0)[0]), ["0"]);
+        assert_eq!(ids(&run_until_idle(&mut teller, &mut [&mut ear], &all, through)[0]), [through.to_string()]);
+    }
+
+    #[test]
+    fn stalled_watcher_is_aborted_without_blocking_others() {
+        let (mut teller, all) = (Dispatcher::default(), changes(&["a"; 100]));
+        let (deaf, cut) = join(&mut teller, "", 0, 0);
+        let (mut keen, _) = join(&mut teller, "", 0, 0);
+        let heard = run_until_idle(&mut teller, &mut [&mut keen], &all, 100);
+        assert_eq!(ids(&heard[0]).len(), 101);
+        assert_eq!((deaf.len(), teller.waiting.clone(), cut.is_cancelled()), (1, vec![0], false));
+        let late = Instant::now() + CLIENT_STALL + WATCH_PAUSE;
+        teller.requeue(late);
+        teller.dispatch(&all, 100, late);
+        assert!(cut.is_cancelled() && teller.watchers.len() == 1);
+    }
+
+    #[test]
+    fn watcher_ahead_of_node_waits_for_node_to_catch_up() {
+        let (mut teller, all) = (Dispatcher::default(), changes(&["a"; 9]));
+        let (mut ear, _) = join(&mut teller, "", 5, 2);
+        assert_eq!(ids(&run_until_idle(&mut teller, &mut [&mut ear], &all, 4)[0]), ["5"]);
+        assert_eq!(ids(&run_until_idle(&mut teller, &mut [&mut ear], &all, 7)[0]), ["6", "7"]);
+    }
+
+    #[test]
+    fn watcher_gets_gone_event_if_unscanned_changes_are_discarded() {
+        let mut teller = Dispatcher::default();
+        let (mut ear, _) = join(&mut teller, "other", 0, 0);
+        run_until_idle(&mut teller, &mut [&mut ear], &Changes::default(), 0);
+        let heard = run_until_idle(&mut teller, &mut [&mut ear], &Changes::starting_after(7), 7);
+        assert!(heard[0].starts_with("event: gone\ndata: {") && heard[0].ends_with("\n\nid: gone\n\n"), "{heard:?}");
+        assert!(teller.watchers.is_empty() && teller.groups.is_empty());
+    }
+
+    #[test]
+    fn time_budget_limits_dispatcher_to_its_share() {
+        let (mut credit, mut now, mut spent) = (TimeBudget::default(), Duration::ZERO, Duration::ZERO);
+        while now < Duration::from_secs(10) {
+            let turn = Duration::from_micros(700);
+            (now, spent) = (now + turn, spent + turn);
+            now += credit.charge(turn, now).unwrap_or_default();
+        }
+        let share = now.as_secs_f64() / spent.as_secs_f64();
+        assert!((share - f64::from(WATCH_SHARE)).abs() < 0.5, "one in {share}");
+        assert_eq!(credit.charge(WATCH_BURST, now + Duration::from_secs(60)), None, "who has rested may spend at once");
+        let clock = Clock::start();
+        assert!(clock.schedstat.is_some() && clock.read() <= clock.started.elapsed());
+    }
+}

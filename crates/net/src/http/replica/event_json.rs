@@ -1,0 +1,72 @@
+//! Encodes a node's events as JSON, for both stdout and `GET /events`.
+
+use std::fmt::Display;
+
+use serde_json::{Value, json};
+
+use netbelt_machines::node_id::NodeId;
+use netbelt_machines::replica::{Event, Position};
+
+/// Returns the name and the JSON of `event`. Returns `None` for responses to requests, and for rejected writes, which are reported [after
+/// they are saved](rejected).
+pub fn of(event: &Event) -> Option<(&'static str, Value)> {
+    let name = |id: &NodeId| id.as_str().to_owned();
+    let (event, mut json) = match event {
+        Event::Answered { .. } | Event::Rejected(_) => return None,
+        Event::RoleChanged { role, term, leader, reason } => {
+            let leader = leader.as_ref().map(name);
+            let (role, reason) = (role.as_str(), reason.as_str());
+            ("role", json!({ "role": role, "term": term.0, "leader": leader, "reason": reason }))
+        }
+        Event::Cut { fork, last, entries } => {
+            ("cut", json!({ "entries": entries, "fork": position_json(*fork), "last": position_json(*last) }))
+        }
+        Event::InSync { nodes } => ("in_sync", json!({ "nodes": nodes.iter().map(name).collect::<Vec<_>>() })),
+        Event::Resync { at, done } => ("resync", json!({ "at": position_json(*at), "done": done })),
+        Event::Differs { at, own, leader } => {
+            ("differs", json!({ "at": at.0, "own": own.to_string(), "leader": leader.to_string() }))
+        }
+        Event::PeerDown { peer } => ("peer_down", json!({ "peer": name(peer) })),
+        Event::PeerUp { peer } => ("peer_up", json!({ "peer": name(peer) })),
+    };
+    put_name(&mut json, event);
+    Some((event, json))
+}
+
+/// Builds the event that reports that writes missing on the leader were saved to `file` and will be rolled back.
+pub fn rejected(fork: Position, writes: usize, complete: bool, file: &dyn Display) -> Value {
+    let json = json!({ "writes": writes, "fork": position_json(fork), "complete": complete, "file": file.to_string() });
+    named("rejected", json)
+}
+
+/// Builds the event that reports that rejected writes cannot be saved to a file.
+pub fn not_saved(why: &str) -> Value {
+    named("not_saved", json!({ "why": why }))
+}
+
+/// Builds the event that raises a warning, or clears it if `what` is `None`.
+pub fn warning(what: Option<&str>) -> Value {
+    named("warning", json!({ "warning": what }))
+}
+
+/// Encodes a log position as JSON.
+pub(super) fn position_json(position: Position) -> Value {
+    json!({ "term": position.epoch.term.0, "history": history(position), "offset": position.offset.0 })
+}
+
+/// Formats the history id as a hexadecimal string, because JSON numbers cannot safely hold 64 bits.
+pub(super) fn history(position: Position) -> String {
+    format!("{:016x}", position.epoch.history)
+}
+
+fn named(event: &str, mut json: Value) -> Value {
+    put_name(&mut json, event);
+    json
+}
+
+/// Inserts the event name as the first field of `json`.
+fn put_name(json: &mut Value, event: &str) {
+    if let Some(fields) = json.as_object_mut() {
+        fields.shift_insert(0, "event".to_owned(), event.into());
+    }
+}

@@ -1,0 +1,74 @@
+//! Reconstructs the tree as it was at an earlier point in the history.
+
+use super::event::Event;
+use super::history::History;
+use super::id::{EventId, WallTime};
+use super::path::RelPath;
+use super::record::{EventStatus, Record};
+use super::tree::Tree;
+
+/// A point in the history of a directory. If it includes an event, it also includes all events on which that event depends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Moment {
+    /// Includes the events up to this time, by the clocks of their authors.
+    At(WallTime),
+    /// Includes the events that arrived here up to this event, and up to the last event with the same author and time.
+    After(EventId),
+    /// Includes the events that arrived here before this event.
+    Before(EventId),
+}
+
+impl History {
+    /// Returns the tree as it was at `moment`, or `None` if `moment` names an unknown event.
+    pub fn past(&self, moment: Moment) -> Option<Tree> {
+        let records = &self.tree().records;
+        let mut is_included = match moment {
+            Moment::At(time) => records.iter().map(|record| record.time <= time).collect(),
+            Moment::After(event) => {
+                let number = self.number(&event)?;
+                let (author, time) = (self.author(number), records[number].time);
+                let is_of_it = |at: &u32| records[*at].time == time && self.author(*at) == author;
+                let last = (number..records.len() as u32).rev().find(is_of_it).expect("it is one of them");
+                vec![true; last as usize + 1]
+            }
+            Moment::Before(event) => vec![true; self.number(&event)? as usize],
+        };
+        // Include the dependencies of each included event. One backward pass is enough, because dependencies have lower numbers.
+        for number in (0..is_included.len() as u32).rev() {
+            if is_included[number as usize] {
+                let before = records[number].replaces.iter().copied().chain(self.previous(number));
+                before.for_each(|before| is_included[before as usize] = true);
+            }
+        }
+        let (mut past, mut numbers) = (Tree::default(), vec![0; is_included.len()]);
+        for (number, record) in
+            records.iter().enumerate().take(is_included.len()).filter(|(number, _)| is_included[*number])
+        {
+            numbers[number] = past.records.len() as u32;
+            let node = record.node.clone().map(|node| super::Node { copy_of: None, ..node });
+            let replaces = record.replaces.iter().map(|number| numbers[*number as usize]).collect();
+            past.add(Record { node, replaces, status: EventStatus::Head, ..record.clone() });
+        }
+        past.update();
+        Some(past)
+    }
+
+    /// Returns the moment before the last change at or below `path`. Consecutive deletions by one author count as one change, so that the
+    /// deletion of a whole directory is one change.
+    pub fn before_last_change(&self, path: &RelPath) -> Option<Moment> {
+        let is_there = |record: &&Record| record.path == *path || record.path.is_below(path);
+        let mut latest = self.tree().records.latest_first().filter(is_there).map_while(|record| self.get(&record.id));
+        let last = latest.next()?;
+        let is_same = |event: &Event| {
+            let are_deletes = event.change.entry.is_none() && last.change.entry.is_none();
+            event.author == last.author && (are_deletes || event.time == last.time)
+        };
+        Some(Moment::Before(latest.take_while(is_same).last().map_or(last.id, |event| event.id)))
+    }
+
+    /// Returns the event ids that start with `digits`.
+    pub fn beginning_with<'a>(&'a self, digits: &'a str) -> impl Iterator<Item = EventId> + 'a {
+        let ids = self.tree().records.iter().map(|record| record.id);
+        ids.filter(move |id| id.to_string().starts_with(digits))
+    }
+}

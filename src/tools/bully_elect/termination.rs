@@ -1,0 +1,115 @@
+//! Terminates all processes of a command: SIGTERM first, then SIGKILL after a grace period.
+//!
+//! A command consists of its process group and the processes that have left the group ([`family`]). These processes are found by a mark in
+//! their environment, or as descendants of the guard or the elector, which both adopt orphans. The elector and the guard may terminate the
+//! same command concurrently.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, getpid, kill_process_group, test_kill_process_group};
+use tokio::time::Instant;
+
+use crate::defaults::{GROUP_PAUSE, GUARD_PATIENCE, MAX_LEADER_PAUSE};
+use crate::pool::family::{self, Process};
+
+/// Identifies the processes of a command.
+#[derive(Clone, Debug)]
+pub(super) struct Family {
+    /// Mark that the processes inherit in their environment.
+    pub(super) mark: String,
+    /// Process group of the command, once known. The kernel does not reuse this ID until the command is reaped.
+    pub(super) group: Option<Pid>,
+    /// All descendants of these processes belong to the family.
+    pub(super) roots: Vec<Pid>,
+    /// The guard's process, which does not belong to the family.
+    pub(super) excluded: Option<Pid>,
+}
+
+/// Returns true if this process already has children, for example because a shell started it with `exec`.
+pub(super) fn has_children() -> bool {
+    family::processes(Instant::now()).is_none_or(|all| !family::descendants(&all, getpid()).is_empty())
+}
+
+impl Family {
+    /// Sends SIGTERM immediately and SIGKILL at `kill_at`. Returns when all processes have exited.
+    pub(super) async fn terminate(&self, kill_at: Instant) {
+        let mut signalled = HashSet::new();
+        let mut seen = Vec::new();
+        let (mut is_killed, mut is_logged) = (false, false);
+        let mut pause = GROUP_PAUSE;
+        let mut empty_scans = 0;
+        self.signal_group(Signal::TERM);
+        self.signal_group(Signal::CONT); // a stopped process cannot handle SIGTERM
+        loop {
+            if !is_killed && Instant::now() >= kill_at {
+                is_killed = true;
+                pause = GROUP_PAUSE;
+                self.signal_group(Signal::KILL);
+                // A scan is slow on a busy machine, so kill the processes from the previous scan first.
+                self.signal_processes(&seen, true, &mut signalled);
+            }
+            if !is_logged && Instant::now() >= kill_at + GUARD_PATIENCE {
+                is_logged = true;
+                tracing::error!(
+                    "a process of the command still runs after SIGKILL, perhaps because it belongs to another user: waiting"
+                );
+            }
+            // Require two empty scans in a row, because a scan can miss a process that starts while the scan runs.
+            let looked = self.scan();
+            let is_empty = looked.as_ref().map_or_else(|| !self.has_group(), Vec::is_empty);
+            seen = looked.unwrap_or_default();
+            self.signal_processes(&seen, is_killed, &mut signalled);
+            empty_scans = if is_empty { empty_scans + 1 } else { 0 };
+            if empty_scans == 2 {
+                return;
+            }
+            if empty_scans == 0 {
+                let next = Instant::now() + pause;
+                tokio::time::sleep_until(if is_killed { next } else { next.min(kill_at) }).await;
+                pause = Duration::min(2 * pause, MAX_LEADER_PAUSE);
+            }
+        }
+    }
+
+    /// Returns the live processes of the family, or `None` if `/proc` is not available.
+    fn scan(&self) -> Option<Vec<Process>> {
+        let processes = family::processes(Instant::now())?;
+        let descendants: HashSet<_> =
+            self.roots.iter().flat_map(|root| family::descendants(&processes, *root)).collect();
+        let is_ours = |process: &&Process| {
+            let is_kin = self.is_in_group(process) || process.has(&self.mark) || descendants.contains(&process.pid());
+            is_kin && Some(process.pid()) != self.excluded && process.pid() != getpid()
+        };
+        Some(processes.iter().filter(is_ours).cloned().collect())
+    }
+
+    /// Sends SIGKILL to all processes in `seen` if `is_killed` is true. Otherwise sends SIGTERM once to each process outside the process
+    /// group, because the group has received SIGTERM already.
+    fn signal_processes(&self, seen: &[Process], is_killed: bool, signalled: &mut HashSet<Pid>) {
+        for process in seen {
+            if is_killed {
+                process.signal(Signal::KILL);
+            } else if !self.is_in_group(process) && signalled.insert(process.pid()) {
+                process.signal(Signal::TERM);
+                process.signal(Signal::CONT);
+            }
+        }
+    }
+
+    fn is_in_group(&self, process: &Process) -> bool {
+        self.group.is_some_and(|group| process.is_in(group))
+    }
+
+    fn has_group(&self) -> bool {
+        self.group.is_some_and(|group| test_kill_process_group(group).is_ok())
+    }
+
+    fn signal_group(&self, signal: Signal) {
+        if let Some(group) = self.group
+            && let Err(error) = kill_process_group(group, signal)
+        {
+            tracing::debug!("cannot send {signal:?} to process group {}: {error}", group.as_raw_pid());
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Bootstrapping: joins a network by querying known addresses until a node responds.
+
+use std::net::{Ipv6Addr, SocketAddr};
+
+use tokio::task::JoinSet;
+
+use super::node::{BootstrapState, NodeHandle};
+use crate::cli::args;
+use crate::defaults::DHT_ENTRANCE_PAUSES;
+use crate::kademlia::{Command, Endpoint, Family};
+use crate::net::address::resolve;
+use crate::net::advertise::local_toward;
+use crate::tools::counted;
+
+/// The public bootstrap nodes of BitTorrent's Mainline DHT.
+const MAINLINE: [&str; 4] =
+    ["router.bittorrent.com:6881", "dht.transmissionbt.com:6881", "dht.libtorrent.org:25401", "relay.pkarr.org:6881"];
+
+/// The options that select the bootstrap nodes.
+#[derive(Clone, Debug, clap::Args)]
+pub(in crate::tools) struct BootstrapOptions {
+    /// Address of any node of the network; separate several with commas
+    #[arg(long, env = "DHT_BOOTSTRAP", value_name = "HOST:PORT", value_delimiter = ',', value_parser = bootstrap)]
+    bootstrap: Vec<Option<String>>,
+    /// Join BitTorrent's public network, the Mainline DHT; netbelt has not been tested there
+    #[arg(long)]
+    pub(in crate::tools) mainline: bool,
+}
+
+/// Parses one address of `--bootstrap`. Returns `None` for an empty list element.
+fn bootstrap(text: &str) -> Result<Option<String>, String> {
+    if text.trim().is_empty() { Ok(None) } else { args::address(text).map(Some) }
+}
+
+impl BootstrapOptions {
+    /// Returns the `HOST:PORT` names of all bootstrap nodes.
+    pub(in crate::tools) fn names(&self) -> Vec<String> {
+        let mainline = MAINLINE.iter().filter(|_| self.mainline).map(|name| (*name).to_owned());
+        self.bootstrap.iter().flatten().cloned().chain(mainline).collect()
+    }
+}
+
+/// Returns the address families for a node that listens on `addr`.
+/// A node on `[::]` uses IPv4, and also IPv6 if the host has an IPv6 route or a bootstrap node has an IPv6 address.
+pub(in crate::tools) fn families(addr: SocketAddr, names: &[String]) -> Vec<Family> {
+    // The first global unicast address (RFC 4291, 2.4). It only serves to check for a route, and no packet is sent.
+    let somewhere = SocketAddr::from((Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0, 1), 9));
+    match addr {
+        SocketAddr::V4(_) => vec![Family::V4],
+        SocketAddr::V6(v6) if !v6.ip().is_unspecified() => vec![Family::V6],
+        SocketAddr::V6(_) => {
+            let has_v6 = names.iter().any(|name| name.starts_with('[')) || local_toward(somewhere).is_ok();
+            if has_v6 { vec![Family::V4, Family::V6] } else { vec![Family::V4] }
+        }
+    }
+}
+
+/// Bootstraps the node whenever it has no contacts, or has lost all contacts of an address family. Each attempt resolves `names` again, and
+/// attempts are repeated with exponential backoff.
+///
+/// `is_own` identifies the node's own address, which is skipped, so that all nodes can use the same list. If the first two attempts fail,
+/// the `remembered` nodes are queried too.
+pub(in crate::tools) async fn stay_joined(
+    node: NodeHandle,
+    names: Vec<String>,
+    remembered: Vec<SocketAddr>,
+    is_own: impl Fn(SocketAddr) -> bool,
+) {
+    let mut way = node.bootstrap_state().subscribe();
+    let (mut pause, mut told) = (*DHT_ENTRANCE_PAUSES.start(), String::new());
+    loop {
+        if way.wait_for(|way| !way.has_joined()).await.is_err() {
+            return;
+        }
+        let mut found = JoinSet::new();
+        for name in names.clone() {
+            found.spawn(async move { (resolve(&name).await, name) });
+        }
+        let (mut entrances, mut trouble) = (Vec::new(), Vec::new());
+        // Query each node as soon as its name is resolved, because DNS may be slow for the other names.
+        while let Some(Ok((found, name))) = found.join_next().await {
+            match found {
+                Err(error) => trouble.push(error.to_string()),
+                Ok(addrs) => {
+                    let before = entrances.len();
+                    entrances.extend(addrs.into_iter().filter(|addr| !is_own(*addr)).map(Endpoint::from));
+                    if entrances.len() > before {
+                        trouble.push(format!("no node answers at {name}"));
+                        if node.handle.request(Command::Bootstrap(entrances.clone())).await.is_err() {
+                            return;
+                        }
+                        node.bootstrap_state().send_modify(|way| way.has_addresses = true);
+                    }
+                }
+            }
+        }
+        trouble.sort(); // make the message independent of the order of DNS responses
+        let trouble = match &trouble[..] {
+            [one] => one.clone(),
+            [one, others @ ..] => {
+                let others = counted(others.len() as u64, "other bootstrap node");
+                format!("{one}; {others} cannot be reached either")
+            }
+            [] => return, // the list has no node other than this one
+        };
+        node.bootstrap_state().send_modify(|way| way.error.clone_from(&trouble));
+        if tokio::time::timeout(pause, way.wait_for(BootstrapState::has_joined)).await.is_ok() {
+            pause = *DHT_ENTRANCE_PAUSES.start();
+            continue;
+        }
+        let knows_none = || node.handle.inspect(|node| node.contacts().next().is_none());
+        if !remembered.is_empty() && pause > *DHT_ENTRANCE_PAUSES.start() && knows_none().await.unwrap_or(false) {
+            let all = entrances.iter().copied().chain(remembered.iter().copied().map(Endpoint::from)).collect();
+            if node.handle.request(Command::Bootstrap(all)).await.is_err() {
+                return;
+            }
+            node.bootstrap_state().send_modify(|way| (way.has_addresses, way.bypassed_nodes) = (true, Some(entrances)));
+        }
+        // Do not warn after the first attempt, because the other nodes may still be starting.
+        if pause > *DHT_ENTRANCE_PAUSES.start() && told != trouble && way.borrow().known.is_empty() {
+            tracing::warn!("{trouble}. Retrying until a node answers");
+            told = trouble;
+        }
+        pause = (2 * pause).min(*DHT_ENTRANCE_PAUSES.end());
+    }
+}

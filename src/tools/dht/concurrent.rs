@@ -1,0 +1,51 @@
+//! Runs many requests with adaptive concurrency.
+
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use crate::cli::Failure;
+use crate::defaults::DHT_CHUNKS_AT_ONCE;
+
+/// Initial and minimum number of concurrent requests.
+const MIN_CONCURRENCY: usize = 2;
+/// A request that takes longer than this was queued for a rate-limited node. Concurrency is then reduced, because more requests would time
+/// out.
+const SLOW: Duration = Duration::from_secs(4);
+
+/// Runs `work` concurrently for all items, and returns the results in order. Stops at the first failure, and returns it with the number of
+/// finished items.
+pub(in crate::tools) async fn run_all<T, R, F>(
+    all: Vec<T>,
+    show_progress: bool,
+    work: impl Fn(T) -> F,
+) -> Result<Vec<R>, (usize, Failure)>
+where
+    R: Send + 'static,
+    F: Future<Output = Result<R, Failure>> + Send + 'static,
+{
+    let bar = if show_progress { ProgressBar::new(all.len() as u64) } else { ProgressBar::hidden() };
+    let style =
+        ProgressStyle::with_template("[{bar:30}] {pos}/{len} chunks, {elapsed}").expect("the template is valid");
+    let bar = bar.with_style(style.progress_chars("=> ")).with_finish(ProgressFinish::AndClear); // also clears the bar after an error
+    let mut results: Vec<Option<R>> = all.iter().map(|_| None).collect();
+    let (mut left, mut under_way, mut done) = (all.into_iter().enumerate(), JoinSet::new(), 0);
+    let mut at_once = MIN_CONCURRENCY;
+    loop {
+        while under_way.len() < at_once
+            && let Some((at, one)) = left.next()
+        {
+            let (began, result) = (Instant::now(), work(one));
+            under_way.spawn(async move { (at, result.await, began.elapsed()) });
+        }
+        let Some(ended) = under_way.join_next().await else { break };
+        let (at, result, took) = ended.expect("no task is cancelled, and none panics");
+        at_once = if took < SLOW { at_once + 1 } else { at_once - 1 }.clamp(MIN_CONCURRENCY, DHT_CHUNKS_AT_ONCE);
+        results[at] = Some(result.map_err(|failure| (done, failure))?);
+        done += 1;
+        bar.inc(1);
+    }
+    Ok(results.into_iter().flatten().collect())
+}

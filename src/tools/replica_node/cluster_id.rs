@@ -1,0 +1,96 @@
+//! Determines the cluster ID. The leader that receives the first write generates the ID, and each follower adopts its leader's ID.
+//!
+//! A node without data never generates an ID. Otherwise a wiped node that is briefly the leader could pass a new ID to a follower that has
+//! the data of the old cluster but has not stored its ID yet. The other nodes of the old cluster would then reject both nodes.
+
+use std::sync::Arc;
+
+use tokio::sync::Notify;
+
+use crate::defaults::ASK_PAUSE;
+use crate::http::replica::ReplicaProtocol;
+use crate::http::roster::Roster;
+use crate::net::advertise::ServerAddress;
+use crate::net::driver::{Handle, Stopped};
+use crate::net::identity::cluster::Cluster;
+use crate::net::identity::random_id::RandomId;
+use crate::node_id::NodeId;
+use crate::replica::{Replica, RoleName};
+
+/// The task that determines and stores the cluster ID.
+pub(super) struct ClusterIdTask {
+    pub(super) cluster: Arc<Cluster>,
+    pub(super) roster: Arc<Roster<ReplicaProtocol>>,
+    pub(super) handle: Handle<Replica>,
+    pub(super) place: ServerAddress,
+    /// The random ID to use if this node creates the cluster.
+    pub(super) new_id: RandomId,
+    /// True if this node has never followed a leader. No other node can then have a cluster ID for this node's data.
+    pub(super) is_first: bool,
+    /// Notified when the role or the leader of the node changes.
+    pub(super) role_changed: Arc<Notify>,
+}
+
+/// The parts of the node's state that determine its cluster.
+struct LeaderState {
+    is_leader: bool,
+    leader: Option<NodeId>,
+    all_peers_alive: bool,
+}
+
+impl ClusterIdTask {
+    /// Keeps the cluster ID up to date until the node stops.
+    pub(super) async fn run(mut self) -> Result<(), Stopped> {
+        if !self.cluster.has_data() {
+            self.wait_for_data().await?;
+        }
+        loop {
+            let seen = self.handle.inspect(LeaderState::of).await?;
+            if self.learn(&seen).await {
+                self.role_changed.notified().await;
+            } else {
+                let _ = tokio::time::timeout(ASK_PAUSE, self.role_changed.notified()).await;
+            }
+        }
+    }
+
+    async fn wait_for_data(&mut self) -> Result<(), Stopped> {
+        let mut is_first = self.is_first;
+        let with_data = self.handle.until(move |machine| {
+            is_first &= machine.role() == RoleName::Leader || machine.leader().is_none();
+            (!machine.store().is_empty()).then_some(is_first)
+        });
+        self.is_first = with_data.await?;
+        self.cluster.set_has_data();
+        Ok(())
+    }
+
+    /// Determines the cluster ID and stores it. Returns false if the caller must try again.
+    async fn learn(&mut self, seen: &LeaderState) -> bool {
+        let found = match seen.leader {
+            None => return true,
+            Some(_) if seen.is_leader && self.cluster.info().is_some() => return true,
+            // An earlier leader may have generated an ID, which this node adopts from any connected peer. So use a new ID only if there was
+            // no earlier leader, or if all peers are connected.
+            Some(_) if seen.is_leader => {
+                let hears_all = seen.all_peers_alive && self.roster.unnamed().is_empty();
+                Some(self.new_id).filter(|_| self.is_first || hears_all)
+            }
+            Some(leader) => {
+                self.is_first = false;
+                self.roster.cluster_of(leader, &self.place).await.filter(|word| word.has_data).map(|word| word.id)
+            }
+        };
+        found.is_some_and(|id| self.cluster.set_id(id).inspect_err(|error| tracing::debug!("{error}")).is_ok())
+    }
+}
+
+impl LeaderState {
+    fn of(machine: &Replica) -> Self {
+        Self {
+            is_leader: machine.role() == RoleName::Leader,
+            leader: machine.leader(),
+            all_peers_alive: machine.peers().all(|(_, alive)| alive),
+        }
+    }
+}

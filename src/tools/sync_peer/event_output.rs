@@ -1,0 +1,235 @@
+//! Prints synchronisation events as log lines or as JSON.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::paths::{path_event, put_path};
+use crate::cli::{Failure, Output};
+use crate::merge::DeviceId;
+use crate::sync::Notice;
+use crate::tools::counted;
+
+/// Maximum number of changes logged at info level until the directory is up to date again. A first synchronisation may have thousands.
+const MAX_LOGGED_CHANGES: usize = 100;
+
+/// An event during the synchronisation of a directory.
+pub(super) enum Event<'a> {
+    Notice(&'a Notice),
+    /// A peer has connected.
+    Joined(DeviceId),
+    /// The connection of a peer has ended.
+    Left(DeviceId),
+    /// All files have been compared with the index.
+    Scanned {
+        files: usize,
+        took: Duration,
+    },
+}
+
+pub(super) struct EventPrinter {
+    /// The destination of JSON lines. If `None`, only warnings are logged.
+    output: Option<Output>,
+    /// The name of the directory, if the process synchronises more than one.
+    dir: Option<String>,
+    /// Number of changes since the directory was last up to date.
+    changes: Cell<usize>,
+    totals: Cell<Totals>,
+}
+
+/// Counters since the start of the process, for the summary.
+#[derive(Clone, Copy, Debug, Default)]
+struct Totals {
+    /// Changes in this directory.
+    sent: u64,
+    /// Changes by peers.
+    received: u64,
+    /// Bytes of the files that peers have changed.
+    bytes: u64,
+    conflicts: u64,
+}
+
+impl EventPrinter {
+    /// With `--json`, all events go to stdout and include `dir` if it is set. Otherwise they are logged to stderr.
+    pub(super) fn new(output: &Output, dir: Option<String>) -> Self {
+        Self { output: Some(output.clone()), dir, changes: Cell::default(), totals: Cell::default() }
+    }
+
+    /// Prints a JSON `error` event when one of several directories has failed.
+    pub(super) fn failed(&self, Failure { kind, message }: &Failure) {
+        self.print_json(|| json!({ "event": "error", "kind": kind.as_str(), "message": message }));
+    }
+
+    /// Creates a printer that logs only warnings, for commands that print their own result.
+    pub(super) fn warnings_only() -> Self {
+        Self { output: None, dir: None, changes: Cell::default(), totals: Cell::default() }
+    }
+
+    /// Prints a JSON line if `--json` is set.
+    fn print_json(&self, json: impl FnOnce() -> Value) {
+        if let Some(output) = self.output.as_ref().filter(|output| output.is_json()) {
+            let mut json = json();
+            if let Some(dir) = &self.dir {
+                json["dir"] = dir.as_str().into();
+            }
+            let _ = output.line(&json.to_string()); // a closed stdout must not stop the synchronisation
+        }
+    }
+
+    /// Prints the final JSON `summary` event.
+    pub(super) fn summary(&self, took: Duration) {
+        let Totals { sent, received, bytes, conflicts } = self.totals.get();
+        self.print_json(|| {
+            json!({
+                "event": "summary", "sent": sent, "received": received, "received_bytes": bytes, "conflicts": conflicts,
+                "seconds": took.as_secs_f64(),
+            })
+        });
+    }
+
+    fn count(&self, notice: &Notice) {
+        let mut totals = self.totals.get();
+        match notice {
+            Notice::Sent { .. } => totals.sent += 1,
+            Notice::Received { bytes, .. } => {
+                totals.received += 1;
+                totals.bytes += bytes.unwrap_or_default();
+            }
+            Notice::Conflict { .. } => totals.conflicts += 1,
+            _ => {}
+        }
+        self.totals.set(totals);
+    }
+
+    pub(super) fn print(&self, event: &Event<'_>) {
+        let notice = match event {
+            Event::Notice(notice) => notice,
+            Event::Joined(id) => {
+                return self.print_json(|| json!({ "event": "peer", "id": id.to_string(), "connected": true }));
+            }
+            Event::Left(id) => {
+                return self.print_json(|| json!({ "event": "peer", "id": id.to_string(), "connected": false }));
+            }
+            Event::Scanned { files, took } => {
+                return self.print_json(|| json!({ "event": "scan", "files": files, "seconds": took.as_secs_f64() }));
+            }
+        };
+        self.count(notice);
+        if self.output.as_ref().is_some_and(Output::is_json) {
+            return self.print_json(|| json(notice));
+        }
+        match (text(notice), notice) {
+            ((true, text), _) => tracing::warn!("{text}"),
+            _ if self.output.is_none() => {}
+            ((_, text), Notice::Sent { .. } | Notice::Received { .. }) => {
+                let before = self.changes.replace(self.changes.get() + 1);
+                if before < MAX_LOGGED_CHANGES { tracing::info!("{text}") } else { tracing::debug!("{text}") }
+            }
+            ((_, text), Notice::Idle { .. }) => match self.changes.take() {
+                0..=MAX_LOGGED_CHANGES => tracing::info!("{text}"),
+                all => {
+                    let more = counted((all - MAX_LOGGED_CHANGES) as u64, "change");
+                    tracing::info!("{text}; not listed above: {more} (-v lists them)");
+                }
+            },
+            ((_, text), _) => tracing::info!("{text}"),
+        }
+    }
+}
+
+/// Returns whether the notice is a warning, and its message.
+pub(super) fn text(notice: &Notice) -> (bool, String) {
+    let (warning, info) = (|text| (true, text), |text| (false, text));
+    match notice {
+        Notice::Sent { path, bytes: Some(bytes) } => {
+            info(format!("changed here: {path}, {}", counted(*bytes, "byte")))
+        }
+        Notice::Sent { path, bytes: None } => info(format!("deleted here: {path}")),
+        Notice::Received { path, bytes: Some(bytes), after } => {
+            let (size, after) = (counted(*bytes, "byte"), after.as_millis());
+            info(format!("received {path}, {size}, in {after} ms"))
+        }
+        Notice::Received { path, bytes: None, .. } => info(format!("deleted by a peer: {path}")),
+        Notice::Idle { files, .. } => info(format!("up to date: {}", counted(*files as u64, "file"))),
+        Notice::Busy { path } => info(format!("{path} changed while it was read, and will be read again")),
+        Notice::Restored { path } => info(format!("restored {path}")),
+        Notice::NotRestored { path, why } => warning(format!("cannot restore {path}: {why}")),
+        Notice::Cleaned { contents, bytes, is_dry, .. } => {
+            let verb = if *is_dry { "counted" } else { "removed" };
+            info(format!("{verb} {}, {}", counted(*contents as u64, "history file"), counted(*bytes, "byte")))
+        }
+        Notice::Conflict { path, copy } => warning(format!("two peers changed {path}: the other version is in {copy}")),
+        Notice::Skipped { path, why } => warning(format!("{path}: {why}")),
+        Notice::Doubtful { files, of } => warning(format!(
+            "the deletion of {} out of {of} is held back: to confirm it, use sync-peer wait DIR --yes-delete",
+            counted(*files as u64, "file")
+        )),
+        Notice::Offence { peer, what } => warning(format!("peer {peer} breaks the protocol: {what}")),
+        Notice::Refused { device } => {
+            warning(format!("ignored a change by peer {device}, which is read-only"))
+        }
+        Notice::ReadOnly { peer } => {
+            info(format!("peer {peer} ignores changes that are made here, because it trusts this directory as read-only"))
+        }
+        Notice::BadRule { why } => warning(why.clone()),
+        Notice::Forked { device } => {
+            warning(format!("peer {device} continued from a copy or backup of its directory: the changes of both are kept"))
+        }
+        Notice::Rescued { path } => warning(format!(
+            "a file that was saved while sync-peer was killed has lost its name: it is {path}, please rename it"
+        )),
+        Notice::Forgotten { contents } => {
+            info(format!("removed {} for good, after sync-peer forget", counted(*contents as u64, "version")))
+        }
+        Notice::Brought { content, is_here: true } => info(format!("received the old version {content}")),
+        Notice::Brought { content, is_here: false } => info(format!("no connected peer has the old version {content}")),
+        Notice::Recovered => info("checked all files after a power failure".to_owned()),
+        Notice::Reborn { .. } => warning(
+            "peers have changes by this directory that are missing in its log, as after a restore from a backup: they are fetched"
+                .to_owned(),
+        ),
+        Notice::Cut { bytes } => {
+            warning(format!("removed an incomplete write of {bytes} bytes from the end of the log; no peer has received it"))
+        }
+    }
+}
+
+/// Returns the notice as a JSON event.
+pub(super) fn json(notice: &Notice) -> Value {
+    match notice {
+        Notice::Sent { path, bytes: Some(bytes) } => path_event("send", path, json!({ "bytes": bytes })),
+        Notice::Sent { path, bytes: None } => path_event("delete", path, json!({ "here": true })),
+        Notice::Received { path, bytes: Some(bytes), after } => {
+            path_event("receive", path, json!({ "bytes": bytes, "ms": after.as_millis() as u64 }))
+        }
+        Notice::Received { path, bytes: None, .. } => path_event("delete", path, json!({ "here": false })),
+        Notice::Idle { files, paths } => json!({ "event": "idle", "files": files, "paths": paths }),
+        Notice::Busy { path } => path_event("busy", path, json!({})),
+        Notice::Conflict { path, copy } => {
+            let mut json = path_event("conflict", path, json!({}));
+            put_path(&mut json, "copy", copy);
+            json
+        }
+        Notice::Skipped { path, why } => path_event("skip", path, json!({ "why": why })),
+        Notice::Doubtful { files, of } => json!({ "event": "doubt", "files": files, "of": of }),
+        Notice::Offence { peer, what } => json!({ "event": "offence", "id": peer.to_string(), "what": what }),
+        Notice::Refused { device } => json!({ "event": "refused", "id": device.to_string() }),
+        Notice::ReadOnly { peer } => json!({ "event": "read_only", "id": peer.to_string() }),
+        Notice::BadRule { why } => json!({ "event": "bad_rule", "why": why }),
+        Notice::Restored { path } => path_event("restore", path, json!({})),
+        Notice::NotRestored { path, why } => path_event("skip", path, json!({ "why": why })),
+        Notice::Cleaned { contents, bytes, left, is_dry } => {
+            json!({ "event": "gc", "contents": contents, "bytes": bytes, "left": left, "dry_run": is_dry })
+        }
+        Notice::Forked { device } => json!({ "event": "forked", "id": device.to_string() }),
+        Notice::Rescued { path } => path_event("rescued", path, json!({})),
+        Notice::Forgotten { contents } => json!({ "event": "forget", "contents": contents }),
+        Notice::Brought { content, is_here } => {
+            json!({ "event": "bring", "content": content.to_string(), "found": is_here })
+        }
+        Notice::Recovered => json!({ "event": "recovered" }),
+        Notice::Reborn { .. } => json!({ "event": "reborn" }),
+        Notice::Cut { bytes } => json!({ "event": "cut", "bytes": bytes }),
+    }
+}

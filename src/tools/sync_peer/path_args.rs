@@ -1,0 +1,128 @@
+//! Resolves the directory and path arguments of a command.
+
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use clap::{CommandFactory, Parser};
+
+use super::args::{Args, Command};
+use super::log::read_log;
+use crate::cli::Failure;
+use crate::merge::RelPath;
+
+/// Adds the DIR argument if the command line has none and the working directory is inside a synchronised directory.
+pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
+    let command = Args::command();
+    let Some(name) =
+        given.iter().position(|word| word.to_str().is_some_and(|word| command.find_subcommand(word).is_some()))
+    else {
+        return given;
+    };
+    let is_prepared = |dir: &Path| dir.join(".sync/folder.json").exists();
+    let names_one = |args: &Args| matches!(args.what, Command::Init { .. }) || is_prepared(args.what.dir());
+    let here = std::env::current_dir().unwrap_or_default();
+    let Some(root) = here.ancestors().find(|dir| is_prepared(dir)) else { return given };
+    // Treat an argument as DIR if it is a synchronised directory, or an absolute path outside `root`. A script may have passed DIR and
+    // omitted the next argument.
+    let takes_only_dirs = given[name] == "run" || given[name] == "once";
+    let is_dir = |word: &OsString| {
+        let word = Path::new(word);
+        word.is_absolute() && (takes_only_dirs || !word.starts_with(root)) || is_prepared(word)
+    };
+    if given[name + 1..].iter().any(is_dir) {
+        return given;
+    }
+    if given[name] == "init" || Args::try_parse_from(&given).is_ok_and(|args| names_one(&args)) {
+        return given;
+    }
+    let mut below = OsString::from("--below=");
+    below.push(here.strip_prefix(root).unwrap_or(&here));
+    let mut complete = given.clone();
+    complete.splice(name + 1..name + 1, [below, root.into()]);
+    if Args::try_parse_from(&complete).is_ok() { complete } else { given }
+}
+
+/// Converts a path argument to a path relative to the synchronised directory `dir`.
+///
+/// If DIR was omitted, `below` is the working directory relative to `dir`, and `path` is relative to `below`. Otherwise `path` is relative
+/// to `dir`, or starts with `dir`, as shell completion produces it.
+pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result<RelPath, Failure> {
+    if path.is_empty() {
+        let why = "the path is empty, perhaps because a variable is not set: use . for the whole directory";
+        return Err(Failure::usage(why));
+    }
+    if Path::new(path).is_absolute() {
+        let root = std::path::absolute(dir).unwrap_or_default();
+        return reject_root(
+            normalise(Path::new(path).strip_prefix(root).unwrap_or_else(|_| Path::new(path)), path)?,
+            path,
+        );
+    }
+    if let Some(below) = below {
+        return normalise(&Path::new(below).join(path), path);
+    }
+    let whole = normalise(Path::new(path), path);
+    let Ok(rest) = Path::new(path).strip_prefix(dir) else { return whole };
+    let rest = normalise(rest, path);
+    match (&whole, &rest) {
+        // The path is ambiguous if the log has a subdirectory with the same name as `dir`. Prefer that subdirectory.
+        (Ok(whole_path), Ok(rest)) if whole_path != rest => {
+            let paths = read_log(dir, false)?.paths();
+            let is_known =
+                paths.range(whole_path..).next().is_some_and(|at| at == whole_path || at.is_below(whole_path));
+            if is_known { whole } else { reject_root(rest.clone(), path) }
+        }
+        _ => rest,
+    }
+}
+
+/// Like [`path_in`], but rejects a path that can refer to two files. Used by commands that cannot be undone.
+pub(super) fn unambiguous_path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result<RelPath, Failure> {
+    let found = path_in(dir, below, path)?;
+    if below.is_some() || Path::new(path).is_absolute() {
+        return Ok(found);
+    }
+    let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let other =
+        absolute(Path::new(path)).strip_prefix(absolute(dir)).ok().and_then(|other| normalise(other, path).ok());
+    let Some(other) = other.filter(|other| *other != found) else { return Ok(found) };
+    if read_log(dir, false)?.paths().range(&other..).next().is_some_and(|at| *at == other || at.is_below(&other)) {
+        let (dir, path) = (dir.display(), path.to_string_lossy());
+        return Err(Failure::usage(format!(
+            "'{path}' can mean {dir}/{found} or {dir}/{other}: pass the absolute path of the file"
+        )));
+    }
+    Ok(found)
+}
+
+/// Rejects a path that is the synchronised directory itself, because a script may pass the directory twice by mistake.
+fn reject_root(found: RelPath, given: &OsStr) -> Result<RelPath, Failure> {
+    if found.is_root() {
+        let why = format!("'{}' is the directory itself: use . for all of its files", given.to_string_lossy());
+        return Err(Failure::usage(why));
+    }
+    Ok(found)
+}
+
+/// Resolves `.` and `..`.
+fn normalise(path: &Path, given: &OsStr) -> Result<RelPath, Failure> {
+    use std::path::Component::{CurDir, Normal, ParentDir, Prefix, RootDir};
+    let bad = |why: &dyn std::fmt::Display| {
+        Failure::usage(format!("'{}' is not a path in the directory: {why}", given.to_string_lossy()))
+    };
+    let mut names = PathBuf::new();
+    for component in path.components() {
+        match component {
+            Normal(name) => names.push(name),
+            CurDir => {}
+            ParentDir if names.pop() => {}
+            ParentDir => return Err(bad(&"it leads out of it")),
+            RootDir | Prefix(_) => return Err(bad(&"it is absolute")),
+        }
+    }
+    if names.as_os_str().is_empty() {
+        return Ok(RelPath::root());
+    }
+    RelPath::new(names.as_os_str().as_bytes().to_vec()).map_err(|why| bad(&why))
+}

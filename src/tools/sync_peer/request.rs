@@ -1,0 +1,308 @@
+//! Requests from other `sync-peer` commands to the process that synchronises a directory, and their handling.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::{Duration, UNIX_EPOCH};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::sync::oneshot;
+
+use super::event_output;
+use super::paths::path_event;
+use super::recent_notices::RecentNotices;
+use super::status::SyncStatus;
+use crate::folder::Disk;
+use crate::merge::{ContentId, DeviceId, EventId, History, Moment, RelPath, WallTime};
+use crate::sync::{Engine, Keep, Notice};
+use crate::wire::hex;
+
+/// A request on the control socket. Both processes must be the same version of netbelt.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(tag = "ask", rename_all = "snake_case")]
+pub(super) enum Request {
+    /// Returns the synchronisation status.
+    Status,
+    /// Reloads the list of trusted peers.
+    Trust,
+    /// Returns the data for `top`: the status, the pending downloads, and all notices except the first `after`.
+    Watch { after: u64 },
+    /// Waits until `peers` are in sync, or all connected peers if the list is empty. `yes_delete` confirms a mass deletion of up to that
+    /// number of files.
+    Wait { peers: Vec<String>, yes_delete: Option<usize> },
+    /// Confirms a mass deletion of up to this number of files.
+    Confirm { files: usize },
+    /// Restores `path` (in hexadecimal) and everything below it to the time or event `at`. The default is the version before the last
+    /// change.
+    Restore { path: String, at: Option<String> },
+    /// Fetches old versions from peers. Each element is a content id and its size in bytes.
+    Bring { contents: Vec<(String, u64)> },
+    /// Deletes all versions of `path` (in hexadecimal) on all peers.
+    Forget { path: String },
+    /// Removes old versions that exceed the limits. With `is_dry`, only counts them.
+    Clean { keep: Duration, bytes: u64, is_dry: bool },
+}
+
+/// Maximum number of pending downloads, and of conflict copies, that a response to `Watch` lists.
+const MAX_LISTED: usize = 20;
+
+/// The result of a request as JSON, or an error message for the user.
+pub(super) type Response = Result<Value, String>;
+
+/// A request that has no response yet.
+pub(super) struct PendingRequest {
+    state: RequestState,
+    answer: Option<oneshot::Sender<Response>>,
+}
+
+enum RequestState {
+    /// Waits until these peers are in sync.
+    Peers(BTreeSet<String>),
+    /// Waits for the scan to finish before the restore starts.
+    ToRestore { path: String, at: Option<String> },
+    /// Waits for the scan to finish before the path is forgotten.
+    ToForget { path: String },
+    /// Waits until all versions of these paths are deleted locally.
+    Forgetting(Vec<RelPath>),
+    /// Waits until these contents are fetched.
+    Fetching(BTreeSet<ContentId>),
+    /// Waits until the paths in `left` are restored.
+    Restoring { left: BTreeSet<RelPath>, done: Vec<Value>, failed: Vec<Value> },
+    /// Waits until the removal of old versions has finished.
+    Cleaning,
+    /// The response is ready to be sent.
+    Done(Response),
+}
+
+/// Confirms the deletion of up to `files` files, counting both held-back deletions and files that the next scan finds missing.
+fn confirm_deletes(engine: &mut Engine<Disk>, files: usize) {
+    let held = engine.doubtful_deletes().unwrap_or_default();
+    engine.allow_held(files);
+    engine.allow_missing(files.saturating_sub(held));
+}
+
+impl PendingRequest {
+    /// Starts to handle a request.
+    pub(super) fn new(
+        question: Request,
+        answer: oneshot::Sender<Response>,
+        engine: &mut Engine<Disk>,
+        standing: &SyncStatus,
+        recent: &RecentNotices,
+    ) -> Self {
+        let state = match question {
+            Request::Trust => RequestState::Done(Ok(Value::Null)), // the caller has already reloaded the list
+            Request::Status => RequestState::Done(Ok(standing.json())),
+            Request::Watch { after } => RequestState::Done(Ok(watch_response(engine, standing, recent, after))),
+            Request::Confirm { files } => {
+                confirm_deletes(engine, files);
+                RequestState::Done(Ok(Value::Null))
+            }
+            Request::Wait { peers, yes_delete } => {
+                match yes_delete {
+                    Some(files) => confirm_deletes(engine, files),
+                    None => engine.scan_all(), // include files that were saved a moment ago
+                }
+                engine.hurry();
+                RequestState::Peers(peers.into_iter().collect())
+            }
+            Request::Restore { path, at } => {
+                engine.scan_all();
+                RequestState::ToRestore { path, at }
+            }
+            Request::Bring { contents } => {
+                let contents: Vec<_> =
+                    contents.into_iter().filter_map(|(content, size)| Some((content.parse().ok()?, size))).collect();
+                let begun = contents.iter().try_for_each(|(content, size)| engine.bring(*content, *size));
+                match begun {
+                    Ok(()) => RequestState::Fetching(contents.into_iter().map(|(content, _)| content).collect()),
+                    Err(error) => RequestState::Done(Err(error.to_string())),
+                }
+            }
+            Request::Forget { path } => {
+                engine.scan_all();
+                RequestState::ToForget { path }
+            }
+            Request::Clean { keep, bytes, is_dry } => {
+                engine.clean(Keep { age: keep, bytes }, is_dry);
+                RequestState::Cleaning
+            }
+        };
+        Self { state, answer: Some(answer) }
+    }
+
+    /// Advances a restore or forget request while the engine is idle. Returns true if the engine has new work.
+    pub(super) fn advance(&mut self, engine: &mut Engine<Disk>) -> io::Result<bool> {
+        if let RequestState::Forgetting(paths) = &self.state {
+            if engine.has_forgotten(paths) {
+                let all = |event: &str, paths: &[RelPath]| -> Vec<_> {
+                    paths.iter().map(|path| path_event(event, path, json!({}))).collect()
+                };
+                let same = all("same", &engine.history().paths_with_forgotten_content(paths));
+                self.state = RequestState::Done(Ok(json!({ "forgotten": all("forget", paths), "same": same })));
+            }
+            return Ok(false);
+        }
+        if !engine.has_looked() {
+            return Ok(false);
+        }
+        let versions = match &self.state {
+            RequestState::ToRestore { path, at } => {
+                // A damaged file or a held-back deletion is not in the log, but counts as the last change.
+                let unlogged = match path_of(path) {
+                    Ok(path) if at.is_none() => match engine.find_damage(&path)? {
+                        Some(entry) => vec![(path, entry)],
+                        None => engine.held_back(&path),
+                    },
+                    _ => Vec::new(),
+                };
+                if unlogged.is_empty() { versions(engine.history(), path, at.as_deref()) } else { Ok(unlogged) }
+            }
+            RequestState::ToForget { path } => {
+                let forgotten = match path_of(path) {
+                    Ok(path) => engine.forget(&path)?.map_err(|error| error.to_string()),
+                    Err(why) => Err(why),
+                };
+                self.state = match forgotten {
+                    Ok(paths) if paths.is_empty() => RequestState::Done(Err("the log has no such path".to_owned())),
+                    Ok(paths) => RequestState::Forgetting(paths),
+                    Err(why) => RequestState::Done(Err(why)),
+                };
+                return Ok(true);
+            }
+            _ => return Ok(false),
+        };
+        match versions {
+            Err(why) => self.state = RequestState::Done(Err(why)),
+            Ok(versions) => {
+                let left = versions.iter().map(|(path, _)| path.clone()).collect();
+                self.state = RequestState::Restoring { left, done: Vec::new(), failed: Vec::new() };
+                for (path, entry) in versions {
+                    engine.restore(path, entry)?;
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Updates the state of the request from a notice of the engine.
+    pub(super) fn on_notice(&mut self, notice: &Notice) {
+        match (&mut self.state, notice) {
+            (RequestState::Restoring { left, done, .. }, Notice::Restored { path }) => {
+                done.extend(left.take(path).map(|path| path_event("restore", &path, json!({}))));
+            }
+            (RequestState::Restoring { left, failed, .. }, Notice::NotRestored { path, why }) => {
+                failed.extend(left.take(path).map(|path| path_event("skip", &path, json!({ "why": why }))));
+            }
+            (RequestState::Fetching(left), Notice::Brought { content, .. }) => drop(left.take(content)),
+            (RequestState::Cleaning, Notice::Cleaned { contents, bytes, left, .. }) => {
+                self.state = RequestState::Done(Ok(json!({ "contents": contents, "bytes": bytes, "left": left })));
+            }
+            _ => {}
+        }
+    }
+
+    /// Sends the response if it is ready. Returns true if the request is finished or its client has disconnected.
+    /// `idle_status` is `None` while the engine is busy.
+    pub(super) fn try_respond(&mut self, idle_status: Option<&SyncStatus>) -> bool {
+        if self.answer.as_ref().is_none_or(oneshot::Sender::is_closed) {
+            return true;
+        }
+        let answer = match &mut self.state {
+            RequestState::Done(answer) => std::mem::replace(answer, Ok(Value::Null)),
+            RequestState::Restoring { left, done, failed } if left.is_empty() => {
+                Ok(json!({ "restored": done, "not": failed }))
+            }
+            RequestState::Fetching(left) if left.is_empty() => Ok(Value::Null),
+            RequestState::Peers(peers) => match idle_status {
+                Some(now) if now.are_in_sync(peers) => Ok(now.json()),
+                _ => return false,
+            },
+            RequestState::Fetching(_)
+            | RequestState::Forgetting(_)
+            | RequestState::ToForget { .. }
+            | RequestState::ToRestore { .. }
+            | RequestState::Restoring { .. }
+            | RequestState::Cleaning => return false,
+        };
+        let answered = self.answer.take().map(|asker| asker.send(answer));
+        drop(answered); // the client may have disconnected
+        true
+    }
+}
+
+/// Builds the response to a `Watch` request, which `top` displays.
+fn watch_response(engine: &Engine<Disk>, standing: &SyncStatus, recent: &RecentNotices, after: u64) -> Value {
+    let mut coming: Vec<_> = engine.coming().collect();
+    // List the downloads that have started first.
+    coming.sort_by_key(|(path, left, size)| (left == size, *path));
+    let coming = coming.into_iter().take(MAX_LISTED);
+    let coming = coming.map(|(path, left, size)| json!({ "path": path.to_string(), "left": left, "bytes": size }));
+    let copies: Vec<_> = engine.history().tree().conflicts().map(|(copy, _)| copy.to_string()).collect();
+    let told = recent.after(after).map(|notice| {
+        let (must, text) = event_output::text(notice);
+        json!({ "must": must, "text": text, "event": event_output::json(notice) })
+    });
+    let mut now = standing.json();
+    now["files"] = engine.files().into();
+    now["conflicts"] = copies.len().into();
+    now["coming"] = coming.collect();
+    now["copies"] = copies.into_iter().take(MAX_LISTED).collect();
+    now["told"] = told.collect();
+    now["count"] = recent.count().into();
+    now
+}
+
+fn path_of(hexadecimal: &str) -> Result<RelPath, String> {
+    let bytes = hex::parse(hexadecimal.as_bytes())?;
+    if bytes.is_empty() { Ok(RelPath::root()) } else { RelPath::new(bytes).map_err(|bad| bad.to_string()) }
+}
+
+/// Returns the entries that `path` and everything below it had at the time or event `at`.
+fn versions(history: &History, path: &str, at: Option<&str>) -> Result<Vec<(RelPath, crate::merge::Entry)>, String> {
+    let path = path_of(path)?;
+    let last = history.before_last_change(&path);
+    let last = last.ok_or_else(|| format!("the log has no path '{path}': pass a path relative to the directory"))?;
+    let moment = at.map_or(Ok(last), |at| parse_moment(history, at))?;
+    let past = history.past(moment).ok_or("the log does not have this event")?;
+    let here = past.at(&path).map(|node| (path.clone(), node.entry.clone()));
+    let below = past.below(&path).map(|(path, node)| (path.clone(), node.entry.clone()));
+    let versions: Vec<_> = here.into_iter().chain(below).collect();
+    if versions.is_empty() {
+        return Err(format!("'{path}' did not exist at this time: sync-peer log lists its changes"));
+    }
+    Ok(versions)
+}
+
+/// Parses a time (`2026-01-02T03:04:05Z`), an age (`2h`) or a prefix of an event id.
+pub(super) fn parse_moment(history: &History, at: &str) -> Result<Moment, String> {
+    // `1234567d` is both a valid id prefix and a valid age. Prefer the id, because such an age is implausible.
+    if at.len() >= 8
+        && let [event] = history.beginning_with(at).take(2).collect::<Vec<_>>()[..]
+    {
+        return Ok(Moment::After(event));
+    }
+    if let Ok(WallTime(nanos)) = at.parse() {
+        // Times are printed in whole seconds, so a time without a fraction includes all events of that second.
+        let rest = if at.contains('.') { 0 } else { 999_999_999 };
+        return Ok(Moment::At(WallTime(nanos.saturating_add(rest))));
+    }
+    if let Ok(ago) = humantime::parse_duration(at) {
+        let then = UNIX_EPOCH.elapsed().ok().and_then(|now| now.checked_sub(ago));
+        let nanos = then.and_then(|then| i64::try_from(then.as_nanos()).ok());
+        return nanos.map(|nanos| Moment::At(WallTime(nanos))).ok_or_else(|| format!("'{at}' ago was before 1970"));
+    }
+    let events: Vec<EventId> = history.beginning_with(at).take(2).collect();
+    match events[..] {
+        [event] if at.len() >= 4 => Ok(Moment::After(event)),
+        [_, ..] => Err(format!("'{at}' is too short to identify an event: pass more digits of its id")),
+        [] => Err(format!(
+            "'{at}' is not a time (2026-01-02T03:04:05Z), an age (2h) or an event: sync-peer log lists the events"
+        )),
+    }
+}
+
+/// Converts device ids to the strings that requests contain.
+pub(super) fn id_strings<'a>(peers: impl IntoIterator<Item = &'a DeviceId>) -> Vec<String> {
+    peers.into_iter().map(ToString::to_string).collect()
+}

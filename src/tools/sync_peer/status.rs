@@ -1,0 +1,71 @@
+//! The synchronisation status of a directory, as `status`, `wait`, `once` and `top` use it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use super::paths::display_path;
+use crate::cli::{Failure, Kind};
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct SyncStatus {
+    /// For each connected peer, whether it has the same files on its disk.
+    pub(super) peers: BTreeMap<String, bool>,
+    /// Connected peers that are blocked: no work remains, but some files cannot be synchronised with them.
+    pub(super) blocked: BTreeSet<String>,
+    /// Connected read-only peers that have made changes, which this directory rejects.
+    pub(super) refused: BTreeSet<String>,
+    /// Connected peers that ignore the changes of this directory, because they trust it as read-only.
+    pub(super) ignoring: BTreeSet<String>,
+    /// True if the local files match the log, except for files that cannot be synchronised.
+    pub(super) is_settled: bool,
+    /// Paths that cannot be synchronised, as JSON objects with the path and the reason.
+    pub(super) skipped: Vec<Value>,
+    /// Number of files and of bytes that remain to be downloaded.
+    pub(super) remaining: (usize, u64),
+}
+
+impl SyncStatus {
+    /// Returns true if no local work remains and all `peers` are in sync. An empty set means all connected peers, and requires at least
+    /// one.
+    pub(super) fn are_in_sync(&self, peers: &BTreeSet<String>) -> bool {
+        let all_named = peers.iter().all(|peer| self.peers.get(peer) == Some(&true));
+        let all_here = !self.peers.is_empty() && self.peers.values().all(|is_in_step| *is_in_step);
+        self.is_settled && if peers.is_empty() { all_here } else { all_named }
+    }
+
+    /// Returns true if no local work remains, at least one peer is connected, and all connected peers are blocked.
+    pub(super) fn are_all_blocked(&self) -> bool {
+        self.is_settled && !self.peers.is_empty() && self.peers.keys().all(|peer| self.blocked.contains(peer))
+    }
+
+    /// Returns the status as JSON for the control socket.
+    pub(super) fn json(&self) -> Value {
+        json!({
+            "peers": self.peers, "lacking": self.blocked, "refused": self.refused, "settled": self.is_settled, "skipped": self.skipped,
+            "ignoring": self.ignoring, "left": { "files": self.remaining.0, "bytes": self.remaining.1 },
+        })
+    }
+}
+
+/// Fails with exit code 1 if the status `now` has skipped files. The error lists each path with its reason.
+pub(super) fn fail_if_skipped(now: &Value) -> Result<(), Failure> {
+    let all = now["skipped"].as_array().into_iter().flatten();
+    let lines: Vec<_> =
+        all.map(|one| format!("  {}: {}", display_path(one), one["why"].as_str().unwrap_or_default())).collect();
+    if lines.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::new(Kind::No, format!("some files could not be synchronised:\n{}", lines.join("\n"))))
+}
+
+/// Returns true if no local work remains, at least one of `peers` is blocked, and the rest are in sync. An empty list means all connected
+/// peers.
+pub(super) fn is_blocked(now: &Value, peers: &[String]) -> bool {
+    let lacking: BTreeSet<_> = now["lacking"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    let connected = now["peers"].as_object().into_iter().flat_map(serde_json::Map::keys);
+    let peers: Vec<_> = if peers.is_empty() { connected.collect() } else { peers.iter().collect() };
+    now["settled"] == true
+        && peers.iter().any(|peer| lacking.contains(peer.as_str()))
+        && peers.iter().all(|peer| lacking.contains(peer.as_str()) || now["peers"][peer.as_str()] == true)
+}

@@ -1,0 +1,95 @@
+//! Converts the changes of a path to a trace for `netsim draw`, with one lane per device and one colour per version.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::device_names::{DeviceNames, format_time, short_id};
+use super::home::Home;
+use super::log::read_log;
+use super::report::{logged_path, unknown_path_error};
+use crate::cli::{Failure, Output};
+use crate::merge::{DeviceId, Entry, Event, EventId, RelPath, Rule, Why};
+use crate::sim::jsonl;
+use crate::sim::observe::{Label, Look, facts};
+use crate::sim::trace::{Flight, Moment, What};
+
+/// Prints the trace for `path`. If a device replaced the version of another device, an arrow shows that it had received that version.
+pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Failure> {
+    let (history, people) = (read_log(dir, false)?, DeviceNames::of(&Home::open(dir)?)?);
+    let path = logged_path(&history, path);
+    let events: Vec<Event> = history.events().filter(|event| event.change.path == *path).collect();
+    if events.is_empty() {
+        return Err(unknown_path_error(path));
+    }
+    let mut lanes = BTreeMap::<DeviceId, usize>::new();
+    for event in &events {
+        let next = lanes.len() + 1;
+        lanes.entry(event.author.device).or_insert(next);
+    }
+    let known: BTreeMap<EventId, &Event> = events.iter().map(|event| (event.id, event)).collect();
+    let lane = |event: &Event| lanes[&event.author.device];
+    let version = |event: &Event| match &event.change.entry {
+        None => "deleted".to_owned(),
+        Some(Entry::File { size, .. }) => format!("{}, {size} bytes", short_id(&event.id)),
+        Some(Entry::Directory { .. }) => "a directory".to_owned(),
+        Some(Entry::Symlink { .. }) => format!("{}, a link", short_id(&event.id)),
+    };
+    let has = |node: usize, event: &Event| {
+        let facts = facts([("state", json!(version(event))), ("of", json!(people.name(&event.author.device)))]);
+        What::Changed { node, look: Look::new("role", facts) }
+    };
+    let line = |number: usize, text: String| What::Line { number, text };
+    let flight = |event: &Event, to: usize| {
+        let label = Label::new("version", facts([("content", json!(version(event)))]));
+        Flight {
+            id: u64::from_be_bytes(*event.id.0.first_chunk().expect("an id is longer")) >> 16 ^ to as u64,
+            from: lane(event),
+            to,
+            label,
+        }
+    };
+    // Each change gets two columns: one for the arrival of the versions that it replaces, and one for the change itself.
+    let mut all = Vec::<(u64, What)>::new();
+    for node in lanes.values() {
+        all.push((1, What::Started { node: *node, records: 0 }));
+    }
+    let step =
+        |event: &Event| 2 * (1 + events.iter().position(|other| other.id == event.id).unwrap_or_default()) as u64;
+    for event in &events {
+        for before in
+            event.change.replaces.iter().filter_map(|id| known.get(id)).filter(|before| lane(before) != lane(event))
+        {
+            all.push((step(before), What::Sent(flight(before, lane(event)))));
+            all.push((step(event) - 1, What::Delivered(flight(before, lane(event)))));
+            all.push((step(event) - 1, has(lane(event), before)));
+        }
+        all.push((step(event), has(lane(event), event)));
+        let what = if event.change.entry.is_none() { "deleted" } else { "changed" };
+        let text = format!("{}: {what}, {}", people.name(&event.author.device), format_time(event.time));
+        all.push((step(event), line(step(event) as usize, text)));
+    }
+    if let Why::Won { winner, rule, .. } = history.tree().why(path)
+        && let Some(winner) = known.get(&winner)
+    {
+        let because = match rule {
+            Rule::ExistsOverDelete => "a change wins over a deletion",
+            Rule::DirectoryFirst => "a directory wins over a file",
+            Rule::Newer => "it is newer",
+            Rule::LargerId => "its id is larger",
+        };
+        let (at, text) = (2 * events.len() as u64 + 2, format!("{} wins: {because}", short_id(&winner.id)));
+        lanes.values().for_each(|node| all.push((at, has(*node, winner))));
+        all.push((at, line(at as usize, text)));
+        all.push((at + 2, has(lane(winner), winner))); // extend the picture, so that the final state is visible
+    }
+    all.sort_by_key(|(step, _)| *step);
+    let moment = |(step, what): (u64, What)| Moment { at: Duration::from_secs(step), step, what };
+    let moments: Vec<_> = all.into_iter().map(moment).collect();
+    let mut names: Vec<_> = lanes.iter().map(|(device, lane)| (*lane, people.name(device))).collect();
+    names.sort();
+    let names: Vec<_> = names.into_iter().map(|(_, name)| name).collect();
+    output.write_with(|out| jsonl::write_named(out, &names, &moments))
+}
