@@ -12,13 +12,14 @@
 //!    has the code of each tool, and [`programs`] has their main functions.
 
 pub mod cli;
+pub mod defaults;
 pub mod echo;
 pub mod pool;
 pub mod programs;
 pub mod tools;
 
 pub use netbelt_machines::{
-    bully, deadlines, defaults, dht, founding, host, kademlia, node_id, protocol, quorum, raft, raft_kv, replica, wire,
+    bully, deadlines, dht, founding, host, kademlia, node_id, protocol, quorum, raft, raft_kv, replica, wire,
 };
 pub use netbelt_net::{datagram, http, net, threads};
 pub use netbelt_sync::{folder, merge, sync};

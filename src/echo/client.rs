@@ -13,8 +13,11 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::error::Elapsed;
 
-use crate::defaults::{ECHO_READ, LINGER};
+use crate::defaults::ECHO_READ;
 use crate::wire::frame::{FrameError, Framing, Scanner};
+
+/// How long a rejected client has to read the reason before its connection is closed.
+pub(super) const LINGER: Duration = Duration::from_secs(1);
 
 /// The reason why the server did not echo all data.
 #[derive(Debug, Error)]

@@ -14,8 +14,9 @@ use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio::net::tcp::OwnedReadHalf;
 
+use super::client::LINGER;
 use super::registry::Watched;
-use crate::defaults::{ECHO_READ, LINGER, MAX_HELD};
+use crate::defaults::{ECHO_READ, MAX_HELD};
 use crate::wire::frame::{FrameError, Framing, Scanner};
 
 /// An error that ends a connection.

@@ -17,8 +17,11 @@ use tokio::time::Instant;
 
 use super::connection::{ConnectionError, Done, Share, send};
 use super::registry::Watched;
-use crate::defaults::{ECHO_MAX_LATE, ECHO_READ};
+use crate::defaults::ECHO_READ;
 use crate::wire::frame::{Framing, Scanner};
+
+/// When `tcp-echo serve` delays its responses, it stops reading from a client that has this many bytes of delayed responses.
+const ECHO_MAX_LATE: usize = 16 << 20;
 
 /// The faults to inject. The fate of a message depends only on the seed, the connection number and the message number.
 #[derive(Clone, Copy, Debug, PartialEq)]

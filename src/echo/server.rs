@@ -13,15 +13,19 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::NOTICE;
+use super::client::LINGER;
 use super::connection::{self, BufferedBytes, ConnectionError, Done, Echo, Share};
 use super::faulty::{Faults, Faulty};
 use super::one_way;
 use super::registry::{Registry, Watched};
 use super::route::{Listener, Peer};
 use super::workers::Workers;
-use crate::defaults::{BACKLOG, DRAIN, LINGER, MAX_REFUSALS};
+use crate::defaults::{BACKLOG, DRAIN};
 use crate::net::tcp::{self, Acceptor};
 use crate::wire::frame::Framing;
+
+/// Maximum number of rejected clients that are sent a reason concurrently. Further clients are disconnected without a message.
+const MAX_REJECTIONS: usize = 64;
 
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -157,7 +161,7 @@ impl Server {
             on_event: Box::new(on_event),
             registry: Registry::default(),
             buffered: BufferedBytes::default(),
-            rejection_slots: Semaphore::new(MAX_REFUSALS),
+            rejection_slots: Semaphore::new(MAX_REJECTIONS),
             connections: AtomicU64::new(0),
             rejected: AtomicU64::new(0),
             bytes: AtomicU64::new(0),

@@ -15,7 +15,13 @@ use super::lines::{Line, Separator};
 pub use super::list::Input;
 use super::list::{Format, Rows};
 use crate::cli::stdio::Blocking;
-use crate::defaults::{MAX_JOB_BYTES, MAX_LINES_BYTES, MAX_SOURCE_BYTES};
+use crate::defaults::MAX_JOB_BYTES;
+
+/// Maximum total size of the input lines passed to one command, including a few bytes of overhead per line. This matches the `xargs` limit
+/// for one command, and the Linux limit for one argument.
+const MAX_LINES_BYTES: usize = 128 << 10;
+/// Maximum size of an input source that is combined with other sources, and must therefore be held in memory.
+const MAX_SOURCE_BYTES: usize = 64 << 20;
 
 /// A source of input lines.
 #[derive(Clone, Debug, PartialEq, Eq)]

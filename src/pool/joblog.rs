@@ -13,8 +13,9 @@ use rustix::fs::{FlockOperation, flock};
 use sha2::{Digest, Sha256};
 
 use super::quote;
-use crate::defaults::MAX_JOBLOG_LINE;
 
+/// Maximum length of a line in a job log. It fits the longest command that Linux accepts, in quoted form, plus the other columns.
+const MAX_JOBLOG_LINE: usize = 16 << 20;
 const HEADER: &str = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n";
 
 /// The value of the `Host` column for the local machine.

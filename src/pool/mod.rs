@@ -30,7 +30,7 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 
-use crate::defaults::{QUEUE_PER_WORKER, THREADS_PER_PROCESSOR, WINDOW_PER_WORKER};
+use crate::defaults::WINDOW_PER_WORKER;
 use crate::threads;
 
 use reorder::Reorder;
@@ -53,6 +53,11 @@ pub mod reorder;
 mod script;
 pub mod size;
 pub mod template;
+
+/// Queued jobs per worker of a pool. Enough that a worker finds its next job at once, without reading far ahead in the input.
+const QUEUE_PER_WORKER: usize = 2;
+/// Threads of a pool per processor. Some threads start processes while others read the output of processes.
+const THREADS_PER_PROCESSOR: usize = 4;
 
 /// Builder for a pool of N workers.
 ///

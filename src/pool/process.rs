@@ -38,7 +38,13 @@ use tokio_util::sync::CancellationToken;
 use super::capture::{self, Capture, Live, Spill};
 use super::groups::{Groups, Pause};
 use super::{family, files};
-use crate::defaults::{GROUP_PAUSE, MAX_GROUP_PAUSE, TERMINAL_PAUSE};
+use crate::defaults::GROUP_PAUSE;
+
+/// Maximum interval between checks whether a process group has exited. The interval grows because each check reads all of `/proc`.
+const MAX_GROUP_PAUSE: Duration = Duration::from_millis(160);
+/// Interval between checks whether a job was stopped for accessing the terminal. The user is notified soon, at the cost of one system call
+/// per job and second.
+const TERMINAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// Time limits and output storage for a command.
 #[derive(Clone, Debug)]

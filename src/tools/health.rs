@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::cli::signals::interruptible;
 use crate::cli::{Failure, Kind, Output, args, escape};
-use crate::defaults::STATUS_PATIENCE;
+use crate::defaults::STATUS_TIMEOUT;
 use crate::http::client::{Client, ClientError};
 
 /// The name of the subcommand.
@@ -42,6 +42,6 @@ pub(super) async fn run(tool: &'static str, options: &Options, output: &Output) 
 
 async fn fetch_health(tool: &'static str, addr: &str) -> Result<(StatusCode, Value), ClientError> {
     let mut client = Client::connect(addr, tool).await?;
-    let answer = client.ask(Method::GET, "/health", Bytes::new(), &[], STATUS_PATIENCE).await?;
+    let answer = client.ask(Method::GET, "/health", Bytes::new(), &[], STATUS_TIMEOUT).await?;
     Ok((answer.status, serde_json::from_slice(&answer.body).unwrap_or_default()))
 }

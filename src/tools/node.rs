@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
+use std::time::Duration;
 
 use hyper::body::Bytes;
 use tokio::time::Instant;
@@ -10,7 +11,7 @@ use tokio::time::Instant;
 use super::{bind_failure, resolve};
 use crate::cli::{Failure, origin};
 use crate::datagram::socket::own_addresses;
-use crate::defaults::{JOIN_PAUSE, JOIN_REMINDER};
+use crate::defaults::JOIN_PAUSE;
 use crate::net::advertise::{OutOfReach, ServerAddress, local_toward};
 use crate::net::bind::BindError;
 use crate::net::disk;
@@ -18,6 +19,9 @@ use crate::net::identity::data_dir::{Claim, DataDir, DataDirError};
 use crate::net::identity::known_peers::KnownPeers;
 use crate::node_id::NodeId;
 use crate::wire::Wire;
+
+/// Interval at which a node that waits to join logs the reason. An operator sees the reason soon, and the log stays short.
+const JOIN_REMINDER: Duration = Duration::from_secs(10);
 
 /// The options that determine a node's listen address.
 pub(super) struct Listen<'a> {

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::cli::signals::interruptible;
 use crate::cli::{Failure, Kind, Output, escape};
-use crate::defaults::STATUS_PATIENCE;
+use crate::defaults::STATUS_TIMEOUT;
 use crate::http::client::Client;
 
 /// Layout of the status table of one tool.
@@ -38,7 +38,7 @@ impl StatusTable {
         let mut asked = JoinSet::new();
         for (place, node) in nodes.iter().cloned().enumerate() {
             let (tool, own_field) = (self.tool, self.own_field);
-            asked.spawn(async move { (place, status_of(tool, own_field, &node, STATUS_PATIENCE).await) });
+            asked.spawn(async move { (place, status_of(tool, own_field, &node, STATUS_TIMEOUT).await) });
         }
         let mut answers = interruptible(async { Ok(asked.join_all().await) }).await?;
         answers.sort_by_key(|(place, _)| *place);

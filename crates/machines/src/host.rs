@@ -15,9 +15,12 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-use crate::defaults::MAX_BATCH_BYTES;
 use crate::mutant;
 use crate::protocol::{Effect, Effects, Input, Protocol, Time};
+
+/// A batch of records for the disk is full at this size. A modest disk writes it in a few tens of milliseconds, so responses stay timely
+/// even with large values.
+const MAX_BATCH_BYTES: usize = 4 << 20;
 
 /// A machine with its running timers and the effects that wait for a disk write.
 pub struct Host<P: Protocol> {

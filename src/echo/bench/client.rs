@@ -21,12 +21,15 @@ use tokio::time::Instant;
 
 use super::load::{Exchange, Load, Tally};
 use super::schedule::Schedule;
-use crate::defaults::{BENCH_PAUSE, ECHO_READ};
+use crate::defaults::ECHO_READ;
 use crate::echo::registry::{Registry, Watched};
 use crate::echo::route::Route;
 use crate::echo::{connection, one_way};
 use crate::net::tcp;
 use crate::net::tcp_info::TcpInfo;
+
+/// Delay of a load generator's client after an error, so that the benchmark does not measure the speed of errors.
+const BENCH_PAUSE: Duration = Duration::from_millis(20);
 
 /// State that all clients of a benchmark share.
 #[derive(Debug)]

@@ -27,8 +27,10 @@ use self::client::{Client, Shared, lock, nanoseconds};
 pub use self::load::{Exchange, Load, Tally};
 use super::registry::Registry;
 use super::workers::Workers;
-use crate::defaults::BENCH_CONNECTING;
 use crate::net::tcp_info::TcpInfo;
+
+/// Maximum number of concurrent connection attempts of a load generator. This stays below a server's listen backlog.
+const BENCH_CONNECTING: usize = 128;
 
 /// A running benchmark. Dropping it without [`Bench::stop`] leaves its threads running.
 #[derive(Debug)]

@@ -37,10 +37,13 @@ use super::args::NAME;
 use super::guard_protocol::{GuardMessage, LeaseEnd, Moment};
 use super::report::CommandExit;
 use super::termination::Family;
+use super::termination::GUARD_TIMEOUT;
 use crate::cli::{Failure, Kind, args};
-use crate::defaults::{GROUP_PAUSE, GUARD_PATIENCE, MAX_GUARD_LINE};
+use crate::defaults::GROUP_PAUSE;
 use crate::pool::family;
 
+/// Maximum length of a line between an elector and its guard. A line holds only a word and a number.
+pub(super) const MAX_GUARD_LINE: u64 = 256;
 /// Name of the hidden subcommand that runs the guard.
 pub(super) const GUARD: &str = "guard";
 /// Name of the hidden subcommand that runs the launcher.
@@ -98,7 +101,7 @@ pub(super) async fn run(options: GuardOptions) -> Result<(), Failure> {
     };
     // The first lease may have expired while the guard was starting, so read messages until a lease is still valid.
     while guard.lease_end <= Moment::now() {
-        match tokio::time::timeout(GUARD_PATIENCE, guard.next()).await {
+        match tokio::time::timeout(GUARD_TIMEOUT, guard.next()).await {
             Ok(Some(LeaseEnd(until))) => guard.lease_end = until,
             Ok(None) => return Ok(()), // the command has not been started
             Err(_) => {

@@ -17,11 +17,15 @@ use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::time::Instant;
 
+use super::guard::MAX_GUARD_LINE;
 use super::guard::{GUARD, this_program};
 use super::guard_protocol::{GuardMessage, LeaseEnd, Moment};
 use super::report::CommandExit;
 use super::termination::Family;
-use crate::defaults::{GUARD_PATIENCE, GUARD_START, MAX_GUARD_LINE};
+use super::termination::GUARD_TIMEOUT;
+
+/// How long a guard may take to start. This allows for a heavily loaded computer.
+const GUARD_START: Duration = Duration::from_secs(5);
 
 /// The command to run, and how to supervise it.
 #[derive(Clone, Debug)]
@@ -180,7 +184,7 @@ impl GuardedCommand {
         let kill_at = Moment::min(self.lease_end, Moment::now()) + self.spec.kill_after;
         let kill_at = kill_at.instant().unwrap_or_else(Instant::now);
         self.family.terminate(kill_at).await;
-        let deadline = Instant::now() + GUARD_PATIENCE;
+        let deadline = Instant::now() + GUARD_TIMEOUT;
         // Wait for the guard to report the exit status. The guard exits when the socket is closed afterwards.
         while self.exit.is_none() {
             let said = tokio::time::timeout_at(deadline, next_line(&mut self.lines, &mut self.line)).await;

@@ -9,7 +9,7 @@ use super::args::NAME;
 use crate::bully::{Id, InvalidId};
 use crate::cli::signals::interruptible;
 use crate::cli::{Failure, Kind, Output, args};
-use crate::defaults::{STATUS_PATIENCE, WAIT_PAUSE};
+use crate::defaults::{STATUS_TIMEOUT, WAIT_PAUSE};
 use crate::tools::status_table::StatusTable;
 
 /// Print the state of each node as a table
@@ -97,7 +97,7 @@ pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), F
         let (mut last, mut has_answered) = ("the time was too short for an answer".to_owned(), false);
         let wanted = options.leader.map_or_else(|| "a leader".to_owned(), |id| format!("node {id} as the leader"));
         loop {
-            let patience = STATUS_PATIENCE.min(deadline.saturating_duration_since(Instant::now()));
+            let patience = STATUS_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
             let answer = TABLE.fetch(&options.node, patience).await;
             has_answered |= answer.is_ok();
             match answer {
@@ -112,7 +112,7 @@ pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), F
                     }
                 },
                 // An attempt just before the deadline may fail only because its timeout was short. Keep the earlier result then.
-                Err(why) if patience == STATUS_PATIENCE || patience >= WAIT_PAUSE && !has_answered => last = why,
+                Err(why) if patience == STATUS_TIMEOUT || patience >= WAIT_PAUSE && !has_answered => last = why,
                 Err(_) => {}
             }
             if Instant::now() + WAIT_PAUSE >= deadline {

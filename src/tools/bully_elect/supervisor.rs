@@ -4,6 +4,7 @@
 //! by the grace period plus the margin for clock drift.
 
 use std::io;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use rustix::process::{getpid, set_child_subreaper};
@@ -18,10 +19,18 @@ use super::guarded_command::{CommandEvent, CommandSpec, GuardedCommand};
 use super::report::{CommandExit, EndedBy, Reporter};
 use super::termination::has_children;
 use crate::bully::{Bully, Command, Event, Id, RoleName, Term};
-use crate::defaults::{DRAIN, MAX_FAILED_STARTS, RESTART_PAUSE, RESTART_WELL};
+use crate::defaults::DRAIN;
 use crate::http::bully::CommandState;
 use crate::net::driver::{Handle, Stopped};
 use crate::tools::entropy;
+
+/// Range of the exponential backoff before bully-elect restarts a leader's command that has exited.
+const RESTART_PAUSE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(30);
+/// After its command fails to start this many times in a row, a leader steps down for the maximum restart delay so that another node can
+/// lead.
+const MAX_FAILED_STARTS: u32 = 3;
+/// A command that has run this long counts as healthy, which resets the restart backoff.
+const STABLE_RUN_TIME: Duration = Duration::from_secs(10);
 
 /// Runs the command while this node is the leader.
 pub(super) struct Supervisor {
@@ -70,7 +79,7 @@ struct Restarts {
 impl Restarts {
     /// Schedules the next start of a command that exited at `now`. The delay doubles each time, and is reset after a long run.
     fn plan(&mut self, now: Instant) {
-        if now.saturating_duration_since(self.start_at) >= RESTART_WELL {
+        if now.saturating_duration_since(self.start_at) >= STABLE_RUN_TIME {
             self.delay = *RESTART_PAUSE.start();
         }
         self.start_at = now + self.delay;
@@ -377,6 +386,6 @@ mod tests {
         };
         let pauses: Vec<_> = (0..11).map(|_| exits_after(Duration::from_millis(5))).collect();
         assert_eq!(pauses, [100, 200, 400, 800, 1600, 3200, 6400, 12_800, 25_600, 30_000, 30_000]);
-        assert_eq!(exits_after(RESTART_WELL), 100);
+        assert_eq!(exits_after(STABLE_RUN_TIME), 100);
     }
 }

@@ -10,8 +10,13 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, getpid, kill_process_group, test_kill_process_group};
 use tokio::time::Instant;
 
-use crate::defaults::{GROUP_PAUSE, GUARD_PATIENCE, MAX_LEADER_PAUSE};
+use crate::defaults::GROUP_PAUSE;
 use crate::pool::family::{self, Process};
+
+/// Maximum interval between checks whether a leader's command has exited. It is short because other nodes wait for the exit.
+const MAX_LEADER_PAUSE: Duration = Duration::from_millis(40);
+/// How long the guard may take to exit after its command has exited.
+pub(super) const GUARD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Identifies the processes of a command.
 #[derive(Clone, Debug)]
@@ -49,7 +54,7 @@ impl Family {
                 // A scan is slow on a busy machine, so kill the processes from the previous scan first.
                 self.signal_processes(&seen, true, &mut signalled);
             }
-            if !is_logged && Instant::now() >= kill_at + GUARD_PATIENCE {
+            if !is_logged && Instant::now() >= kill_at + GUARD_TIMEOUT {
                 is_logged = true;
                 tracing::error!(
                     "a process of the command still runs after SIGKILL, perhaps because it belongs to another user: waiting"

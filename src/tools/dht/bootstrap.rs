@@ -1,17 +1,20 @@
 //! Bootstrapping: joins a network by querying known addresses until a node responds.
 
 use std::net::{Ipv6Addr, SocketAddr};
+use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use tokio::task::JoinSet;
 
 use super::node::{BootstrapState, NodeHandle};
 use crate::cli::args;
-use crate::defaults::DHT_ENTRANCE_PAUSES;
 use crate::kademlia::{Command, Endpoint, Family};
 use crate::net::address::resolve;
 use crate::net::advertise::local_toward;
 use crate::tools::counted;
 
+/// Range of the exponential backoff with which a DHT node without contacts retries its bootstrap addresses.
+pub(super) const BOOTSTRAP_BACKOFF: RangeInclusive<Duration> = Duration::from_millis(250)..=Duration::from_secs(60);
 /// The public bootstrap nodes of BitTorrent's Mainline DHT.
 const MAINLINE: [&str; 4] =
     ["router.bittorrent.com:6881", "dht.transmissionbt.com:6881", "dht.libtorrent.org:25401", "relay.pkarr.org:6881"];
@@ -67,7 +70,7 @@ pub(in crate::tools) async fn stay_joined(
     is_own: impl Fn(SocketAddr) -> bool,
 ) {
     let mut way = node.bootstrap_state().subscribe();
-    let (mut pause, mut told) = (*DHT_ENTRANCE_PAUSES.start(), String::new());
+    let (mut pause, mut told) = (*BOOTSTRAP_BACKOFF.start(), String::new());
     loop {
         if way.wait_for(|way| !way.has_joined()).await.is_err() {
             return;
@@ -105,11 +108,11 @@ pub(in crate::tools) async fn stay_joined(
         };
         node.bootstrap_state().send_modify(|way| way.error.clone_from(&trouble));
         if tokio::time::timeout(pause, way.wait_for(BootstrapState::has_joined)).await.is_ok() {
-            pause = *DHT_ENTRANCE_PAUSES.start();
+            pause = *BOOTSTRAP_BACKOFF.start();
             continue;
         }
         let knows_none = || node.handle.inspect(|node| node.contacts().next().is_none());
-        if !remembered.is_empty() && pause > *DHT_ENTRANCE_PAUSES.start() && knows_none().await.unwrap_or(false) {
+        if !remembered.is_empty() && pause > *BOOTSTRAP_BACKOFF.start() && knows_none().await.unwrap_or(false) {
             let all = entrances.iter().copied().chain(remembered.iter().copied().map(Endpoint::from)).collect();
             if node.handle.request(Command::Bootstrap(all)).await.is_err() {
                 return;
@@ -117,10 +120,10 @@ pub(in crate::tools) async fn stay_joined(
             node.bootstrap_state().send_modify(|way| (way.has_addresses, way.bypassed_nodes) = (true, Some(entrances)));
         }
         // Do not warn after the first attempt, because the other nodes may still be starting.
-        if pause > *DHT_ENTRANCE_PAUSES.start() && told != trouble && way.borrow().known.is_empty() {
+        if pause > *BOOTSTRAP_BACKOFF.start() && told != trouble && way.borrow().known.is_empty() {
             tracing::warn!("{trouble}. Retrying until a node answers");
             told = trouble;
         }
-        pause = (2 * pause).min(*DHT_ENTRANCE_PAUSES.end());
+        pause = (2 * pause).min(*BOOTSTRAP_BACKOFF.end());
     }
 }

@@ -7,11 +7,12 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::bootstrap::BOOTSTRAP_BACKOFF;
 use super::bootstrap::{BootstrapOptions, families, stay_joined};
 use super::node::{BootstrapState, Dispatcher, NodeHandle};
 use super::{node_cache, trace};
 use crate::cli::{Failure, Kind, Output, args};
-use crate::defaults::{DHT_ENTRANCE_PAUSES, DHT_PATIENCE};
+use crate::defaults::DHT_TIMEOUT;
 use crate::kademlia::{Config, Event, Found, Kademlia, Place, Search, Store, Stored};
 use crate::net::driver::Driver;
 use crate::net::udp::Udp;
@@ -121,7 +122,7 @@ impl Client {
             if found.answered > 0 {
                 return Ok(found);
             }
-            let pause = deadline.min(Instant::now() + *DHT_ENTRANCE_PAUSES.start());
+            let pause = deadline.min(Instant::now() + *BOOTSTRAP_BACKOFF.start());
             let _ = timeout_at(pause, way.changed()).await; // retry early if the node has found a contact
         }
     }
@@ -147,7 +148,7 @@ impl Client {
 
     /// Returns the time limit for the next search or store. Fails if `--timeout` has expired.
     fn step_timeout(&self) -> Result<Duration, Failure> {
-        let Some(timeout) = self.timeout else { return Ok(DHT_PATIENCE) };
+        let Some(timeout) = self.timeout else { return Ok(DHT_TIMEOUT) };
         let left = timeout.saturating_sub(self.started.elapsed());
         if left.is_zero() { Err(self.timeout_error("not finished")) } else { Ok(left) }
     }

@@ -7,8 +7,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::cli::Failure;
-use crate::defaults::DHT_CHUNKS_AT_ONCE;
 
+/// Maximum number of chunks of a large value that are stored or fetched concurrently. Each chunk needs a search with up to eight responses
+/// in flight, and all of them must fit into the socket buffer.
+const DHT_CHUNKS_AT_ONCE: usize = 64;
 /// Initial and minimum number of concurrent requests.
 const MIN_CONCURRENCY: usize = 2;
 /// A request that takes longer than this was queued for a rate-limited node. Concurrency is then reduced, because more requests would time

@@ -1,18 +1,23 @@
 //! `--keep`: periodically republishes the values in a file, because nodes delete a value after two hours (BEP 44).
 
 use std::path::Path;
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
 use super::report::Reporter;
 use crate::cli::Failure;
-use crate::defaults::{DHT_PATIENCE, DHT_RENEWAL, DHT_RENEWAL_RETRY};
+use crate::defaults::DHT_TIMEOUT;
 use crate::dht::record::{self, Value};
 use crate::kademlia::{Item, Search, Store};
 use crate::tools::dht::concurrent::run_all;
 use crate::tools::dht::node::NodeHandle;
 use crate::tools::dht::{files, large_value};
 
+/// How often `dht-node --keep` stores a value again. Nodes delete a value after two hours (BEP 44), so one renewal may fail.
+const DHT_RENEWAL: Duration = Duration::from_secs(45 * 60);
+/// Delay before `dht-node --keep` retries a value that it failed to store.
+const DHT_RENEWAL_RETRY: Duration = Duration::from_secs(60);
 /// Number of nodes on which each item is stored.
 const COPIES: usize = 8;
 
@@ -74,7 +79,7 @@ async fn update(value: &mut Value, node: &NodeHandle) -> Vec<Item> {
     let mut new = Vec::new();
     if let Some(signed) = &value.head.signed {
         let search = Search::Item { target: value.head.target(), salt: signed.salt.clone(), first: false };
-        let found = node.search(search, DHT_PATIENCE, false).await.ok().and_then(|found| found.item);
+        let found = node.search(search, DHT_TIMEOUT, false).await.ok().and_then(|found| found.item);
         if let Some(newer) = found.filter(|item| item.seq() > value.head.seq()) {
             let (target, seq) = (newer.target(), newer.seq().unwrap_or_default());
             tracing::info!("the network has a newer version of {target} (seq {seq}): this node keeps that version");
@@ -86,7 +91,7 @@ async fn update(value: &mut Value, node: &NodeHandle) -> Vec<Item> {
         let node = node.clone();
         let search = move |search| {
             let node = node.clone();
-            async move { node.search(search, DHT_PATIENCE, false).await }
+            async move { node.search(search, DHT_TIMEOUT, false).await }
         };
         match large_value::get(search, &index, false).await {
             Ok(whole) => {
@@ -105,8 +110,8 @@ async fn store(value: &Value, node: &NodeHandle, reporter: &Reporter) -> bool {
         let (node, reporter) = (node.clone(), reporter.clone());
         async move {
             let target = item.target();
-            let found = node.search(Search::Places { target, count: COPIES }, DHT_PATIENCE, false).await?;
-            let copies = node.store(Store::Item { item, cas: None }, found.places, DHT_PATIENCE).await?.copies;
+            let found = node.search(Search::Places { target, count: COPIES }, DHT_TIMEOUT, false).await?;
+            let copies = node.store(Store::Item { item, cas: None }, found.places, DHT_TIMEOUT).await?.copies;
             if copies > 0 {
                 reporter.renewed(target, copies);
             }

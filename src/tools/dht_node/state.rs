@@ -11,10 +11,13 @@ use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::Failure;
-use crate::defaults::DHT_STATE_PAUSE;
 use crate::kademlia::{Endpoint, Family, Id, InvalidId, Kademlia};
 use crate::net::driver::Handle;
 use crate::tools::dht::files;
+
+/// Interval between writes of the `dht-node --state` file once it lists enough nodes. After a crash, most of the listed nodes are still
+/// online.
+const STATE_SAVE_INTERVAL: Duration = Duration::from_secs(180);
 
 /// The JSON format of the state file.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -135,8 +138,11 @@ impl StateFile {
             if is_over {
                 return;
             }
-            pause =
-                if written.contacts.len() < ENOUGH_CONTACTS { SHORT_PAUSE } else { (2 * pause).min(DHT_STATE_PAUSE) };
+            pause = if written.contacts.len() < ENOUGH_CONTACTS {
+                SHORT_PAUSE
+            } else {
+                (2 * pause).min(STATE_SAVE_INTERVAL)
+            };
         }
     }
 }

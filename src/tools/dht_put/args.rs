@@ -9,7 +9,6 @@ use ed25519_dalek::SigningKey;
 
 use crate::cli::stdio;
 use crate::cli::{Common, Failure, args};
-use crate::defaults::DHT_POLITE_BYTES;
 use crate::dht::large::MAX_VALUE;
 use crate::dht::link;
 use crate::dht::name::{self, Address, Name, Wanted};
@@ -17,6 +16,10 @@ use crate::kademlia::Id;
 use crate::tools::dht::client::NetworkOptions;
 use crate::tools::dht::owner;
 use crate::wire::hex;
+
+/// Storing a larger value in the public Mainline DHT requires `--force`, because each kilobyte costs other people's nodes about 30
+/// datagrams.
+const DHT_POLITE_BYTES: usize = 16 << 10;
 
 /// Store a value under a name in a distributed hash table (DHT)
 ///

@@ -7,11 +7,14 @@ use ed25519_dalek::SigningKey;
 
 use super::outcome;
 use crate::cli::{Failure, Kind};
-use crate::defaults::{DHT_CHUNK_TRIES, DHT_MIN_COPIES};
+use crate::defaults::DHT_CHUNK_TRIES;
 use crate::kademlia::{Found, Item, Place, Refusal, Search, Store, Stored, count_nodes, mutable_target};
 use crate::tools::counted;
 use crate::tools::dht::client::Client;
 use crate::tools::dht::concurrent::run_all;
+
+/// Default number of copies that a put needs to succeed. If the network has fewer nodes, one copy per node is enough.
+pub(super) const DHT_MIN_COPIES: usize = 3;
 
 /// A stored item, with the results of its search and its store.
 #[derive(Debug)]

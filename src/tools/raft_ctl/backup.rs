@@ -15,7 +15,7 @@ use super::cluster::{Cluster, Request, SERVER, expect_ok, failure};
 use super::status;
 use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output, signals};
-use crate::defaults::{CLIENT_STALL, STATUS_PATIENCE};
+use crate::defaults::{CLIENT_STALL, STATUS_TIMEOUT};
 use crate::http::client::{Client, ClientError, Stream};
 use crate::http::raft::backup::{LAST, THROUGH};
 use crate::kv::backup::{self, Header, Part};
@@ -163,7 +163,7 @@ async fn by_newest_entry(cluster: &Cluster) -> Vec<String> {
     let mut nodes = Vec::new();
     for node in &cluster.nodes {
         let newest =
-            status::fetch(cluster, node, STATUS_PATIENCE).await.ok().and_then(|status| status::last_entry(&status));
+            status::fetch(cluster, node, STATUS_TIMEOUT).await.ok().and_then(|status| status::last_entry(&status));
         nodes.push((newest, node.clone()));
     }
     nodes.sort_by(|(a, _), (b, _)| b.cmp(a));

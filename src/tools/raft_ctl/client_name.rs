@@ -12,6 +12,7 @@ use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::Read;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::PathBuf;
+use std::time::Duration;
 use std::time::SystemTime;
 
 use tokio::task::JoinSet;
@@ -19,10 +20,14 @@ use tokio::task::JoinSet;
 use super::cluster::{Cluster, Request, is_idempotency_key_rejected};
 use super::status;
 use crate::cli::Failure;
-use crate::defaults::{MAX_CLIENT_BYTES, MAX_KEPT_NAMES, NAME_PATIENCE};
+use crate::defaults::MAX_CLIENT_BYTES;
 use crate::http::client::Response;
 use crate::tools::entropy;
 
+/// Maximum number of client names that raft-ctl stores for reuse. Each concurrent call needs one, and a restore needs `RESTORE_WRITERS`.
+const MAX_KEPT_NAMES: usize = 256;
+/// How long raft-ctl waits for the version of the cluster's store before it creates a client name without a version.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Prefix of every client name.
 const PREFIX: &str = "raft-ctl-";
 
@@ -129,7 +134,7 @@ async fn store_version(cluster: &Cluster) -> Option<u64> {
     let mut answers = JoinSet::new();
     for node in &cluster.nodes {
         let (cluster, node) = (cluster.clone(), node.clone());
-        answers.spawn(async move { status::fetch(&cluster, &node, NAME_PATIENCE).await });
+        answers.spawn(async move { status::fetch(&cluster, &node, VERSION_TIMEOUT).await });
     }
     while let Some(answer) = answers.join_next().await {
         if let Ok(Ok(version)) = answer.map(|status| status.map(|status| status["version"].as_u64()))

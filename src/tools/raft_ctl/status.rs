@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::cluster::{Cluster, Request, cell};
 use crate::cli::signals::{self, Signals};
 use crate::cli::{Failure, Kind, Output, args, escape};
-use crate::defaults::STATUS_PATIENCE;
+use crate::defaults::STATUS_TIMEOUT;
 use crate::http::client::ClientError;
 
 #[derive(Clone, Debug, clap::Args)]
@@ -41,7 +41,7 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
     if options.watch {
         return watch(cluster, options.interval.unwrap_or(Duration::from_secs(1)), output).await;
     }
-    let nodes = signals::interruptible(async { Ok(fetch_all(cluster, STATUS_PATIENCE).await) }).await?;
+    let nodes = signals::interruptible(async { Ok(fetch_all(cluster, STATUS_TIMEOUT).await) }).await?;
     if !output.is_json() {
         output.line(&HEADINGS)?;
     }
@@ -66,7 +66,7 @@ async fn watch(cluster: &Cluster, interval: Duration, output: &Output) -> Result
     let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
     let in_place = std::io::stdout().is_terminal() && !is_dumb && !output.is_json();
     // The timeout must be short enough that a stuck node does not delay the table, and long enough for a slow node.
-    let patience = interval.clamp(STATUS_PATIENCE / 4, STATUS_PATIENCE);
+    let patience = interval.clamp(STATUS_TIMEOUT / 4, STATUS_TIMEOUT);
     let mut rounds = 0_u64;
     let ended = loop {
         let round = async {
@@ -232,7 +232,7 @@ fn members_in(nodes: &Nodes) -> impl Iterator<Item = &Value> {
 
 /// Returns the leader of the highest term for which any node reports a leader.
 pub(super) async fn leader(cluster: &Cluster) -> Result<Leader, Failure> {
-    let statuses = fetch_all(cluster, STATUS_PATIENCE).await;
+    let statuses = fetch_all(cluster, STATUS_TIMEOUT).await;
     if statuses.values().all(Result::is_err) {
         let why = statuses.into_values().find_map(Result::err).map(|silence| silence.why).unwrap_or_default();
         let remedy = "start raft-node there, or name others with --nodes";

@@ -1,5 +1,7 @@
 //! `raft-ctl watch`: prints changes as they happen.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -8,10 +10,16 @@ use crate::cli::closed;
 use crate::cli::escape::escaped;
 use crate::cli::signals::Signals;
 use crate::cli::{Failure, Kind, Output};
-use crate::defaults::{MAX_EVENT_LINE, RECONNECT, WATCH_SILENCE};
+use crate::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES, RECONNECT};
 use crate::http::client::{Client, ClientError, Stream};
 use crate::tools::encoded;
 use crate::wire::sse::{LAST_EVENT_ID, Message, Parser};
+
+/// A watching client switches to another node after receiving nothing for this time, in which two keep-alive messages were due.
+const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(40);
+/// Maximum line length that a client accepts in an event stream. It fits the largest key and value, even if JSON escapes every byte as
+/// `\u0000`.
+const MAX_EVENT_LINE: usize = 8 * (MAX_VALUE_BYTES + MAX_KEY_BYTES);
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
@@ -114,7 +122,7 @@ impl Watch<'_> {
     async fn print(&mut self, mut stream: Stream) -> Result<StreamEnd, Failure> {
         let mut parser = Parser::new(MAX_EVENT_LINE);
         loop {
-            match stream.next(WATCH_SILENCE).await {
+            match stream.next(WATCH_IDLE_TIMEOUT).await {
                 Ok(Some(part)) => parser.push(&part),
                 Ok(None) => return Ok(StreamEnd::Lost("the stream ended".to_owned())),
                 Err(error) => return Ok(StreamEnd::Lost(error.to_string())),

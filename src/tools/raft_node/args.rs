@@ -9,10 +9,17 @@ use clap::Parser;
 
 use super::peer::{self, Peer};
 use crate::cli::{Common, Failure, args, origin};
-use crate::defaults::{BATCH_DELAY, MIN_SNAPSHOT_EVERY, NOTE_COMMIT};
+use crate::defaults::MIN_SNAPSHOT_EVERY;
 use crate::node_id::NodeId;
 use crate::raft::Config;
 use crate::tools::node::names;
+
+/// How long a leader holds back proposals while earlier ones are in flight, so that they share one disk write and one response per
+/// follower. This is longer than a write takes with fast disks and nearby followers, and negligible if the followers are far away.
+const BATCH_DELAY: Duration = Duration::from_millis(1);
+/// Delay after which a node writes its commit index to the log, unless another write has included it. This costs at most a few syncs per
+/// second. A node that restarts without its peers can then serve all but the latest commits.
+const COMMIT_RECORD_DELAY: Duration = Duration::from_millis(250);
 
 /// Run one node of a replicated key-value store (Raft)
 ///
@@ -140,7 +147,7 @@ impl Args {
             heartbeat: self.heartbeat,
             election_timeout: self.election_timeout.clone(),
             batch_delay: BATCH_DELAY,
-            note_commit: NOTE_COMMIT,
+            note_commit: COMMIT_RECORD_DELAY,
             ..Config::new(self.id, 0, [])
         }
     }

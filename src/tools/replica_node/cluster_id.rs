@@ -4,10 +4,10 @@
 //! the data of the old cluster but has not stored its ID yet. The other nodes of the old cluster would then reject both nodes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use crate::defaults::ASK_PAUSE;
 use crate::http::replica::ReplicaProtocol;
 use crate::http::roster::Roster;
 use crate::net::advertise::ServerAddress;
@@ -16,6 +16,9 @@ use crate::net::identity::cluster::Cluster;
 use crate::net::identity::random_id::RandomId;
 use crate::node_id::NodeId;
 use crate::replica::{Replica, RoleName};
+
+/// Interval at which replica-node repeats its request for the name of a peer.
+pub(super) const NAME_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The task that determines and stores the cluster ID.
 pub(super) struct ClusterIdTask {
@@ -49,7 +52,7 @@ impl ClusterIdTask {
             if self.learn(&seen).await {
                 self.role_changed.notified().await;
             } else {
-                let _ = tokio::time::timeout(ASK_PAUSE, self.role_changed.notified()).await;
+                let _ = tokio::time::timeout(NAME_RETRY_INTERVAL, self.role_changed.notified()).await;
             }
         }
     }

@@ -10,9 +10,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use hyper::StatusCode;
 
 use super::args::{Args, peers_option_name};
+use super::cluster_id::NAME_RETRY_INTERVAL;
 use super::recovery::check_members;
 use crate::cli::{Failure, Kind};
-use crate::defaults::ASK_PAUSE;
 use crate::http::replica::ReplicaProtocol;
 use crate::http::roster::{NameLookup, Roster};
 use crate::net::advertise::ServerAddress;
@@ -48,7 +48,7 @@ impl NameDiscovery {
             let unnamed: Vec<_> = self.roster.unnamed().into_keys().collect();
             let waits = format!("{} waits until the nodes at {} report their names", args.id, unnamed.join(", "));
             progress.report(&waits, false);
-            tokio::time::sleep(ASK_PAUSE).await;
+            tokio::time::sleep(NAME_RETRY_INTERVAL).await;
             self.request_names(args, false).await?;
         }
         self.store_names(args, own)
@@ -68,7 +68,7 @@ impl NameDiscovery {
     /// Keeps requesting names until all peers have reported theirs.
     pub(super) async fn learn_the_rest(mut self, args: Arc<Args>, own: String) {
         while !self.roster.unnamed().is_empty() {
-            tokio::time::sleep(ASK_PAUSE).await;
+            tokio::time::sleep(NAME_RETRY_INTERVAL).await;
             if let Err(why) = self.request_names(&args, false).await.and_then(|()| self.store_names(&args, &own)) {
                 tracing::warn!("{why}");
                 return;

@@ -7,6 +7,7 @@ use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
@@ -21,9 +22,12 @@ use super::status::leader_of;
 use crate::cli::signals::interruptible;
 use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output, args, escape};
-use crate::defaults::{REQUEST_TIMEOUT, RESTORE_PATIENCE, RESTORE_WRITERS, WAIT_PAUSE};
+use crate::defaults::{REQUEST_TIMEOUT, RESTORE_WRITERS, WAIT_PAUSE};
 use crate::http::client::Client;
 use crate::tools::{counted, encoded};
+
+/// How long `replica-node restore` retries writing a key. This is longer than a failover, which takes about one election timeout.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Write the keys of a dump, or writes that were rolled back, to the leader
 #[derive(Clone, Debug, clap::Args)]
@@ -187,7 +191,7 @@ impl Writer {
 
     /// Sends a write, and retries temporary failures until a deadline. Returns false if the key exists and was left unchanged.
     async fn write(&mut self, key: &str, value: Option<&RawValue>) -> Result<bool, Failure> {
-        let end = Instant::now() + RESTORE_PATIENCE;
+        let end = Instant::now() + RESTORE_TIMEOUT;
         loop {
             let failure = match self.send(key, value).await {
                 Ok((StatusCode::OK, _)) => return Ok(true),

@@ -3,15 +3,18 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 
 use super::report::Reporter;
-use crate::defaults::SAVE_PAUSE;
 use crate::http::replica::rejected::{RejectedFiles, Saved};
 use crate::net::driver::Handle;
 use crate::replica::{Command, Event, Position, Rejected, Replica};
 use crate::threads;
+
+/// Delay before replica-node retries saving rejected writes after a disk error.
+const SAVE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Saves the writes that the machine is about to roll back.
 pub(super) struct Saver {
@@ -57,7 +60,7 @@ impl Saver {
             while let Err(error) = self.attempt(&task, &mut saved).await {
                 self.report_error(&error);
                 tokio::select! {
-                    () = tokio::time::sleep(SAVE_PAUSE) => {}
+                    () = tokio::time::sleep(SAVE_RETRY_INTERVAL) => {}
                     later = events.recv() => match later.map(Task::of) {
                         None => return,
                         Some(None) => {}

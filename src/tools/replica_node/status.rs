@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::args::NAME;
 use crate::cli::{Failure, Kind, Output, args};
-use crate::defaults::STATUS_PATIENCE;
+use crate::defaults::STATUS_TIMEOUT;
 use crate::tools::status_table::{StatusTable, text};
 
 /// Print the state of each node as a table
@@ -63,7 +63,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
 
 /// Returns the address of the leader that `node` reports.
 pub(super) async fn leader_of(node: &str) -> Result<String, Failure> {
-    let status = TABLE.fetch(node, STATUS_PATIENCE).await.map_err(|why| Failure::new(Kind::Unreachable, why))?;
+    let status = TABLE.fetch(node, STATUS_TIMEOUT).await.map_err(|why| Failure::new(Kind::Unreachable, why))?;
     match &status["leaderAddr"] {
         Value::String(addr) => Ok(addr.clone()),
         _ => {

@@ -13,11 +13,14 @@ use crate::cli::measure::microseconds;
 use crate::cli::signals::Signals;
 use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output, args};
-use crate::defaults::{ECHO_READ, RECONNECT, STDIN_QUEUE};
+use crate::defaults::{ECHO_READ, RECONNECT};
 use crate::echo::client::{Client, EchoError};
 use crate::net::tcp::ConnectError;
 use crate::threads;
 use crate::wire::frame::Framing;
+
+/// Number of stdin chunks that `tcp-echo send` reads ahead of the network.
+const STDIN_QUEUE: usize = 4;
 
 /// Send a message or stdin, and print the replies
 #[derive(Clone, Debug, clap::Args)]

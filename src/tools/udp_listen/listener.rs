@@ -12,6 +12,7 @@ use super::options::Args;
 use super::report::{Event, RunReport};
 use super::sink::Sink;
 use super::sources::Sources;
+use super::writer::UDP_QUEUE_BYTES;
 use super::writer::{Chunk, Writers};
 use crate::cli::closed;
 use crate::cli::measure::rounded_seconds;
@@ -20,9 +21,14 @@ use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output, ready};
 use crate::datagram::socket;
 use crate::datagram::table::dropped;
-use crate::defaults::{DRAIN, UDP_CHUNK_BYTES, UDP_DRAIN, UDP_QUEUE_BYTES, UDP_RECEIVE_BATCH};
+use crate::defaults::{DRAIN, UDP_RECEIVE_BATCH};
 use crate::net::receiver::Receiver;
 use crate::tools::{at, counted};
+
+/// Under load, udp-listen passes output to its writer thread in chunks of this size, because each handover costs a thread switch.
+const UDP_CHUNK_BYTES: usize = 64 << 10;
+/// How long udp-listen keeps reading buffered datagrams at shutdown. This is enough to empty any buffer, unless a flood continues.
+const UDP_DRAIN: Duration = Duration::from_millis(500);
 
 /// The state of the main loop.
 pub(super) struct Listener<'a> {

@@ -18,10 +18,13 @@ use crate::datagram::capture;
 use crate::datagram::group::Group;
 use crate::datagram::socket::{self, Listen};
 use crate::datagram::stamp::STAMP_BYTES;
-use crate::defaults::{UDP_MAX_DATAGRAM, UDP_MAX_RCVBUF, UDP_RCVBUF, UDP_REPLY_RATE};
+use crate::defaults::{UDP_MAX_DATAGRAM, UDP_RCVBUF, UDP_REPLY_RATE};
 use crate::net::bind::may_try_next_address;
 use crate::net::receiver::Details;
 use crate::tools::{append, resolve, udp_failure};
+
+/// Largest receive buffer that a user may request. The kernel doubles the value and stores it in a signed 32-bit integer.
+const UDP_MAX_RCVBUF: usize = 1 << 30;
 
 /// Receive UDP datagrams, print them and count them
 ///

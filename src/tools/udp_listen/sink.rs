@@ -14,10 +14,12 @@ use crate::datagram::reply::{self, RateLimit};
 use crate::datagram::runs::Runs;
 use crate::datagram::stamp::{STAMP_BYTES, Stamp};
 use crate::datagram::{capture, socket};
-use crate::defaults::UDP_REPLY_BUCKETS;
 use crate::net::receiver::Datagram;
 use crate::tools::entropy;
 use crate::tools::udp_failure;
+
+/// Number of hash buckets in the per-source rate limiter for replies.
+const UDP_REPLY_BUCKETS: usize = 4096;
 
 /// Counters for the datagrams received so far.
 #[derive(Clone, Copy, Debug, Default)]

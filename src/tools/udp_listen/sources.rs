@@ -7,8 +7,12 @@ use std::net::SocketAddr;
 use serde::Serialize;
 
 use super::lines::format_address;
-use crate::defaults::{UDP_SOURCES, UDP_SOURCES_SHOWN};
 use crate::tools::counted;
+
+/// Maximum number of sources for which udp-listen keeps separate statistics.
+const UDP_SOURCES: usize = 10_000;
+/// Number of sources listed in the final report of udp-listen, busiest first.
+const UDP_SOURCES_SHOWN: usize = 100;
 
 /// Traffic per source. Only the first `UDP_SOURCES` sources get their own entry, and all others share one counter. A flood from forged
 /// addresses therefore needs no extra memory.

@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-use crate::defaults::UDP_QUEUE_BYTES;
 use crate::threads;
+
+/// Maximum bytes of output that udp-listen queues for a slow disk or reader. This is one second at 300,000 datagrams per second.
+pub(super) const UDP_QUEUE_BYTES: usize = 64 << 20;
 
 /// Output for a batch of datagrams: their lines and their pcap records.
 #[derive(Debug, Default)]

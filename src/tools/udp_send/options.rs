@@ -12,8 +12,11 @@ use super::values::{self, Rate};
 use crate::cli::{Common, Failure, args};
 use crate::datagram::sender::{Options, Pace, Sender};
 use crate::datagram::stamp::STAMP_BYTES;
-use crate::defaults::{UDP_MAX_DATAGRAM, UDP_SEND_BATCH, UDP_STAMPED_BYTES};
+use crate::defaults::{UDP_MAX_DATAGRAM, UDP_SEND_BATCH};
 use crate::tools::udp_failure;
+
+/// Default size of a numbered datagram.
+const UDP_STAMPED_BYTES: usize = 64;
 
 /// Send UDP datagrams, and optionally print the replies
 ///

@@ -21,9 +21,20 @@ use crate::cli::{Failure, Kind, Output};
 use crate::datagram::sender::{Pace, Sender};
 use crate::datagram::stamp::Stamp;
 use crate::datagram::table::is_unsent;
-use crate::defaults::{UDP_END_PAUSES, UDP_MAX_DATAGRAM, UDP_RECEIVE_BATCH};
+use crate::defaults::{UDP_MAX_DATAGRAM, UDP_RECEIVE_BATCH};
 use crate::net::receiver::{Details, Receiver};
 use crate::tools::{at, counted};
+
+/// Delays before each copy of the final datagram, which reports the number of datagrams sent. The last copy follows after a third of a
+/// second, when a full queue has had time to drain.
+const UDP_END_PAUSES: [Duration; 6] = [
+    Duration::ZERO,
+    Duration::from_millis(10),
+    Duration::from_millis(20),
+    Duration::from_millis(40),
+    Duration::from_millis(80),
+    Duration::from_millis(160),
+];
 
 /// The state of the main loop.
 pub(super) struct SendLoop<'a> {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::ffi::OsString;
 use std::io::Write;
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
@@ -13,7 +14,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cli::events::Events;
 use crate::cli::stdio;
-use crate::defaults::{MAX_BACKOFF, START_PATIENCE, START_PAUSE};
 use crate::pool::capture::{Lines, Live};
 use crate::pool::functions::Functions;
 use crate::pool::groups::Groups;
@@ -26,6 +26,14 @@ use super::halt::Halt;
 use super::remote::hosts::{Hosts, Slot};
 use super::remote::link::Link;
 use super::workers::{Throttle, WorkersFile};
+
+/// Maximum delay before a job is retried. A job that needs a failed service thus notices its recovery within a minute.
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+/// How long a job retries its start after hitting a process or file limit while no other job is running. Retrying can still succeed,
+/// because unrelated processes also exit.
+pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(5);
+/// Range of the exponential backoff between attempts to start a job after hitting a process or file limit.
+pub(crate) const START_PAUSE: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(super) struct Job {
@@ -300,8 +308,8 @@ impl Work {
                         "{error}; new jobs wait until others have ended (see ulimit -u and ulimit -n)"
                     ));
                 }
-            } else if alone_since.get_or_insert_with(Instant::now).elapsed() > START_PATIENCE {
-                let waited = humantime::format_duration(START_PATIENCE);
+            } else if alone_since.get_or_insert_with(Instant::now).elapsed() > START_TIMEOUT {
+                let waited = humantime::format_duration(START_TIMEOUT);
                 let why = format!(
                     "{error}; this lasted {waited} although no other job was running (raise the limit with ulimit -u or \
                      ulimit -n)"

@@ -12,7 +12,6 @@ use rustix::fs::{Mode, OFlags};
 
 use crate::cli::Failure;
 use crate::cli::args::{duration, duration_or_zero};
-use crate::defaults::MAX_QUEUE;
 use crate::pool::capture::Spill;
 use crate::pool::inputs::{Inputs, Shape, Source};
 use crate::pool::joblog::{Error as LogError, Joblog, Seen, Skip};
@@ -25,6 +24,9 @@ use super::halt::Halt;
 use super::remote::hosts::HostOptions;
 use super::remote::login::Login;
 use super::workers::{Concurrency, Workers};
+
+/// Largest queue or reorder window that a user may request, in jobs. This is a round number that fits into the memory of any computer.
+const MAX_QUEUE: usize = 1 << 20;
 
 /// What to run, and how.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]

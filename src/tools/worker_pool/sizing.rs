@@ -3,13 +3,15 @@
 use std::num::NonZeroUsize;
 
 use crate::cli::Failure;
-use crate::defaults::{FOLLOWED_WORKERS, WINDOW_PER_WORKER};
+use crate::defaults::WINDOW_PER_WORKER;
 use crate::pool::process_limit::Share;
 use crate::pool::{Pool, files, process};
 
 use super::job::Work;
 use super::options::Options;
 
+/// Number of workers created in advance if a file controls the size of the pool. Each idle worker uses more than a kilobyte of memory.
+const FOLLOWED_WORKERS: usize = 1024;
 /// Number of threads that start in addition to the worker threads: the reader and the printer.
 const HELPERS: usize = 2;
 

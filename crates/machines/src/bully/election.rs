@@ -6,9 +6,11 @@ use std::time::Duration;
 use super::message::{Body, Event, Promise, Reason, Timer};
 use super::state::{Bully, Role};
 use super::types::{Id, Term};
-use crate::defaults::MAX_LEADERSHIP_PAUSE;
 use crate::mutant;
 use crate::protocol::{Effects, Time};
+
+/// Maximum backoff between a bully-elect leader's attempts to step down in favour of a better node that keeps failing to take over.
+const MAX_LEADERSHIP_PAUSE: Duration = Duration::from_mins(5);
 
 impl Bully {
     /// Starts the node and schedules its first election (the paper's procedure Recovery).

@@ -4,7 +4,11 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::defaults::{MAX_CHANGES, MAX_CHANGES_BYTES};
+/// Maximum number of changes that a node keeps for watchers. At 50,000 writes of 256 bytes per second, a watcher may lag by more than a
+/// second, which is enough time to reconnect.
+const MAX_CHANGES: usize = 100_000;
+/// Maximum total size of the keys and values in the changes kept for watchers. The oldest changes are dropped first.
+const MAX_CHANGES_BYTES: usize = 32 << 20;
 
 /// A change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -16,8 +16,11 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::{BufMut, Bytes, BytesMut};
 use sha2::{Digest, Sha256};
 
-use crate::defaults::{FORGOTTEN_GENERATION, FORGOTTEN_GENERATIONS};
-
+/// Number of evicted client names in one generation. A full generation is sorted once, and later dropped as a whole.
+pub(super) const FORGOTTEN_GENERATION: usize = 1 << 18;
+/// Number of full generations of evicted client names that are kept in addition to the current one. They hold the latest million names,
+/// which lasts eleven days at one name per second.
+pub(super) const FORGOTTEN_GENERATIONS: usize = 4;
 /// Separates a client name from the store version at which the client started to use the name.
 const SINCE: &str = ";since=";
 

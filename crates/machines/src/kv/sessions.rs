@@ -15,8 +15,13 @@ use bytes::Bytes;
 
 use super::command::{Outcome, SessionId};
 use super::forgotten::Forgotten;
-use crate::defaults::{MAX_CLIENTS, SESSION_WINDOW};
 use crate::mutant;
+
+/// Number of results remembered per client to detect retries. A client may have this many requests in flight.
+pub(super) const SESSION_WINDOW: usize = 8;
+/// Maximum number of clients whose requests are remembered. The client with the oldest last write is evicted first. In the worst case, the
+/// sessions take about 4 MiB on every node and in every snapshot.
+pub(super) const MAX_CLIENTS: usize = 10_000;
 
 /// The sessions of the most recently active clients.
 #[derive(Clone, Debug, PartialEq, Eq)]

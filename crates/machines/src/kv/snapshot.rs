@@ -38,12 +38,13 @@ use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use thiserror::Error;
 
 use super::command::Versioned;
+use super::forgotten::FORGOTTEN_GENERATION;
+use super::forgotten::FORGOTTEN_GENERATIONS;
+use super::sessions::MAX_CLIENTS;
+use super::sessions::SESSION_WINDOW;
 use super::sessions::{AppliedRequest, Client, Sessions, StoredOutcome};
 use super::store::Store;
-use crate::defaults::{
-    FORGOTTEN_GENERATION, FORGOTTEN_GENERATIONS, MAX_CLIENT_BYTES, MAX_CLIENTS, MAX_KEY_BYTES, MAX_VALUE_BYTES,
-    SESSION_WINDOW,
-};
+use crate::defaults::{MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use crate::wire::take;
 
 /// The newest snapshot format. The format is the first byte of a snapshot.

@@ -4,14 +4,17 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::command::{Condition, Operation, Outcome, SessionId, SessionRequest};
+use super::forgotten::FORGOTTEN_GENERATION;
+use super::forgotten::FORGOTTEN_GENERATIONS;
 use super::forgotten::Forgotten;
 use super::restore::Restorer;
+use super::sessions::MAX_CLIENTS;
 use super::sessions::Sessions;
 use super::snapshot::{FORMAT, SnapshotError};
 use super::state::State;
 use super::store::Store;
 use super::view::ViewId;
-use crate::defaults::{CHUNK_BYTES, FORGOTTEN_GENERATION, FORGOTTEN_GENERATIONS, MAX_CLIENTS};
+use crate::defaults::CHUNK_BYTES;
 
 fn set(key: &str, value: &str) -> Operation {
     Operation::Set { key: Bytes::from(key.to_owned()), value: Bytes::from(value.to_owned()), condition: None }

@@ -1,11 +1,15 @@
 //! Passes committed entries to the application (Raft, Figure 2, all servers), and persists the commit index.
 
+use std::time::Duration;
+
 use super::message::{Event, Timer};
 use super::record::Record;
 use super::state::Raft;
 use super::types::{Entry, Index};
-use crate::defaults::APPLY_PAUSE;
 use crate::protocol::Effects;
+
+/// Delay between two batches of applied entries, so that the node can handle messages from peers and clients.
+pub(super) const APPLY_PAUSE: Duration = Duration::from_micros(1);
 
 impl Raft {
     /// Advances the commit index to `index` and applies the newly committed entries.

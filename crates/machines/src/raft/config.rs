@@ -12,6 +12,19 @@ use super::record::Incomplete;
 use crate::defaults;
 use crate::node_id::NodeId;
 
+/// Maximum number of unacknowledged appends per follower. This covers the round trip of a long link. Even full-size appends fill only half
+/// of `LINK_QUEUE_BYTES`.
+const APPEND_WINDOW: usize = 16;
+/// Maximum unacknowledged bytes per follower. This is one second at 64 Mbit/s, so data lost with a connection is resent quickly.
+const APPEND_WINDOW_BYTES: usize = 8 << 20;
+/// Bytes of entries before a snapshot that stay in memory, so that a follower that lags slightly needs no snapshot.
+const RETAINED_BYTES: usize = 4 << 20;
+/// Maximum bytes of log entries kept in memory, counting 16 bytes plus the command for each entry. Entries that a follower is about to
+/// receive are exempt. Without this limit, the log between two snapshots of a large state could use as much memory as the state.
+const LOG_MEMORY_BYTES: usize = 64 << 20;
+/// Maximum number of entries applied in one step. This takes a few milliseconds, much less than a heartbeat interval.
+const APPLY_BATCH: u64 = 4096;
+
 /// The settings of a node, fixed at start-up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
@@ -98,13 +111,13 @@ impl Config {
             pre_vote: true,
             check_quorum: true,
             max_append_bytes: defaults::MAX_APPEND_BYTES,
-            window: Window { appends: defaults::APPEND_WINDOW, bytes: defaults::APPEND_WINDOW_BYTES },
-            retained_bytes: defaults::RETAINED_BYTES,
-            memory_bytes: defaults::LOG_MEMORY_BYTES,
-            apply_batch: defaults::APPLY_BATCH,
+            window: Window { appends: APPEND_WINDOW, bytes: APPEND_WINDOW_BYTES },
+            retained_bytes: RETAINED_BYTES,
+            memory_bytes: LOG_MEMORY_BYTES,
+            apply_batch: APPLY_BATCH,
             batch_delay: Duration::ZERO,
             note_commit: Duration::ZERO,
-            disk_patience: defaults::DISK_PATIENCE,
+            disk_patience: defaults::DISK_STALL_TIMEOUT,
         }
     }
 

@@ -7,9 +7,11 @@
 //! on its disk. Only one chunk is in flight at a time, and each response names the chunk that the follower needs next.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::commit::APPLY_PAUSE;
 use super::configuration::Configuration;
 use super::log::Log;
 use super::message::{AppendOutcome, Body, Event, InstallSnapshot, Message, Round, Timer};
@@ -19,11 +21,13 @@ use super::replication::split_by_size;
 use super::role::Role;
 use super::state::{PendingSnapshot, Raft, Source};
 use super::types::{Index, Position, Term};
-use crate::defaults::{APPLY_PAUSE, INSTALL_PATIENCE};
 use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
+/// A leader restarts a snapshot transfer if a reachable follower does not acknowledge a chunk within this time. No disk needs this long to
+/// write a chunk.
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Upper limit on the last index of a received snapshot. No real log is this long, and a larger index could overflow later.
 const MAX_SNAPSHOT_INDEX: u64 = 1 << 62;
 
@@ -198,7 +202,7 @@ impl Raft {
     pub(super) fn resend_lost_chunk(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let patience = *self.config.election_timeout.start();
         let Some(unanswered) = self.install_of(to).and_then(|install| install.unanswered.as_mut()) else { return };
-        if now.since(unanswered.first) >= INSTALL_PATIENCE {
+        if now.since(unanswered.first) >= INSTALL_TIMEOUT {
             self.abort_install(to, out);
         } else if now.since(unanswered.last) >= patience {
             unanswered.last = now;

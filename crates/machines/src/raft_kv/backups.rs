@@ -1,10 +1,15 @@
 //! Opens, reads and closes the views of the state that backups use.
 
+use std::time::Duration;
+
 use super::message::{Answer, Event, OpenedView, RequestError, RequestId};
 use super::node::RaftKv;
-use crate::defaults::{BACKUP_PATIENCE, MAX_BACKUPS};
+use crate::defaults::MAX_BACKUPS;
 use crate::kv::view::ViewId;
 use crate::protocol::{Effects, Time};
+
+/// The view of a backup is released if the client reads nothing for this time.
+const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl RaftKv {
     pub(super) fn open_backup(&mut self, now: Time, out: &mut Effects<Self>) -> Result<Answer, RequestError> {
@@ -12,7 +17,7 @@ impl RaftKv {
             return Err(RequestError::Overloaded);
         }
         let id = self.state.open_view();
-        let deadline = now + BACKUP_PATIENCE;
+        let deadline = now + BACKUP_IDLE_TIMEOUT;
         self.snapshots.backups.insert(id, deadline);
         self.deadlines.set(now, deadline, out);
         let (through, last) = (self.raft.last_applied(), self.raft.log().last().index);
@@ -22,7 +27,7 @@ impl RaftKv {
 
     pub(super) fn next_chunk(&mut self, now: Time, id: RequestId, view: ViewId, out: &mut Effects<Self>) {
         let answer = if let Some(deadline) = self.snapshots.backups.get_mut(&view) {
-            *deadline = now + BACKUP_PATIENCE; // The timer expires at the old deadline and is then set to the new one.
+            *deadline = now + BACKUP_IDLE_TIMEOUT; // The timer expires at the old deadline and is then set to the new one.
             let chunk = self.state.next_chunk(view);
             if chunk.is_none() {
                 self.forget_backup(view);

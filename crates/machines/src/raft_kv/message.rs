@@ -88,7 +88,7 @@ pub enum Answer {
     Version(u64),
     /// The request succeeded and has no result value.
     Done,
-    /// The view is open. The node closes the view if no chunk is requested for [`BACKUP_PATIENCE`](crate::defaults::BACKUP_PATIENCE).
+    /// The view is open. The node closes the view if no chunk is requested for [`BACKUP_IDLE_TIMEOUT`](crate::defaults::BACKUP_IDLE_TIMEOUT).
     View(OpenedView),
     /// The next chunk of a view. `None` means that all chunks have been read and the view is closed.
     Chunk(Option<Bytes>),

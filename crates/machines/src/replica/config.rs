@@ -8,11 +8,18 @@ use thiserror::Error;
 
 use super::types::{Replication, Rule};
 use crate::defaults::{
-    MAX_APPEND_BYTES, REPLICA_BACKLOG, REPLICA_ELECTION_TIMEOUT, REPLICA_HASH_EVERY, REPLICA_HEARTBEAT, REPLICA_NOTE,
-    REPLICA_RESEND, REPLICA_WINDOW,
+    MAX_APPEND_BYTES, REPLICA_BACKLOG, REPLICA_ELECTION_TIMEOUT, REPLICA_HASH_EVERY, REPLICA_HEARTBEAT,
 };
 use crate::node_id::NodeId;
 use crate::quorum::majority;
+
+/// Maximum bytes in flight to one follower of replica-node. This is 100 ms at 40 MB/s.
+const REPLICA_WINDOW: usize = 4 << 20;
+/// A replica-node leader resends data that a follower has not acknowledged within this time. It is longer than a disk write, and much
+/// shorter than the election timeout.
+const REPLICA_RESEND: Duration = Duration::from_millis(250);
+/// Delay after which a replica-node leader notifies its followers of a commit, unless a later write has already done so.
+const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(2);
 
 /// Configuration of a node. The rule, the replication mode and the timeouts must be the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,7 +122,7 @@ impl Config {
             max_append_bytes: MAX_APPEND_BYTES,
             window: REPLICA_WINDOW,
             resend: REPLICA_RESEND,
-            note: REPLICA_NOTE,
+            note: COMMIT_NOTICE_DELAY,
             seed,
         }
     }

@@ -1,6 +1,7 @@
 //! Consistency check: all nodes hash their state at the same log entry, one chunk at a time, and compare the hashes.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use sha2::{Digest, Sha256};
 
@@ -9,9 +10,11 @@ use super::node::Replica;
 use super::parts::{RunningHash, Work};
 use super::role::Role;
 use super::types::{Offset, Payload, Position, StateHash};
-use crate::defaults::REPLICA_HASH_PAUSE;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
+
+/// Delay between hashing two chunks of the state. A chunk takes a few hundred microseconds, so hashing uses at most 10 % of the time.
+const REPLICA_HASH_PAUSE: Duration = Duration::from_millis(5);
 
 impl Replica {
     /// Starts to hash the state. The entry at `at` must be the last applied entry.

@@ -4,8 +4,10 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::message::Base;
 use super::types::{Entry, Epoch, Offset, Payload, Position};
-use crate::defaults::REPLICA_HISTORIES;
 use crate::node_id::NodeId;
+
+/// Number of past leaderships that a replica-node log records. A follower that has missed more gets a full copy.
+pub(super) const REPLICA_HISTORIES: usize = 1024;
 
 /// Consecutive log entries. `base` summarises the earlier entries that were compacted.
 #[derive(Clone, Debug, PartialEq, Eq)]

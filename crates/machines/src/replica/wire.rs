@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use super::log::REPLICA_HISTORIES;
 use super::message::{Append, Base, Body, Chunk, Message};
 use super::record::{Promise, Record};
 use super::types::{Entry, Epoch, Offset, Payload, Position, StateHash, Term};
-use crate::defaults::REPLICA_HISTORIES;
 use crate::kv::command::SessionRequest;
 use crate::node_id::NodeId;
 use crate::wire::{Wire, WireError, at_end, put_sized, put_time, take, take_bool, take_sized, take_time};

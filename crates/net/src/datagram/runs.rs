@@ -9,7 +9,12 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 
 use super::stamp::{Machine, Stamp};
-use netbelt_machines::defaults::{UDP_LATE, UDP_RUNS};
+
+/// Maximum number of runs (sequences of numbered datagrams) that udp-listen tracks separately.
+const UDP_RUNS: usize = 256;
+/// Size of the window of sequence numbers in which a late datagram can be distinguished from a duplicate. It covers two seconds at 500,000
+/// datagrams per second, and needs 128 KiB per run. Must be a multiple of 64.
+const UDP_LATE: u64 = 1 << 20;
 
 /// Statistics of the most recently active runs.
 #[derive(Debug)]

@@ -15,7 +15,11 @@ use thiserror::Error;
 
 use super::socket::{host_header, prepare};
 use crate::net::tcp;
-use netbelt_machines::defaults::{CLIENT_STALL, CONNECT_TIMEOUT, MAX_ANSWER_BYTES};
+use netbelt_machines::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
+use netbelt_machines::defaults::{MAX_LIST_BYTES, MAX_VALUE_BYTES};
+
+/// Maximum response size that a client accepts. It fits one page of a listing, even if JSON escapes every byte as `\u0000`.
+pub(super) const MAX_ANSWER_BYTES: usize = 8 * (MAX_LIST_BYTES + MAX_VALUE_BYTES);
 
 /// A connection to a node.
 #[derive(Debug)]

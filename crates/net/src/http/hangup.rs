@@ -17,7 +17,9 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use netbelt_machines::defaults::WATCH_SEND_BUFFER;
+/// Kernel send buffer for each watcher. The kernel doubles this value, so 1,000 watchers use 128 MiB. It is enough for 0.5 MB/s at a
+/// round-trip time of 100 ms.
+const WATCH_SEND_BUFFER: usize = 64 << 10;
 
 /// A shared counter of the time spent on sending events.
 #[derive(Clone, Debug, Default)]

@@ -14,9 +14,11 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 
 use super::client::ClientError;
+use super::client::MAX_ANSWER_BYTES;
+use super::request::MAX_HEADER_BYTES;
 use super::socket::{host_header, prepare};
 use crate::net::tcp;
-use netbelt_machines::defaults::{CLIENT_STALL, CONNECT_TIMEOUT, MAX_ANSWER_BYTES, MAX_HEADER_BYTES};
+use netbelt_machines::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
 
 /// One connection to a node.
 #[derive(Debug)]

@@ -7,11 +7,12 @@ use std::time::Duration;
 use hyper::StatusCode;
 use tokio::time::Instant;
 
+use super::pending::ANSWER_GRACE;
 use super::pending::PendingRequests;
 use super::reply::Refusal;
 use crate::net::driver::{Handle, Stopped};
 use crate::net::writer::DiskMetrics;
-use netbelt_machines::defaults::{ANSWER_GRACE, REQUEST_TIMEOUT};
+use netbelt_machines::defaults::REQUEST_TIMEOUT;
 use netbelt_machines::protocol::Protocol;
 
 /// The reason why the node halted, unset until then. A halted node keeps running to report this reason.

@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use bytes::BytesMut;
 use http_body_util::BodyExt;
@@ -20,9 +21,21 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use super::reply::{Body, Refusal, Reply};
-use netbelt_machines::defaults::{
-    BODY_TIMEOUT, LARGE_ANSWER, MAX_ANSWER_MEMORY, MAX_BODY_BYTES, MAX_BODY_MEMORY, MAX_VALUE_BYTES, SMALL_BODY,
-};
+use super::request::MAX_HEADER_BYTES;
+use netbelt_machines::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+
+/// Timeout for the body of a request. This is enough for 1 MiB over a slow link.
+const BODY_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum size of a request body. It fits a key and a value of `MAX_VALUE_BYTES`, even if JSON escapes every byte as `\u0000`.
+const MAX_BODY_BYTES: usize = 6 * (MAX_VALUE_BYTES + MAX_KEY_BYTES) + 1024;
+/// A request body up to this size counts as small, because it fits into the connection's header buffer.
+const SMALL_BODY: usize = MAX_HEADER_BYTES;
+/// Maximum total memory for the large bodies of all pending requests.
+pub(crate) const MAX_BODY_MEMORY: usize = 128 << 20;
+/// Maximum total memory for all large responses that are being sent.
+pub(crate) const MAX_ANSWER_MEMORY: usize = 128 << 20;
+/// A response above this size counts against the memory limit for large responses.
+const LARGE_ANSWER: usize = 64 << 10;
 
 /// Memory reserved for a body. `None` if the body is too small to need a reservation.
 pub(super) type Reservation = Option<OwnedSemaphorePermit>;

@@ -18,7 +18,7 @@ use crate::net::advertise::ServerAddress;
 use crate::net::driver::Handle;
 use crate::net::link;
 use crate::net::session::Session;
-use netbelt_machines::defaults::{CONNECT_TIMEOUT, LINK_STANDS};
+use netbelt_machines::defaults::{CONNECT_TIMEOUT, LINK_STABLE_AFTER};
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::Wire;
@@ -129,7 +129,7 @@ where
         tokio::select! {
             received = link::receive(A::peer(from), (stream, Session::Plain), &handle) => match received {
                 Ok(()) => tracing::debug!("{from} has hung up"),
-                Err(error) => policy.on_receive_error(from, &error.to_string(), since.elapsed() > LINK_STANDS),
+                Err(error) => policy.on_receive_error(from, &error.to_string(), since.elapsed() > LINK_STABLE_AFTER),
             },
             () = replaced.cancelled() => tracing::debug!("{from} has connected anew"),
             () = policy.wait_until_revoked(from) => {}

@@ -2,11 +2,13 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use netbelt_machines::defaults::ANSWER_GRACE;
+/// Extra time after a request's timeout before the server responds in place of the machine, whose response may be waiting for the disk.
+pub(super) const ANSWER_GRACE: Duration = Duration::from_millis(100);
 
 /// Requests in flight, by request id.
 #[derive(Debug)]

@@ -9,8 +9,14 @@ use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 
 use super::reply::Refusal;
-use netbelt_machines::defaults::{MAX_REQUEST_TIMEOUT, MIN_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
+use netbelt_machines::defaults::{MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
 use netbelt_machines::node_id::{InvalidNodeId, NodeId};
+
+/// Maximum size of the request line and headers of an HTTP request.
+pub(super) const MAX_HEADER_BYTES: usize = 16 << 10;
+
+/// Shortest timeout that a request may specify. No disk and no majority responds faster.
+const MIN_REQUEST_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// Decoded query parameters.
 pub(super) struct Parameters<'a>(Vec<(&'a str, Cow<'a, str>)>);

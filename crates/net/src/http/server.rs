@@ -22,12 +22,21 @@ use tokio_util::sync::CancellationToken;
 
 use super::hangup::{EventStream, HangupAware, StreamSlot};
 use super::reply::Reply;
+use super::request::MAX_HEADER_BYTES;
 use super::socket::prepare;
 use super::upgrade;
 use crate::net::tcp::{Acceptor, most_connections};
-use netbelt_machines::defaults::{
-    ACCEPT_PAUSE, CLIENT_STALL, DOORSTEP, DOORSTEP_TIMEOUT, HEADER_TIMEOUT, MAX_CONNECTIONS, MAX_HEADER_BYTES,
-};
+use netbelt_machines::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
+
+/// Maximum number of client connections per node, if the limit on open files allows it. Each costs at most a few tens of kilobytes.
+const MAX_CONNECTIONS: usize = 12_000;
+/// Number of extra connections, beyond the client limit, for peers and health checks. At most a quarter of all connections are reserved
+/// this way. A new connection replaces the oldest, so at 10,000 per second each has a few milliseconds to send its request.
+const OVERFLOW_SLOTS: usize = 64;
+/// Time within which a connection beyond the client limit must send its request.
+const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for the headers of a request, counted from the end of the previous response. It therefore also closes idle connections.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Serves connections with `handle` until `stop` is cancelled. Then stops accepting, and returns when the requests in flight are finished.
 pub async fn serve<H>(listener: TcpListener, handle: H, stop: CancellationToken)
@@ -36,8 +45,8 @@ where
 {
     // Each connection holds a sender, so the channel ends when the last connection has ended.
     let (connection, mut connections) = mpsc::channel::<()>(1);
-    let most = most_connections(MAX_CONNECTIONS + DOORSTEP);
-    let mut doorstep = Overflow { size: DOORSTEP.min(most / 4), latest: VecDeque::new() };
+    let most = most_connections(MAX_CONNECTIONS + OVERFLOW_SLOTS);
+    let mut doorstep = Overflow { size: OVERFLOW_SLOTS.min(most / 4), latest: VecDeque::new() };
     let slots = Arc::new(Semaphore::new(most - doorstep.size));
     let mut acceptor = Acceptor::new(listener);
     loop {
@@ -90,7 +99,7 @@ async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, stop: Can
     let mut head = [0; 32];
     let came = tokio::select! {
         () = stop.cancelled() => return,
-        came = tokio::time::timeout(DOORSTEP_TIMEOUT, stream.peek(&mut head)) => came,
+        came = tokio::time::timeout(OVERFLOW_TIMEOUT, stream.peek(&mut head)) => came,
     };
     let len = came.ok().and_then(Result::ok).unwrap_or_default();
     if is_priority_request(&head[..len]) {
@@ -117,7 +126,7 @@ struct ConnectionLimits {
 
 impl ConnectionLimits {
     const REGULAR: Self = Self { header_timeout: HEADER_TIMEOUT, keep_alive: true };
-    const OVERFLOW: Self = Self { header_timeout: DOORSTEP_TIMEOUT, keep_alive: false };
+    const OVERFLOW: Self = Self { header_timeout: OVERFLOW_TIMEOUT, keep_alive: false };
 }
 
 /// An HTTP request handler. The server clones it for each connection.

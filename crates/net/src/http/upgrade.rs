@@ -19,6 +19,7 @@
 //! The number after the protocol name is the protocol version. A dialler that supports several versions lists them, separated by commas.
 //! The response names the selected version, or has status 426.
 
+use std::time::Duration;
 use std::{fmt, io};
 
 use http_body_util::{BodyExt, Empty, Limited};
@@ -37,9 +38,12 @@ use crate::net::address::without_zone;
 use crate::net::advertise::ServerAddress;
 use crate::net::identity::data_dir::{FORMAT, VERSION};
 use crate::net::tcp;
-use netbelt_machines::defaults::{CONNECT_TIMEOUT, PEER_STALL};
+use netbelt_machines::defaults::CONNECT_TIMEOUT;
 use netbelt_machines::node_id::NodeId;
 
+/// A connection to a peer is closed and reopened if it makes no progress for this time. After a partition, this is faster than waiting for
+/// TCP's exponential retransmission backoff.
+const PEER_STALL: Duration = Duration::from_secs(1);
 /// The path that peers dial.
 pub(super) const PATH: &str = "/peer";
 

@@ -10,9 +10,15 @@ use tokio_util::sync::CancellationToken;
 use super::transport::Transport;
 use super::writer::Journal;
 use crate::net::disk;
-use netbelt_machines::defaults::{DISK_PATIENCE, DRIVER_BATCH, DRIVER_QUEUE};
+use netbelt_machines::defaults::DISK_STALL_TIMEOUT;
 use netbelt_machines::host::{Host, Output};
 use netbelt_machines::protocol::{Input, Protocol, Time};
+
+/// Capacity of a machine's input queue. Senders wait while the queue is full.
+pub(super) const DRIVER_QUEUE: usize = 4096;
+/// Maximum number of inputs processed before the driver checks the disk. Large enough that many inputs share one write, and small enough to
+/// keep the disk busy.
+const DRIVER_BATCH: usize = 1024;
 
 /// Lets other tasks send inputs to the machine and inspect its state.
 pub struct Handle<P: Protocol> {
@@ -176,7 +182,7 @@ where
             watches.retain_mut(|watch| watch(self.host.machine()));
         }
         while self.journal.is_writing() {
-            let done = tokio::time::timeout(DISK_PATIENCE, self.journal.done()).await;
+            let done = tokio::time::timeout(DISK_STALL_TIMEOUT, self.journal.done()).await;
             self.on_write_done(done.map_err(|_| disk::Error::StandsStill)?)?;
             self.apply_effects();
         }

@@ -7,8 +7,8 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::driver::DRIVER_QUEUE;
 use super::transport::Transport;
-use netbelt_machines::defaults::DRIVER_QUEUE;
 use netbelt_machines::protocol::Protocol;
 
 /// Wraps a transport, drops some messages at random and delays the rest.

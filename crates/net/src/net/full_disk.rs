@@ -1,8 +1,14 @@
 //! Compacts the log when the disk is full, using the space that was reserved for this purpose.
 
+use std::time::Duration;
+
 use super::disk::Reserve;
 use super::driver::Stopped;
-use netbelt_machines::defaults::{COMPACT_PAUSE, RESERVE_PAUSE};
+
+/// Interval at which a node recomputes the disk space that it reserves for a full disk. The log grows by less than a segment in this time.
+const RESERVE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Delay before a node with a full disk retries a snapshot that it could not take.
+const COMPACT_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Keeps `reserve` informed of the snapshot size, and compacts the log when a full disk has used up the reserve. `shorten` performs the
 /// compaction, and is retried until it returns true. Runs until the node stops.
@@ -20,13 +26,13 @@ pub async fn compact(
                 loop {
                     match shorten().await {
                         Ok(true) => break,
-                        Ok(false) => tokio::time::sleep(COMPACT_PAUSE).await,
+                        Ok(false) => tokio::time::sleep(COMPACT_RETRY_INTERVAL).await,
                         Err(Stopped) => return,
                     }
                 }
                 tracing::info!("the log begins with a new snapshot, and older segments are deleted");
             }
-            () = tokio::time::sleep(RESERVE_PAUSE) => match snapshot_bytes().await {
+            () = tokio::time::sleep(RESERVE_CHECK_INTERVAL) => match snapshot_bytes().await {
                 Ok(bytes) => reserve.set_snapshot_bytes(bytes),
                 Err(Stopped) => return,
             },

@@ -20,9 +20,12 @@ use tokio::sync::Notify;
 
 use super::driver::{Handle, Stopped};
 use super::session::{Session, SessionError};
-use netbelt_machines::defaults::{LINK_QUEUE_BYTES, LINK_STANDS, RECONNECT};
+use netbelt_machines::defaults::{LINK_STABLE_AFTER, RECONNECT};
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::{Wire, WireError};
+
+/// Maximum bytes queued for one slow peer. Further messages to that peer are dropped.
+const LINK_QUEUE_BYTES: usize = 32 << 20;
 
 /// The queue of outgoing messages for one peer.
 #[derive(Debug, Default)]
@@ -170,7 +173,7 @@ async fn run_connection(name: &str, outbox: &Outbox, stream: &TcpStream, last_wa
     if was_well {
         tracing::info!("connected to {name}");
     }
-    match tokio::time::timeout(LINK_STANDS, &mut drained).await {
+    match tokio::time::timeout(LINK_STABLE_AFTER, &mut drained).await {
         Ok(Err(error)) => Disconnect::Early(error),
         Ok(Ok(())) => Disconnect::Early(io::ErrorKind::ConnectionReset.into()),
         Err(_) => {

@@ -10,10 +10,13 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use snow::StatelessTransportState;
 use thiserror::Error;
 
-use netbelt_machines::defaults::MAX_FRAME_BYTES;
+use netbelt_machines::defaults::{MAX_APPEND_BYTES, MAX_VALUE_BYTES};
 use netbelt_machines::wire::Wire;
 use netbelt_machines::wire::envelope::{self, EnvelopeError};
 
+/// Maximum size of a frame from a peer. An append may exceed `MAX_APPEND_BYTES` by one entry, which may hold the largest value and the
+/// largest condition. The rest is for headers.
+const MAX_FRAME_BYTES: usize = MAX_APPEND_BYTES + 2 * MAX_VALUE_BYTES + (256 << 10);
 /// Maximum size of a Noise record, and the size of its authentication tag (Noise 34, §3).
 const MAX_RECORD_BYTES: usize = 65_535;
 const TAG_BYTES: usize = 16;

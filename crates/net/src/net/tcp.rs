@@ -11,7 +11,11 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use super::address::{ResolveError, resolve};
 use super::bind::{BindError, bind_first};
-use netbelt_machines::defaults::{ACCEPT_PAUSE, BACKLOG, RESERVED_FILES};
+use netbelt_machines::defaults::{ACCEPT_PAUSE, BACKLOG};
+
+/// File descriptors that are not available for client connections. They are reserved for logs, peer links, the next segment and the
+/// runtime.
+const RESERVED_FILES: usize = 64;
 
 /// The reason why a connection attempt failed.
 #[derive(Debug, Error)]

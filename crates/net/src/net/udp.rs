@@ -23,9 +23,15 @@ use super::bind::{BindError, bind_first};
 use super::driver::Handle;
 use super::transport::Transport;
 use crate::net::receiver::{Destination, Details, Receiver, ask_for_buffer, ask_for_destinations};
-use netbelt_machines::defaults::{MAX_MESSAGE_DATAGRAM, MESSAGE_RCVBUF, UDP_RECEIVE_BATCH, UDP_SEND_BATCH};
+use netbelt_machines::defaults::{UDP_RECEIVE_BATCH, UDP_SEND_BATCH};
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::Wire;
+
+/// Maximum size of a protocol message received over UDP. Other programs send messages that exceed an Ethernet frame.
+const MAX_MESSAGE_DATAGRAM: usize = 4 << 10;
+/// Kernel receive buffer for a machine's UDP socket. It holds 20 ms of small messages at 100,000 per second. A larger buffer would only
+/// lead to late responses.
+const MESSAGE_RCVBUF: usize = 1 << 20;
 
 /// The UDP socket of a machine. Clones share the socket: the driver sends on one clone, and another [receives](Udp::receive).
 #[derive(Clone, Debug)]

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 
 use super::disk::{self, Batch, Log, LogOffset};
 use crate::threads;
-use netbelt_machines::defaults::DISK_PATIENCE;
+use netbelt_machines::defaults::DISK_STALL_TIMEOUT;
 use netbelt_machines::protocol::NoRecord;
 use netbelt_machines::wire::Wire;
 
@@ -137,7 +137,7 @@ impl DiskMetrics {
     /// Returns an error message if the current batch has been in flight for so long that the disk counts as stalled.
     pub fn stall_reason(&self) -> Option<String> {
         let in_hand = self.pending_write_time();
-        (in_hand >= DISK_PATIENCE)
+        (in_hand >= DISK_STALL_TIMEOUT)
             .then(|| format!("the disk has not finished a write for {:.1} s", in_hand.as_secs_f64()))
     }
     netbelt_machines::renamed!(stands_still(self: &Self) -> Option<String> => Self::stall_reason);

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::messages::{self, Base64, Event, HEARTBEAT, MAX_LINE, Order, Request, Setup, VERSION};
 use crate::cli::signals::Signals;
 use crate::cli::{Failure, Kind, stdio};
-use crate::defaults::{MAX_OUTPUT_MEMORY, OUTPUT_QUEUE, START_PATIENCE, START_PAUSE};
+use crate::defaults::MAX_OUTPUT_MEMORY;
 use crate::pool::capture::{Capture, Lines, Live};
 use crate::pool::files;
 use crate::pool::groups::Groups;
@@ -26,8 +26,13 @@ use crate::pool::process::{self, Cancel, Limits, Running, Streams};
 use crate::threads;
 use crate::tools::entropy;
 use crate::tools::worker_pool::ending::{AttemptResult, Status};
+use crate::tools::worker_pool::job::START_PAUSE;
+use crate::tools::worker_pool::job::START_TIMEOUT;
 use crate::tools::worker_pool::signals::UrgentSignals;
 use crate::tools::worker_pool::workers::processors;
+
+/// Maximum number of output pieces from running jobs that wait to be printed. Jobs block while this queue is full.
+pub(crate) const OUTPUT_QUEUE: usize = 64;
 
 /// Serves one pool until its connection ends.
 pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
@@ -192,7 +197,7 @@ impl Runner {
         let (mut backoff, mut idle_time) = (*START_PAUSE.start(), Duration::ZERO);
         loop {
             match process::start(command, mark.to_owned(), streams, &self.limits, &self.groups) {
-                Err(error) if error.is_shortage() && idle_time < START_PATIENCE && !self.cancel.end.is_cancelled() => {}
+                Err(error) if error.is_shortage() && idle_time < START_TIMEOUT && !self.cancel.end.is_cancelled() => {}
                 started => return started,
             }
             idle_time = if self.groups.count() == 0 { idle_time + backoff } else { Duration::ZERO };

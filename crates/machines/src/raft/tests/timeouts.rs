@@ -105,7 +105,7 @@ fn leader_with_stalled_disk_steps_down_and_does_not_campaign() {
         node.step_with_busy_disk(Input::Elapsed(Timer::Heartbeat));
         assert!(beats < 100, "it leads for ever");
     }
-    assert_eq!(beats * 50 * MS, crate::defaults::DISK_PATIENCE);
+    assert_eq!(beats * 50 * MS, crate::defaults::DISK_STALL_TIMEOUT);
     let did = node.step_with_busy_disk(Input::Elapsed(Timer::Election));
     assert!(did.sent.is_empty() && did.timers.contains_key(&Timer::Election), "{did:?}");
     node.step_with_busy_disk(Input::Synced { took: Duration::from_secs(2), more: false });

@@ -20,17 +20,33 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use super::pages::WATCH_SCAN_LIMIT;
 use super::pages::{Cursor, Pages};
 use crate::http::hangup::TimeSpent;
 use crate::http::reply::BrokenOff;
 use crate::net::driver::Handle;
-use netbelt_machines::defaults::{
-    CLIENT_STALL, WATCH_BURST, WATCH_DEBT, WATCH_KEEP_ALIVE, WATCH_LOOK, WATCH_PAUSE, WATCH_REVIEW, WATCH_SHARE,
-    WATCH_SLICE, WATCH_TURNS,
-};
+use netbelt_machines::defaults::CLIENT_STALL;
 use netbelt_machines::kv::changes::{Changes, Gone};
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::sse;
+
+/// Maximum number of watchers served between two inputs of the machine. This takes about half a millisecond.
+const WATCH_TURNS: usize = 32;
+/// Time limit for one round of serving watchers. A round can be slow if the changes that match a watcher must be searched for.
+const WATCH_SLICE: Duration = Duration::from_micros(500);
+/// Serving watchers may use at most 1/`WATCH_SHARE` of a node's time, because writes have priority.
+const WATCH_SHARE: u32 = 8;
+/// Maximum time that a node may spend on watchers in one burst after an idle period. This is enough for a few hundred pages.
+const WATCH_BURST: Duration = Duration::from_millis(5);
+/// Time spent on watchers beyond their share is repaid by a pause. This constant caps that debt, because a larger debt only arises if the
+/// process was suspended.
+const WATCH_DEBT: Duration = Duration::from_millis(50);
+/// Interval at which a node checks whether blocked watchers can accept more events. Meanwhile, the watchers read the data in flight.
+const WATCH_PAUSE: Duration = Duration::from_millis(20);
+/// Interval at which a node checks which watchers need a keep-alive message.
+const WATCH_REVIEW: Duration = Duration::from_secs(2);
+/// Interval between keep-alive messages to an idle watcher. It is well below the idle timeouts of proxies.
+pub(crate) const WATCH_KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// A client that watches for changes.
 #[derive(Debug)]
@@ -209,7 +225,7 @@ impl Dispatcher {
             return;
         }
         let new = changes.after(from).map(|new| {
-            let keys = new.take(WATCH_LOOK).take_while(|change| change.version <= through);
+            let keys = new.take(WATCH_SCAN_LIMIT).take_while(|change| change.version <= through);
             let mut keys: Vec<&[u8]> = keys.map(|change| &*change.key).collect();
             self.scanned_version = from + keys.len() as u64; // each version has exactly one change
             keys.sort_unstable();
@@ -437,7 +453,7 @@ mod tests {
 
     #[test]
     fn large_batch_of_changes_is_scanned_completely() {
-        let (mut teller, mut keys) = (Dispatcher::default(), vec!["other"; 3 * WATCH_LOOK]);
+        let (mut teller, mut keys) = (Dispatcher::default(), vec!["other"; 3 * WATCH_SCAN_LIMIT]);
         keys.push("mine");
         let (through, all) = (keys.len() as u64, changes(&keys));
         let (mut ear, _) = join(&mut teller, "mine", 0, 0);

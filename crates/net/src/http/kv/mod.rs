@@ -4,7 +4,7 @@
 //! - `items`: builds the responses.
 //! - `watchers`: registers watchers. `dispatcher` sends the changes to them, and `pages` encodes the changes.
 
-mod dispatcher;
+pub(super) mod dispatcher;
 pub(super) mod items;
 pub(super) mod keys;
 mod pages;

@@ -6,9 +6,17 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::{BufMut, Bytes, BytesMut};
 use serde::Serialize;
 
-use netbelt_machines::defaults::{WATCH_BLOCK, WATCH_LOOK, WATCH_PAGE_BYTES, WATCH_PAGES_BYTES};
 use netbelt_machines::kv::changes::{Change, Changes, Gone};
 use netbelt_machines::wire::sse;
+
+/// Maximum number of changes scanned for watchers between two inputs of the machine. This takes tens of microseconds.
+pub(super) const WATCH_SCAN_LIMIT: usize = 1000;
+/// Size of one page of events sent to a watcher. Each watcher holds at most three pages, in addition to its kernel buffer.
+const WATCH_PAGE_BYTES: usize = 16 << 10;
+/// Pages of events end at versions that are multiples of this number, so that watchers with different start versions soon share pages.
+const WATCH_BLOCK: u64 = 256;
+/// Size of the cache of event pages. Watchers of the same keys can reuse a page if they reach it within a second or two.
+const WATCH_PAGES_BYTES: usize = 8 << 20;
 
 /// A watcher's position in the stream of changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,7 +47,7 @@ impl Page {
     /// Encodes the page that starts at `from`. It contains only changes up to version `through` whose keys start with `prefix`.
     fn encode(changes: &Changes, through: u64, prefix: &[u8], from: Cursor) -> Result<Self, Gone> {
         let (mut out, mut end) = (BytesMut::new(), from);
-        for change in changes.after(from.after)?.take(WATCH_LOOK).take_while(|change| change.version <= through) {
+        for change in changes.after(from.after)?.take(WATCH_SCAN_LIMIT).take_while(|change| change.version <= through) {
             if change.key.starts_with(prefix) {
                 let len_before = out.len();
                 let is_small = end.value_offset == 0 && change.size() <= WATCH_PAGE_BYTES;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::watch;
 
@@ -11,9 +12,11 @@ use crate::net::identity::random_id::MemberAddr;
 use crate::net::link::Outbox;
 use crate::net::links::Links;
 use crate::net::peer_addrs::PeerAddrs;
-use netbelt_machines::defaults::LEAVE_PAUSE;
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::raft::Configuration;
+
+/// How long the members stay connected to a removed node. This is enough to commit the removal, and for a removed leader to hand over.
+const LEAVE_PAUSE: Duration = Duration::from_secs(2);
 
 /// The cluster members and their addresses.
 #[derive(Debug)]

@@ -14,11 +14,13 @@ use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
 use crate::net::identity::random_id::RandomId;
 use crate::net::writer::DiskMetrics;
-use netbelt_machines::defaults::{MAX_DEBUG_BYTES, MAX_LIST_LIMIT};
+use netbelt_machines::defaults::MAX_LIST_LIMIT;
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::raft_kv::PROTOCOL;
 use netbelt_machines::raft_kv::RaftKv;
 
+/// Maximum bytes of the store that `/debug` shows.
+const MAX_DEBUG_BYTES: usize = 1 << 20;
 /// The health status of a node that can serve requests.
 pub(super) const HEALTHY: &str = "ok";
 

@@ -23,11 +23,16 @@ use tokio_util::sync::CancellationToken;
 
 use crate::http::events;
 use crate::http::hangup::{StreamSlot, TimeSpent};
+use crate::http::kv::dispatcher::WATCH_KEEP_ALIVE;
+use crate::http::kv::watchers::MAX_WATCHERS;
 use crate::http::reply::{BrokenOff, Refusal, Reply};
 use crate::http::request::Parameters;
 use crate::net::driver::Stopped;
-use netbelt_machines::defaults::{CLIENT_STALL, FEED_EVENTS, MAX_WATCHERS, WATCH_KEEP_ALIVE};
+use netbelt_machines::defaults::CLIENT_STALL;
 use netbelt_machines::wire::sse;
+
+/// Number of recent events that a node keeps for subscribers. This covers hours in a quiet cluster, and minutes in a flapping cluster.
+const FEED_EVENTS: usize = 1024;
 
 /// The node's recent events. Clones are cheap and share the same state.
 #[derive(Clone, Debug)]

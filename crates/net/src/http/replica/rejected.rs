@@ -24,10 +24,11 @@ use serde_json::value::RawValue;
 
 use super::event_json;
 use super::values::{json_of, text};
-use netbelt_machines::defaults::REJECTED_PAGE_BYTES;
 use netbelt_machines::kv::command::Operation;
 use netbelt_machines::replica::{Epoch, Offset, Position, Rejected, RejectedWrite, Term};
 
+/// Approximate maximum size of one page of rejected writes.
+const REJECTED_PAGE_BYTES: usize = 1 << 20;
 /// The subdirectory of the data directory that contains the rejected writes.
 const FOLDER: &str = "rejected";
 const FINAL: &str = ".jsonl";

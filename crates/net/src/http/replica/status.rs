@@ -17,12 +17,13 @@ use crate::http::roster::Roster;
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
 use crate::net::writer::DiskMetrics;
-use netbelt_machines::defaults::STATUS_KEYS;
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::protocol::Time;
 use netbelt_machines::quorum::majority;
 use netbelt_machines::replica::{FollowerStatus, PROTOCOL, Replica, Replication, RoleName, Rule};
 
+/// Maximum number of keys listed in the status of replica-node.
+const STATUS_KEYS: usize = 1000;
 /// The health status of a node that can serve requests.
 pub(super) const HEALTHY: &str = "ok";
 

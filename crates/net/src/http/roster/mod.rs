@@ -45,9 +45,11 @@ use crate::net::link::{self, Outbox};
 use crate::net::links::Links;
 use crate::net::peer_addrs::PeerAddrs;
 use crate::net::session::Session;
-use netbelt_machines::defaults::DUPLICATE_PATIENCE;
 use netbelt_machines::node_id::NodeId;
 
+/// How long a starting node waits for the connections of its previous run to close, before it concludes that another node uses its name.
+/// This covers `PEER_STALL` plus the time to reconnect.
+const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(3);
 const SETTINGS: HeaderName = HeaderName::from_static("netbelt-settings");
 const BOOT: HeaderName = HeaderName::from_static("netbelt-boot");
 const CLUSTER: HeaderName = HeaderName::from_static("netbelt-belongs-to");
@@ -326,8 +328,8 @@ impl<S: RosterProtocol> Roster<S> {
             }
             match duplicate {
                 // The apparent duplicate may be a connection from this node's previous boot, so wait for it to close.
-                Some(why) if begun.elapsed() >= DUPLICATE_PATIENCE => return Err(why),
-                Some(_) => deadline = deadline.max(begun + DUPLICATE_PATIENCE),
+                Some(why) if begun.elapsed() >= DUPLICATE_TIMEOUT => return Err(why),
+                Some(_) => deadline = deadline.max(begun + DUPLICATE_TIMEOUT),
                 None if view.peers.keys().all(|peer| calls.contains_key(peer)) => break,
                 None => {}
             }
@@ -338,7 +340,7 @@ impl<S: RosterProtocol> Roster<S> {
         Ok(())
     }
 
-    /// Waits until peers have reported a duplicate of this node for `DUPLICATE_PATIENCE`, and returns a peer's message. The delay lets
+    /// Waits until peers have reported a duplicate of this node for `DUPLICATE_TIMEOUT`, and returns a peer's message. The delay lets
     /// connections from the previous boot close. Unreachable peers do not count.
     pub async fn until_duplicate(&self) -> String {
         let mut views = self.view.subscribe();
@@ -347,7 +349,7 @@ impl<S: RosterProtocol> Roster<S> {
         };
         loop {
             let _ = views.wait_for(|view| says(view).is_some()).await; // cannot fail: `self` owns the sender
-            let patience = tokio::time::timeout(DUPLICATE_PATIENCE, views.wait_for(|view| says(view).is_none()));
+            let patience = tokio::time::timeout(DUPLICATE_TIMEOUT, views.wait_for(|view| says(view).is_none()));
             if patience.await.is_err()
                 && let Some(why) = says(&self.view.borrow())
             {

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::options::Options;
-use netbelt_machines::defaults::DISK_PATIENCE;
+use netbelt_machines::defaults::DISK_STALL_TIMEOUT;
 
 /// Why the log could not be opened or written.
 #[derive(Debug, thiserror::Error)]
@@ -33,7 +33,7 @@ pub enum Error {
     },
     /// The disk has stalled: a write did not finish in time.
     #[error(
-        "the disk did not finish a write within {DISK_PATIENCE:?}, so the node stops without waiting for it. Acknowledged writes are \
+        "the disk did not finish a write within {DISK_STALL_TIMEOUT:?}, so the node stops without waiting for it. Acknowledged writes are \
          safe"
     )]
     StandsStill,

@@ -15,8 +15,8 @@ use rustix::io::Errno;
 use tokio::sync::Notify;
 
 use super::background::{Background, Throttle};
+use super::segment::LOG_FILL_PAUSE;
 use super::segment::{HEADER_BYTES, write_zeros};
-use netbelt_machines::defaults::LOG_FILL_PAUSE;
 
 /// Name of the reserve file. It does not look like a segment, so versions without a reserve ignore it.
 const FILE: &str = "reserve";

@@ -8,6 +8,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crc32c::crc32c;
 use rustix::fs::OFlags;
@@ -16,8 +17,14 @@ use super::background::{Background, Throttle};
 use super::error::Error;
 use super::frame::{Seal, ZEROS};
 use super::options::Options;
-use netbelt_machines::defaults::{LOG_FILL_PAUSE, LOG_REMOVE_PAUSE, LOG_REMOVE_PIECE};
 
+/// Delay after each 256 KiB of zeros written to preallocate a log segment. A client write then waits for at most one such piece. A whole
+/// segment takes 150 ms, which is much less than a snapshot needs to fill a segment.
+pub(super) const LOG_FILL_PAUSE: Duration = Duration::from_millis(2);
+/// An obsolete log segment is truncated in steps of this size.
+const LOG_REMOVE_PIECE: u64 = 1 << 20;
+/// Delay between two steps of truncating an obsolete log segment. Removing a whole segment takes 150 ms.
+const LOG_REMOVE_PAUSE: Duration = Duration::from_millis(10);
 /// Size of a segment's header; the first frame follows it.
 pub(super) const HEADER_BYTES: usize = 64;
 

@@ -21,8 +21,10 @@ use thiserror::Error;
 
 use super::files::{DataDirError, STARTS, read_json, write_durably};
 use super::random_id::RandomId;
-use netbelt_machines::defaults::MAX_STARTS;
 
+/// Number of boot ids that a node sends in its request headers (4 KiB of the 16 KiB allowed). A peer that missed no more boots than this
+/// needs no extra request. Older versions rely on these ids, because they never request more.
+const MAX_BOOTS: usize = 256;
 /// The newest format of the file.
 const FORMAT: u32 = 1;
 
@@ -51,7 +53,7 @@ impl FromStr for Boot {
     }
 }
 
-/// The boot ids of a node. The text form, such as `3 9f..,3c..,70..`, has the latest boot number and at most [`MAX_STARTS`] ids.
+/// The boot ids of a node. The text form, such as `3 9f..,3c..,70..`, has the latest boot number and at most [`MAX_BOOTS`] ids.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BootHistory {
     number: u64,
@@ -113,10 +115,10 @@ impl BootHistory {
         Boot { number: self.number, id: self.ids[0] }
     }
 
-    /// Returns the latest [`MAX_STARTS`] boots, which a node sends in every hello.
+    /// Returns the latest [`MAX_BOOTS`] boots, which a node sends in every hello.
     #[must_use]
     pub fn recent(&self) -> Self {
-        Self { number: self.number, ids: self.ids.iter().take(MAX_STARTS).copied().collect() }
+        Self { number: self.number, ids: self.ids.iter().take(MAX_BOOTS).copied().collect() }
     }
     netbelt_machines::renamed!(latest_told(self: &Self) -> Self => Self::recent);
 
@@ -138,13 +140,13 @@ impl BootHistory {
     }
 
     /// Deletes the ids of the boots before `number`, if that at least halves the history. Every member must know boot `number` or a later
-    /// one. The latest [`MAX_STARTS`] ids are always kept, because older versions need them.
+    /// one. The latest [`MAX_BOOTS`] ids are always kept, because older versions need them.
     ///
     /// # Errors
     /// If the write fails. The history is then unchanged.
     pub(super) fn forget_before(&mut self, number: u64, dir: &Path) -> Result<(), DataDirError> {
         let wanted = usize::try_from(self.number.saturating_sub(number)).unwrap_or(usize::MAX).saturating_add(1);
-        let wanted = wanted.max(MAX_STARTS);
+        let wanted = wanted.max(MAX_BOOTS);
         if self.ids.len() < wanted.saturating_mul(2) {
             return Ok(());
         }
@@ -167,8 +169,8 @@ impl FromStr for BootHistory {
 
     fn from_str(text: &str) -> Result<Self, InvalidBootHistory> {
         let (number, ids) = text.split_once(' ').ok_or(InvalidBootHistory)?;
-        let ids: Result<Vec<_>, _> = ids.split(',').take(MAX_STARTS + 1).map(str::parse).collect();
-        let ids = ids.ok().filter(|ids| ids.len() <= MAX_STARTS).ok_or(InvalidBootHistory)?;
+        let ids: Result<Vec<_>, _> = ids.split(',').take(MAX_BOOTS + 1).map(str::parse).collect();
+        let ids = ids.ok().filter(|ids| ids.len() <= MAX_BOOTS).ok_or(InvalidBootHistory)?;
         Self::new(number.parse().map_err(|_| InvalidBootHistory)?, ids)
     }
 }
@@ -211,11 +213,11 @@ mod tests {
     #[test]
     fn all_boots_are_kept_but_only_recent_ones_are_sent() {
         let dir = tempfile::tempdir().unwrap();
-        let times = 3 * MAX_STARTS;
+        let times = 3 * MAX_BOOTS;
         let starts = history_with_boots(dir.path(), times);
         assert!((1..=times as u64).all(|number| starts.of(number) == Some(start(number, number))));
         let told: BootHistory = starts.recent().to_string().parse().unwrap();
-        let oldest = (times - MAX_STARTS + 1) as u64;
+        let oldest = (times - MAX_BOOTS + 1) as u64;
         assert!(told.contains(start(oldest, oldest)) && !told.contains(start(oldest - 1, oldest - 1)));
         let text = starts.of(1).unwrap().to_string();
         assert_eq!(text.parse::<Boot>().unwrap(), start(1, 1));
@@ -227,15 +229,15 @@ mod tests {
     #[test]
     fn old_boot_ids_are_deleted_only_if_members_know_later_one() {
         let dir = tempfile::tempdir().unwrap();
-        let times = 4 * MAX_STARTS;
+        let times = 4 * MAX_BOOTS;
         let mut starts = history_with_boots(dir.path(), times);
-        for (known, kept) in [(1, times), (times / 3, times), (times, MAX_STARTS)] {
+        for (known, kept) in [(1, times), (times / 3, times), (times, MAX_BOOTS)] {
             starts.forget_before(known as u64, dir.path()).unwrap();
             assert_eq!(starts.ids.len(), kept, "{known} is known");
         }
         let starts = BootHistory::begin(dir.path(), RandomId(0)).unwrap();
         assert_eq!(starts.latest(), start(times as u64 + 1, 0));
-        let oldest = (times - MAX_STARTS + 1) as u64;
+        let oldest = (times - MAX_BOOTS + 1) as u64;
         assert!(starts.contains(start(oldest, oldest)) && !starts.contains(start(oldest - 1, oldest - 1)));
     }
 
@@ -244,7 +246,7 @@ mod tests {
         for text in ["1 00000000000000aa", "7 00000000000000aa,00000000000000bb"] {
             assert_eq!(text.parse::<BootHistory>().unwrap().to_string(), text);
         }
-        let many = format!("9999 {}", vec!["00000000000000aa"; MAX_STARTS + 1].join(","));
+        let many = format!("9999 {}", vec!["00000000000000aa"; MAX_BOOTS + 1].join(","));
         for text in
             ["", "1", "1 ", "0 00000000000000aa", "1 00000000000000aa,00000000000000bb", "x 00000000000000aa", &many]
         {

@@ -7,8 +7,10 @@ use super::peer_rejected::PeerRejected;
 use super::peers_file::PeersFile;
 use super::refusals::Rejections;
 use crate::net::identity::random_id::RandomId;
-use netbelt_machines::defaults::MAX_KNOWN;
 use netbelt_machines::founding::{self, Verdict};
+
+/// Maximum number of peer names that a node remembers. This is far more than a cluster has, but bounds the effect of invented names.
+pub(super) const MAX_KNOWN_PEERS: usize = 1000;
 
 /// The state of a new node that waits for its peers.
 #[derive(Debug)]
@@ -69,7 +71,7 @@ impl Bootstrap {
     /// Records the latest status of `peer`. A node that is not in `peers` is recorded only if it has data.
     pub(super) fn record_status(&mut self, peer: &str, status: PeerStatus) {
         let is_peer = self.peers.contains(peer);
-        if is_peer || (matches!(status, PeerStatus::HasData(_)) && self.statuses.len() < MAX_KNOWN) {
+        if is_peer || (matches!(status, PeerStatus::HasData(_)) && self.statuses.len() < MAX_KNOWN_PEERS) {
             self.statuses.insert(peer.to_owned(), status);
         }
     }

@@ -20,7 +20,7 @@ use super::boot_history::BootHistory;
 use super::files::DataDirError;
 use super::random_id::{MemberAddr, RandomId};
 use crate::net::writer::DiskMetrics;
-use netbelt_machines::defaults::MAX_KNOWN;
+use bootstrap::MAX_KNOWN_PEERS;
 use netbelt_machines::founding;
 
 mod bootstrap;
@@ -224,7 +224,7 @@ impl KnownPeers {
                 if is_known || known.is_some_and(|known| known.removed) {
                     return Ok(());
                 }
-                if file.peers.len() >= MAX_KNOWN {
+                if file.peers.len() >= MAX_KNOWN_PEERS {
                     return Err(PeerRejected::NotAMember { me, peer: name });
                 }
                 self.remember(&mut file, name, met)

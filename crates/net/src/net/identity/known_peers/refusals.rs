@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::peer_rejected::PeerRejected;
-use netbelt_machines::defaults::MAX_TURNED_AWAY;
+
+/// Maximum number of rejected node names that are remembered, so that each rejection is logged only once although the node keeps retrying.
+const MAX_REJECTED_NAMES: usize = 1000;
 
 /// The latest rejection or disconnection message for each peer.
 #[derive(Debug, Default)]
@@ -76,12 +78,12 @@ fn record_if_new(logged: &mut BTreeMap<String, String>, name: &str, message: &st
     if logged.get(name).is_some_and(|last| last == message) {
         return false;
     }
-    if logged.len() >= MAX_TURNED_AWAY && !logged.contains_key(name) {
+    if logged.len() >= MAX_REJECTED_NAMES && !logged.contains_key(name) {
         return false;
     }
     logged.insert(name.to_owned(), message.to_owned());
-    if logged.len() == MAX_TURNED_AWAY {
-        tracing::warn!("refused {MAX_TURNED_AWAY} names, and will not log further ones");
+    if logged.len() == MAX_REJECTED_NAMES {
+        tracing::warn!("refused {MAX_REJECTED_NAMES} names, and will not log further ones");
     }
     true
 }
@@ -99,8 +101,8 @@ mod tests {
                 && record_if_new(&mut said, "n2", "never")
         );
         let told =
-            (0..2 * MAX_TURNED_AWAY).filter(|number| record_if_new(&mut said, &format!("x{number}"), "no")).count();
-        assert_eq!((told, said.len()), (MAX_TURNED_AWAY - 1, MAX_TURNED_AWAY));
+            (0..2 * MAX_REJECTED_NAMES).filter(|number| record_if_new(&mut said, &format!("x{number}"), "no")).count();
+        assert_eq!((told, said.len()), (MAX_REJECTED_NAMES - 1, MAX_REJECTED_NAMES));
         assert!(record_if_new(&mut said, "n2", "no"), "a name that is known is told of all the same");
     }
 }
