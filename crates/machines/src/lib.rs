@@ -29,4 +29,5 @@ pub mod raft_kv;
 mod renamed;
 pub mod replica;
 pub mod sim;
+mod term;
 pub mod wire;

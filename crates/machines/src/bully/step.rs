@@ -9,10 +9,6 @@ use super::state::{Bully, Role};
 use super::types::{Id, Term};
 use crate::protocol::{Effects, Input, Protocol, Time};
 
-/// Largest accepted increase of the term in one message. No cluster holds this many elections while a node is down. A larger jump is an
-/// error, and accepting it could exhaust the term numbers.
-pub(super) const MAX_TERM_JUMP: u64 = 1 << 32;
-
 impl Protocol for Bully {
     type Peer = Id;
     type Message = Message;
@@ -76,7 +72,7 @@ impl Bully {
     /// Returns true if a correct peer could have sent this message. Duplicates are accepted, because all handlers tolerate them.
     fn is_plausible(&self, now: Time, from: Id, message: Message) -> bool {
         let Message { term, body } = message;
-        let known = self.peers.contains_key(&from) && term.0 <= self.highest_term.0.saturating_add(MAX_TERM_JUMP);
+        let known = self.peers.contains_key(&from) && term.is_plausible_after(self.highest_term);
         let leads_here = matches!(self.role, Role::Leader { .. }) && term == self.term();
         let Config { quorum, .. } = self.config;
         known

@@ -66,10 +66,6 @@ pub use types::{Entry, Index, Payload, Position, Term};
 
 use role::Role;
 
-/// How far the term of a message may be ahead of this node's term. No cluster holds this many elections while a node is offline, so a
-/// larger jump is an error. Accepting such a jump could exhaust the range of terms.
-const MAX_TERM_JUMP: u64 = 1 << 32;
-
 impl Raft {
     fn receive(&mut self, now: Time, from: NodeId, message: Message, out: &mut Effects<Self>) {
         // Messages from non-members are accepted, because the sender may have a newer configuration than this node (thesis §4.1).
@@ -113,7 +109,7 @@ impl Raft {
     }
 
     fn is_plausible(&self, from: NodeId, term: Term) -> bool {
-        from != self.config.id && term.0.saturating_sub(self.term().0) <= MAX_TERM_JUMP
+        from != self.config.id && term.is_plausible_after(self.term())
     }
 
     /// Responds to a request from an old term with the current term, so that a stale leader or candidate steps down (Raft §5.1). Responses

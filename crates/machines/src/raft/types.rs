@@ -6,29 +6,7 @@ use bytes::Bytes;
 
 use super::configuration::{Configuration, Member};
 use crate::node_id::NodeId;
-
-/// A term: Raft's logical clock (Raft §5.1). Zero before the first election.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Term(pub u64);
-
-impl Term {
-    #[must_use]
-    pub const fn next(self) -> Self {
-        Self(self.0 + 1)
-    }
-}
-
-impl fmt::Display for Term {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl fmt::Debug for Term {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "t{}", self.0)
-    }
-}
+pub use crate::term::Term;
 
 /// An index into the log. The first entry has index 1, and 0 means "before the first entry" (Raft, Figure 2).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]

@@ -9,10 +9,6 @@ use super::types::{Position, Rule, Term};
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Protocol, Time};
 
-/// Largest accepted increase of the term in one message. No cluster holds this many elections while a node is down. A larger jump is an
-/// error, and accepting it could exhaust the term numbers.
-const MAX_TERM_JUMP: u64 = 1 << 32;
-
 impl Protocol for Replica {
     type Peer = NodeId;
     type Message = Message;
@@ -117,7 +113,7 @@ impl Replica {
     /// Returns true if a correct peer could have sent this message.
     fn is_plausible(&self, term: Term, body: &Body) -> bool {
         let votes = self.config.rule == Rule::Vote;
-        term.0 <= self.highest_term.0.saturating_add(MAX_TERM_JUMP)
+        term.is_plausible_after(self.highest_term)
             && match body {
                 Body::Canvass { last } => votes && last.epoch.term <= term,
                 Body::Claim { last, .. } => votes && last.epoch.term < term,

@@ -6,23 +6,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use crate::node_id::NodeId;
-
-/// Election term, which is also the fencing token of the leader's writes. Zero before the first election.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Term(pub u64);
-
-impl Term {
-    #[must_use]
-    pub const fn next(self) -> Self {
-        Self(self.0.saturating_add(1))
-    }
-}
-
-impl fmt::Debug for Term {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "t{}", self.0)
-    }
-}
+pub use crate::term::Term;
 
 /// Index of a log entry. The first entry has offset 1, and zero means "before the first entry".
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
