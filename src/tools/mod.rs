@@ -8,6 +8,7 @@ pub mod dht_get;
 pub mod dht_node;
 pub mod dht_put;
 mod health;
+mod invocation;
 pub mod netsim;
 mod node;
 pub mod raft_ctl;

@@ -6,17 +6,18 @@ use std::path::Path;
 use std::time::Duration;
 
 use hyper::body::Bytes;
+use tokio::net::TcpListener;
 use tokio::time::Instant;
 
 use super::{bind_failure, resolve};
-use crate::cli::{Failure, origin};
+use crate::cli::{Failure, origin, ready};
 use crate::datagram::socket::own_addresses;
 use crate::defaults::JOIN_PAUSE;
 use crate::net::advertise::{OutOfReach, ServerAddress, local_toward};
-use crate::net::bind::BindError;
-use crate::net::disk;
 use crate::net::identity::data_dir::{Claim, DataDir, DataDirError};
 use crate::net::identity::known_peers::KnownPeers;
+use crate::net::writer::{DiskMetrics, RecordKind, Writer};
+use crate::net::{disk, tcp};
 use crate::node_id::NodeId;
 use crate::wire::Wire;
 
@@ -35,31 +36,34 @@ pub(super) struct Listen<'a> {
     pub(super) default_port: u16,
     /// True if other computers may connect to the node.
     pub(super) insecure: bool,
+    /// Value of `--ready-file`.
+    pub(super) ready_file: Option<&'a Path>,
 }
 
 impl Listen<'_> {
-    /// Resolves the address and binds it with `bind`. `may_be_exposed` can reject an address that is not a loopback address. If the address
-    /// came from an environment variable, errors name that variable.
-    pub(super) async fn bind<S>(
+    /// Starts a node: removes the ready file of an earlier run, and binds the listen address. `may_be_exposed` can reject an address that is
+    /// not a loopback address. If the address came from an environment variable, errors name that variable.
+    pub(super) async fn start(
         &self,
         may_be_exposed: impl FnOnce(SocketAddr) -> Result<(), Failure>,
-        bind: impl FnOnce(&str, &[SocketAddr]) -> Result<S, BindError>,
-    ) -> Result<S, Failure> {
+    ) -> Result<(TcpListener, SocketAddr), Failure> {
+        ready::forget(self.ready_file);
         let variable = match self.listen {
             Some(_) => Some(origin::name("--listen", "LISTEN")).filter(|name| *name == "LISTEN"),
             None => self.port.map(|_| "PORT"),
         };
-        self.resolve_and_bind(may_be_exposed, bind).await.map_err(|failure| match variable {
+        let listener = self.bind(may_be_exposed).await.map_err(|failure| match variable {
             Some(variable) => Failure::new(failure.kind, format!("{variable} (environment): {failure}")),
             None => failure,
-        })
+        })?;
+        let addr = listener.local_addr().map_err(|error| Failure::local(format!("cannot serve: {error}")))?;
+        Ok((listener, addr))
     }
 
-    async fn resolve_and_bind<S>(
+    async fn bind(
         &self,
         may_be_exposed: impl FnOnce(SocketAddr) -> Result<(), Failure>,
-        bind: impl FnOnce(&str, &[SocketAddr]) -> Result<S, BindError>,
-    ) -> Result<S, Failure> {
+    ) -> Result<TcpListener, Failure> {
         let (listen, addrs) = match (self.listen, self.port) {
             (Some(listen), _) => (listen.to_owned(), resolve(listen).await?),
             // PORT with --insecure, as in a container, listens on all addresses. 0.0.0.0 is the fallback for systems without IPv6.
@@ -85,7 +89,7 @@ impl Listen<'_> {
                 )));
             }
         }
-        bind(&listen, &addrs).map_err(|error| bind_failure(&error))
+        tcp::bind(&listen, &addrs).map_err(|error| bind_failure(&error))
     }
 }
 
@@ -201,6 +205,20 @@ pub(super) fn replay<R: Wire>(
         take(R::decode(record).map_err(|error| newer_version_failure(dir, &format!("record {number}"), &error))?)?;
     }
     Ok(())
+}
+
+/// Starts the thread that writes `log`. `known` uses the returned metrics to detect a stalled disk.
+pub(super) fn start_writer<R: Wire + Send + 'static>(
+    log: disk::Log,
+    known: Option<&KnownPeers>,
+    kind: RecordKind<R>,
+) -> Result<(Writer<R>, DiskMetrics), Failure> {
+    let metrics = DiskMetrics::default();
+    if let Some(known) = known {
+        known.watch(metrics.clone());
+    }
+    let writer = Writer::start(log, metrics.clone(), kind);
+    Ok((writer.map_err(|error| Failure::local(format!("cannot start the disk thread: {error}")))?, metrics))
 }
 
 pub(super) fn disk_failure(error: &disk::Error) -> Failure {

@@ -41,6 +41,7 @@ use super::termination::GUARD_TIMEOUT;
 use crate::cli::{Failure, Kind, args};
 use crate::defaults::GROUP_PAUSE;
 use crate::pool::family;
+use crate::tools::at;
 
 /// Maximum length of a line between an elector and its guard. A line holds only a word and a number.
 pub(super) const MAX_GUARD_LINE: u64 = 256;
@@ -252,13 +253,6 @@ fn reap_all_but(command: Pid) -> Option<CommandExit> {
             }
             Ok(_) | Err(_) => return None,
         }
-    }
-}
-
-async fn at(time: Option<Instant>) {
-    match time {
-        Some(time) => tokio::time::sleep_until(time).await,
-        None => std::future::pending().await,
     }
 }
 

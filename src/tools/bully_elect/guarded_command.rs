@@ -1,7 +1,6 @@
 //! The elector's handle to a running command and its guard process.
 
 use std::ffi::OsString;
-use std::future;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net;
@@ -23,6 +22,7 @@ use super::guard_protocol::{GuardMessage, LeaseEnd, Moment};
 use super::report::CommandExit;
 use super::termination::Family;
 use super::termination::GUARD_TIMEOUT;
+use crate::tools::at;
 
 /// How long a guard may take to start. This allows for a heavily loaded computer.
 const GUARD_START: Duration = Duration::from_secs(5);
@@ -226,11 +226,4 @@ async fn next_line(lines: &mut BufReader<OwnedReadHalf>, line: &mut Vec<u8>) -> 
 /// Reaps adopted orphans that have exited. Reaping any child is safe here, because the guard has already been reaped.
 fn reap_orphans() {
     while let Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {}
-}
-
-async fn at(time: Option<Instant>) {
-    match time {
-        Some(time) => tokio::time::sleep_until(time).await,
-        None => future::pending().await,
-    }
 }

@@ -1,12 +1,13 @@
 //! Parses the command line of `bully-elect`, and runs a node or a subcommand.
 
-use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches, Parser};
+use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches};
 
 use super::args::{Args, NAME};
 use super::guard::{self, GUARD, GuardOptions, LAUNCH, LaunchOptions};
 use super::status::{StatusOptions, WaitOptions};
 use super::{serve, status};
 use crate::cli::{Common, Failure, Output, Tool};
+use crate::tools::invocation::impl_parser;
 
 /// The parsed command line of `bully-elect`.
 #[derive(Debug)]
@@ -32,28 +33,18 @@ enum Action {
 const STATUS: &str = "status";
 const WAIT: &str = "wait";
 
-impl Parser for Invocation {}
+impl_parser!(Invocation);
 
-impl CommandFactory for Invocation {
-    fn command() -> Command {
+impl Invocation {
+    fn definition() -> Command {
         Args::command()
             .subcommand(StatusOptions::augment_args(Command::new(STATUS)))
             .subcommand(WaitOptions::augment_args(Command::new(WAIT)))
             .subcommand(GuardOptions::augment_args(Command::new(GUARD)).hide(true))
             .subcommand(LaunchOptions::augment_args(Command::new(LAUNCH)).hide(true))
-            .subcommand_negates_reqs(true)
-            .args_conflicts_with_subcommands(true)
-            .disable_help_subcommand(true)
-            .propagate_version(true)
     }
 
-    fn command_for_update() -> Command {
-        Self::command()
-    }
-}
-
-impl FromArgMatches for Invocation {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+    fn read(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let common = Common::from_arg_matches(matches)?;
         let action = match matches.subcommand() {
             Some((STATUS, of_status)) => Action::Status(StatusOptions::from_arg_matches(of_status)?),
@@ -63,11 +54,6 @@ impl FromArgMatches for Invocation {
             None => Action::Serve(Box::new(Args::from_arg_matches(matches)?)),
         };
         Ok(Self { action, common })
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = Self::from_arg_matches(matches)?;
-        Ok(())
     }
 }
 

@@ -28,11 +28,11 @@ use crate::net::identity::known_peers::{KnownPeers, Membership};
 use crate::net::identity::random_id::RandomId;
 use crate::net::links::Links;
 use crate::net::node;
-use crate::net::tcp;
 use crate::net::writer::{self, DiskMetrics, RecordKind, Writer};
 use crate::tools::entropy;
 use crate::tools::node::{
-    Listen, data_dir_failure, disk_failure, names, open_data_dir, replay, wait_for_founding, warn_if_unreachable,
+    Listen, data_dir_failure, disk_failure, names, open_data_dir, replay, start_writer, wait_for_founding,
+    warn_if_unreachable,
 };
 
 /// Runs a node until it receives a stop signal or its command exits.
@@ -42,11 +42,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     if let Some(program) = args.command.first() {
         check_program(program)?; // a node that cannot run the command must not be elected
     }
-    ready::forget(args.ready_file.as_deref());
-    let listener = bind(&args).await?;
-    let addr = listener
-        .local_addr()
-        .map_err(|error| Failure::local(format!("cannot read the address of the listening socket: {error}")))?;
+    let (listener, addr) = bind(&args).await?;
     let has_command = !args.command.is_empty();
     // Stdout is reserved for the command, so events go to stderr. With --json, events go to stdout instead.
     let output = if has_command { &output.beside(args.common.quiet) } else { output };
@@ -175,13 +171,14 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     }
 }
 
-async fn bind(args: &Args) -> Result<TcpListener, Failure> {
+async fn bind(args: &Args) -> Result<(TcpListener, SocketAddr), Failure> {
     let listen = Listen {
         tool: NAME,
         listen: args.listen.as_deref(),
         port: args.port,
         default_port: 7101,
         insecure: args.insecure,
+        ready_file: args.ready_file.as_deref(),
     };
     let trouble = [(args.cut, "--cut"), (!args.delay.is_zero(), "--delay"), (args.loss > 0.0, "--loss")];
     let trouble = trouble.into_iter().find_map(|(is_given, name)| is_given.then_some(name));
@@ -191,7 +188,7 @@ async fn bind(args: &Args) -> Result<TcpListener, Failure> {
             "{name} works only on a loopback address, but other machines can reach {addr}: listen on 127.0.0.1, or omit {name}"
         ))),
     };
-    listen.bind(may_be_exposed, tcp::bind).await
+    listen.start(may_be_exposed).await
 }
 
 /// Durable state of a node that runs with `--quorum`.
@@ -251,12 +248,9 @@ impl Args {
                 "--peers-have-no-data has no effect: it applies only to the first start of a node that has peers"
             );
         }
-        let metrics = DiskMetrics::default();
-        known.watch(metrics.clone());
         // Each record replaces all earlier records.
         let kind = RecordKind { entries: |_| 1, begins: |_| true, completes: |_| true };
-        let writer = Writer::start(log, metrics.clone(), kind)
-            .map_err(|error| Failure::local(format!("cannot start the disk thread: {error}")))?;
+        let (writer, metrics) = start_writer(log, Some(&known), kind)?;
         let machine = Bully::recover(self.config(), promises).map_err(usage)?;
         let machine = if self.peers_have_no_data { machine } else { machine.without_memory() };
         Ok((machine, Some(Disk { known, writer, metrics, _dir: dir })))

@@ -9,19 +9,19 @@ use crate::cli::{Failure, Tool, origin};
 use crate::datagram::socket::own_addresses;
 use crate::defaults::CONNECT_TIMEOUT;
 use crate::net::advertise::ServerAddress;
-use crate::net::tcp;
 use crate::tools::node::{Listen, out_of_reach};
 use crate::tools::{resolve, udp_failure};
 
 impl Args {
     /// Binds the listening socket.
-    pub(super) async fn bind(&self) -> Result<TcpListener, Failure> {
+    pub(super) async fn bind(&self) -> Result<(TcpListener, SocketAddr), Failure> {
         let listen = Listen {
             tool: Self::NAME,
             listen: self.listen.as_deref(),
             port: self.port,
             default_port: 7001,
             insecure: self.insecure,
+            ready_file: self.ready_file.as_deref(),
         };
         let may_be_exposed = |addr| {
             if !self.cut {
@@ -32,7 +32,7 @@ impl Args {
                  127.0.0.1, or leave out --cut"
             )))
         };
-        listen.bind(may_be_exposed, tcp::bind).await
+        listen.start(may_be_exposed).await
     }
 
     /// Returns the address at which peers reach this node, which listens on `addr`. `--advertise` takes precedence. For a wildcard `addr`,

@@ -1,11 +1,12 @@
 //! Parses the command line of `raft-node`, and runs a node or a subcommand.
 
-use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches, Parser};
+use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches};
 
 use super::args::Args;
 use super::dump;
 use crate::cli::{Common, Failure, Output, Tool};
 use crate::tools::health::{self, HEALTH};
+use crate::tools::invocation::impl_parser;
 
 /// The parsed command line of `raft-node`.
 #[derive(Debug)]
@@ -18,27 +19,17 @@ pub enum Invocation {
     Health(health::Options, Common),
 }
 
-impl Parser for Invocation {}
+impl_parser!(Invocation);
 
-impl CommandFactory for Invocation {
-    fn command() -> Command {
+impl Invocation {
+    fn definition() -> Command {
         let dump = dump::Options::augment_args(Command::new(dump::NAME));
         Args::command()
             .subcommand(dump.about(dump::ABOUT).after_help(dump::AFTER_HELP))
             .subcommand(health::command(Args::NAME, 7001))
-            .subcommand_negates_reqs(true)
-            .args_conflicts_with_subcommands(true)
-            .disable_help_subcommand(true)
-            .propagate_version(true)
     }
 
-    fn command_for_update() -> Command {
-        Self::command()
-    }
-}
-
-impl FromArgMatches for Invocation {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+    fn read(matches: &ArgMatches) -> Result<Self, clap::Error> {
         match matches.subcommand() {
             Some((HEALTH, of_health)) => {
                 Ok(Self::Health(health::Options::from_arg_matches(of_health)?, Common::from_arg_matches(matches)?))
@@ -48,11 +39,6 @@ impl FromArgMatches for Invocation {
             }
             None => Args::from_arg_matches(matches).map(|args| Self::Serve(Box::new(args))),
         }
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = Self::from_arg_matches(matches)?;
-        Ok(())
     }
 }
 

@@ -13,11 +13,11 @@ use crate::net::identity::data_dir::Claim;
 use crate::net::identity::random_id::RandomId;
 use crate::net::links::Links;
 use crate::net::node;
-use crate::net::writer::{DiskMetrics, RecordKind, Writer};
+use crate::net::writer::RecordKind;
 use crate::raft::Record;
 use crate::raft_kv::{Event, PROTOCOL};
 use crate::tools::entropy;
-use crate::tools::node::{first_request, guess_advertised_addr, open_data_dir, warn_if_unreachable};
+use crate::tools::node::{first_request, guess_advertised_addr, open_data_dir, start_writer, warn_if_unreachable};
 
 mod addresses;
 mod args;
@@ -45,9 +45,7 @@ impl Tool for Args {
         if self.force_new_cluster {
             return force_new_cluster::run(Survivor::of(&self), output).await;
         }
-        ready::forget(self.ready_file.as_deref());
-        let listener = self.bind().await?;
-        let addr = listener.local_addr().map_err(|error| Failure::local(format!("cannot serve: {error}")))?;
+        let (listener, addr) = self.bind().await?;
         let place = self.place(addr).await;
         let advertised = match &place {
             ServerAddress::Said(at) => Some(at.clone()),
@@ -70,13 +68,10 @@ impl Tool for Args {
         let (mut log, machine, known) = self.recover(&mut data_dir, advertised.as_deref())?;
         let (configuration, known) = (machine.raft().configuration().clone(), Arc::new(known));
 
-        let disk_metrics = DiskMetrics::default();
         let reserve = Reserve::default();
         reserve.set_snapshot_bytes(machine.state().snapshot_bytes());
         log.keep(reserve.clone());
-        known.watch(disk_metrics.clone());
-        let writer = Writer::start(log, disk_metrics.clone(), RECORDS);
-        let writer = writer.map_err(|error| Failure::local(format!("cannot start the disk thread: {error}")))?;
+        let (writer, disk_metrics) = start_writer(log, Some(&known), RECORDS)?;
         let links = Links::default();
         let given = self.others().map(|peer| (peer.id, peer.addr.clone())).collect();
         let members = Members::new(self.id, configuration, given, known, links.clone());

@@ -1,11 +1,12 @@
 //! Parses the command line of `replica-node`, and runs a node or a subcommand.
 
-use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches, Parser};
+use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches};
 
 use super::args::{self, Args};
 use super::{dump, rejected, restore, serve, status};
 use crate::cli::{Common, Failure, Output, Tool};
 use crate::tools::health::{self, HEALTH};
+use crate::tools::invocation::impl_parser;
 
 /// The parsed command line of `replica-node`.
 #[derive(Debug)]
@@ -35,29 +36,19 @@ const STATUS: &str = "status";
 const DUMP: &str = "dump";
 const RESTORE: &str = "restore";
 
-impl Parser for Invocation {}
+impl_parser!(Invocation);
 
-impl CommandFactory for Invocation {
-    fn command() -> Command {
+impl Invocation {
+    fn definition() -> Command {
         Args::command()
             .subcommand(status::Options::augment_args(Command::new(STATUS)))
             .subcommand(dump::Options::augment_args(Command::new(DUMP)))
             .subcommand(restore::Options::augment_args(Command::new(RESTORE)))
             .subcommand(rejected::Options::augment_args(Command::new(REJECTED)))
             .subcommand(health::command(args::NAME, 4001))
-            .subcommand_negates_reqs(true)
-            .args_conflicts_with_subcommands(true)
-            .disable_help_subcommand(true)
-            .propagate_version(true)
     }
 
-    fn command_for_update() -> Command {
-        Self::command()
-    }
-}
-
-impl FromArgMatches for Invocation {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+    fn read(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let common = Common::from_arg_matches(matches)?;
         let action = match matches.subcommand() {
             Some((STATUS, of_status)) => Action::Status(status::Options::from_arg_matches(of_status)?),
@@ -68,11 +59,6 @@ impl FromArgMatches for Invocation {
             None => Action::Serve(Box::new(Args::from_arg_matches(matches)?)),
         };
         Ok(Self { action, common })
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = Self::from_arg_matches(matches)?;
-        Ok(())
     }
 }
 

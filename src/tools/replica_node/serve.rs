@@ -1,6 +1,7 @@
 //! Starts, runs and shuts down a `replica-node`.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use tokio::net::TcpListener;
@@ -25,11 +26,12 @@ use crate::net::full_disk;
 use crate::net::identity::random_id::RandomId;
 use crate::net::links::Links;
 use crate::net::node;
-use crate::net::tcp;
-use crate::net::writer::{DiskMetrics, RecordKind, Writer};
+use crate::net::writer::RecordKind;
 use crate::replica::{Event, Record, Replica, Replication, Rule};
 use crate::tools::entropy;
-use crate::tools::node::{Listen, first_request, guess_advertised_addr, names, wait_for_founding, warn_if_unreachable};
+use crate::tools::node::{
+    Listen, first_request, guess_advertised_addr, names, start_writer, wait_for_founding, warn_if_unreachable,
+};
 
 /// A complete snapshot replaces all earlier records of the log.
 const RECORDS: RecordKind<Record> =
@@ -45,9 +47,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     for warning in args.option_warnings() {
         tracing::warn!("{warning}");
     }
-    ready::forget(args.ready_file.as_deref());
-    let listener = bind(&args).await?;
-    let addr = listener.local_addr().map_err(|error| Failure::local(format!("cannot serve: {error}")))?;
+    let (listener, addr) = bind(&args).await?;
     let own = args.advertise.clone().unwrap_or_else(|| guess_advertised_addr(addr).to_string());
     let place = args.advertise.clone().map_or(ServerAddress::Listening(addr), ServerAddress::Said);
 
@@ -55,15 +55,10 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         args.recover(&own)?;
     let dir = Arc::new(Mutex::new(dir)); // keeps the directory locked until the node exits
     let known = known.map(Arc::new);
-    let disk = DiskMetrics::default();
     let reserve = Reserve::default();
     reserve.set_snapshot_bytes(machine.state().snapshot_bytes());
     log.keep(reserve.clone());
-    if let Some(known) = &known {
-        known.watch(disk.clone());
-    }
-    let writer = Writer::start(log, disk.clone(), RECORDS);
-    let writer = writer.map_err(|error| Failure::local(format!("cannot start the disk thread: {error}")))?;
+    let (writer, disk) = start_writer(log, known.as_deref(), RECORDS)?;
     let (links, boot) = (Links::default(), RandomId(entropy()?));
     let roster =
         Roster::<ReplicaProtocol>::new(args.id, args.settings(), boot, args.named(), known.clone(), links.clone());
@@ -180,13 +175,14 @@ async fn start(mut named: NameDiscovery, args: Arc<Args>, own: String) -> Result
     Ok(())
 }
 
-async fn bind(args: &Args) -> Result<TcpListener, Failure> {
+async fn bind(args: &Args) -> Result<(TcpListener, SocketAddr), Failure> {
     let listen = Listen {
         tool: NAME,
         listen: args.listen.as_deref(),
         port: args.port,
         default_port: 4001,
         insecure: args.insecure,
+        ready_file: args.ready_file.as_deref(),
     };
     let may_be_exposed = |addr| {
         if !args.cut {
@@ -197,5 +193,5 @@ async fn bind(args: &Args) -> Result<TcpListener, Failure> {
              127.0.0.1, or omit --cut"
         )))
     };
-    listen.bind(may_be_exposed, tcp::bind).await
+    listen.start(may_be_exposed).await
 }

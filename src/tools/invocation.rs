@@ -1,0 +1,35 @@
+//! The command line of a tool that runs a node unless a subcommand is given.
+
+/// Implements clap's `Parser` for a type that has the functions `definition`, which returns the options of the node with all subcommands,
+/// and `read`, which converts the parsed command line. This is a macro, because each tool's `Invocation` is a public type of its own.
+macro_rules! impl_parser {
+    ($invocation:ty) => {
+        impl clap::Parser for $invocation {}
+
+        impl clap::CommandFactory for $invocation {
+            fn command() -> clap::Command {
+                Self::definition()
+                    .subcommand_negates_reqs(true)
+                    .args_conflicts_with_subcommands(true)
+                    .disable_help_subcommand(true)
+                    .propagate_version(true)
+            }
+
+            fn command_for_update() -> clap::Command {
+                Self::command()
+            }
+        }
+
+        impl clap::FromArgMatches for $invocation {
+            fn from_arg_matches(matches: &clap::ArgMatches) -> Result<Self, clap::Error> {
+                Self::read(matches)
+            }
+
+            fn update_from_arg_matches(&mut self, matches: &clap::ArgMatches) -> Result<(), clap::Error> {
+                Self::read(matches).map(|parsed| *self = parsed)
+            }
+        }
+    };
+}
+
+pub(super) use impl_parser;
