@@ -20,6 +20,8 @@ use tokio_util::sync::CancellationToken;
 /// Kernel send buffer for each watcher. The kernel doubles this value, so 1,000 watchers use 128 MiB. It is enough for 0.5 MB/s at a
 /// round-trip time of 100 ms.
 const WATCH_SEND_BUFFER: usize = 64 << 10;
+/// Largest response that is copied into one buffer. The copy and `send` take less time than `writev`.
+const SMALL_RESPONSE: usize = 1024;
 
 /// A shared counter of the time spent on sending events.
 #[derive(Clone, Debug, Default)]
@@ -139,6 +141,13 @@ impl AsyncWrite for HangupAware {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         self.limit_send_buffer();
+        if let [head, body] = slices
+            && let Some(joined) = [0; SMALL_RESPONSE].get_mut(..head.len() + body.len())
+        {
+            joined[..head.len()].copy_from_slice(head);
+            joined[head.len()..].copy_from_slice(body);
+            return Pin::new(&mut self.stream).poll_write(context, joined);
+        }
         Pin::new(&mut self.stream).poll_write_vectored(context, slices)
     }
 

@@ -1,6 +1,6 @@
 //! Tracks the requests that wait for a response from the machine.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ pub(super) const ANSWER_GRACE: Duration = Duration::from_millis(100);
 
 /// Requests in flight, by request id.
 #[derive(Debug)]
-pub(super) struct PendingRequests<A>(Mutex<HashMap<u64, Pending<A>>>);
+pub(super) struct PendingRequests<A>(Mutex<BTreeMap<u64, Pending<A>>>);
 
 #[derive(Debug)]
 struct Pending<A> {
@@ -46,7 +46,7 @@ impl<A> PendingRequests<A> {
         (answered, RequestGuard { requests: self, id })
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<u64, Pending<A>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Pending<A>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

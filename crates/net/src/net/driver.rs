@@ -168,6 +168,9 @@ where
                 }
                 () = alarm.wait() => {}
             }
+            if posts.len() > 1 {
+                self.extend_batch(&mut posts).await;
+            }
             let now = self.now();
             self.is_polling = self.last_busy.elapsed() < self.busy_poll;
             self.last_busy = Instant::now();
@@ -235,6 +238,14 @@ where
             std::thread::yield_now();
             tokio::task::yield_now().await;
         }
+    }
+
+    /// Lets the connections read their sockets once more, and adds their requests to `batch`. Under load, more requests then share one round
+    /// of messages to the peers.
+    async fn extend_batch(&mut self, batch: &mut Vec<QueueItem<P>>) {
+        tokio::task::yield_now().await;
+        let capacity = DRIVER_BATCH - batch.len();
+        batch.extend(std::iter::from_fn(|| self.queue.try_recv().ok()).take(capacity));
     }
 
     fn on_write_done(&mut self, done: Result<(), disk::Error>) -> Result<(), disk::Error> {

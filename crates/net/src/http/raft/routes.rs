@@ -89,15 +89,21 @@ impl AsyncHandler for Api {
             return refusal.into_reply();
         }
         // Only reads may be rejected for lack of response memory, because a write has already taken effect by then.
-        let may_refuse = matches!(*request.method(), Method::GET | Method::HEAD);
-        let reply = route(node, request).await.unwrap_or_else(Refusal::into_reply);
-        if !may_refuse && !mutant!("refused_after_proposal") {
+        let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+        // hyper copies this future for each request. The other routes are boxed, so that the future of a read stays small.
+        let reply = match request.uri().path().strip_prefix("/kv/") {
+            Some(key) if is_read => keys::get(node, &request, key).await,
+            Some(_) | None => Box::pin(route(node, request)).await,
+        };
+        let reply = reply.unwrap_or_else(Refusal::into_reply);
+        if !is_read && !mutant!("refused_after_proposal") {
             return reply;
         }
         node.memory.try_reserve(reply).unwrap_or_else(|| Refusal::overloaded().into_reply())
     }
 }
 
+/// Handles every request except the read of a key.
 async fn route(node: &Arc<RaftApi>, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let method = match request.method() {
         &Method::HEAD => Method::GET, // hyper omits the body
@@ -107,7 +113,6 @@ async fn route(node: &Arc<RaftApi>, request: Request<Incoming>) -> Result<Reply,
     match (&method, uri.path()) {
         (&Method::POST, "/kv") => keys::set(node, request).await,
         (&Method::GET, "/kv") => keys::list(node, &request).await,
-        (&Method::GET, path) if let Some(key) = path.strip_prefix("/kv/") => keys::get(node, &request, key).await,
         (&Method::DELETE, path) if let Some(key) = path.strip_prefix("/kv/") => keys::delete(node, &request, key).await,
         (_, path) if members::handles_path(path) => members::route(node, &method, request).await,
         (&Method::POST, "/cut") if node.info.may_cut => {
