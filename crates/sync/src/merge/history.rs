@@ -268,9 +268,13 @@ impl History {
             all.entry(&record.path).or_default().push(number);
         }
         let past = |path| {
-            let (mut open, mut seen, mut events) = (vec![(path, u32::MAX)], BTreeSet::new(), Vec::new());
-            while let Some((path, end)) = open.pop().filter(|(path, _)| seen.insert(*path)) {
-                for number in all.get(path).into_iter().flatten().copied().take_while(|number| *number < end) {
+            let (mut open, mut seen, mut events) = (vec![(path, u32::MAX)], BTreeMap::new(), Vec::new());
+            while let Some((path, end)) = open.pop() {
+                // Several renames can lead to one name. Each visit continues after the events that earlier visits have seen.
+                let seen = seen.entry(path).or_insert(0);
+                let unseen = all.get(path).map_or(&[][..], |numbers| &numbers[*seen..]);
+                for number in unseen.iter().copied().take_while(|number| *number < end) {
+                    *seen += 1;
                     let record = &self.tree.records[number];
                     let is_over = record.status == EventStatus::Replaced && record.node.is_some();
                     events.extend(is_over.then_some(record.id));

@@ -60,3 +60,22 @@ fn slow_directory_deletion_counts_as_one_change() {
     let past = peer.history.past(peer.history.before_last_change(&path("d")).unwrap()).unwrap();
     assert_eq!(past.below(&path("d")).count(), 3);
 }
+
+#[test]
+fn old_versions_are_found_behind_repeated_renames() {
+    let mut peer = Peer::new(author(1));
+    let mut versions = Vec::new();
+    // The file starts as "draft", and is then saved twice through the same temporary name.
+    for (content, from) in (1..).zip(["draft", "tmp", "tmp"]) {
+        let (time, entry) = (i64::from(content), Some(file(content, 0)));
+        versions.push(peer.publish(time, vec![(path(from), entry.clone())]).events[0].id);
+        peer.publish(time, vec![(path(from), None)]);
+        let replaces = peer.history.tree().heads(&path("text"));
+        let rename = Change { path: path("text"), entry, replaces, moved_from: Some(path(from)), forgets: false };
+        let batch = Batch::unsealed(author(1), peer.history.tip(author(1)), WallTime(time), vec![rename]);
+        peer.receive(batch).unwrap();
+    }
+    let paths = [path("text")].into();
+    let found = peer.history.past_of(&paths).into_values().next().unwrap();
+    assert!(versions.iter().all(|version| found.contains(version)), "{versions:?} are not all in {found:?}");
+}
