@@ -71,8 +71,12 @@ impl Newcomers {
                 (self.minute, self.count) = (minute, 0);
                 self.by_source.clear();
             }
+            // This check comes first, so that forged addresses cannot grow `by_source` without a limit.
+            if self.count >= Self::MAX_PER_MINUTE {
+                return false;
+            }
             let of_source = self.by_source.entry(at.source()).or_default();
-            if self.count >= Self::MAX_PER_MINUTE || *of_source >= Self::MAX_PER_SOURCE {
+            if *of_source >= Self::MAX_PER_SOURCE {
                 return false;
             }
             self.count += 1;
@@ -84,5 +88,21 @@ impl Newcomers {
     /// Records that the ping to `at` got a response or timed out.
     pub(super) fn on_end(&mut self, at: Endpoint) {
         self.in_flight.remove(&at);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    #[test]
+    fn rejected_newcomers_use_no_memory() {
+        let mut newcomers = Newcomers::default();
+        for number in 0..5000 {
+            newcomers.allows(Time::ZERO, Endpoint::new(Ipv4Addr::from(0x2000_0001 + (number << 8)).into(), 6881));
+        }
+        assert_eq!(newcomers.by_source.len(), Newcomers::MAX_PER_MINUTE as usize);
     }
 }
