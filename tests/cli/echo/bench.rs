@@ -38,7 +38,7 @@ fn bench(server: &Server, arguments: &[&str]) -> Value {
 fn run_until_reply(bench: impl Fn() -> Command) -> ProcessResult {
     eventually("a bench with a reply", || {
         let ended = run(bench());
-        if ended.stderr.contains("no reply in that time") { Err(ended.stderr) } else { Ok(ended) }
+        if ended.stderr.contains("no reply arrived in the measured time") { Err(ended.stderr) } else { Ok(ended) }
     })
 }
 

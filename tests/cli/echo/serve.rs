@@ -255,10 +255,10 @@ fn second_sigterm_stops_server_immediately() {
         server.process.signal("TERM");
         let code = server.process.wait_for_exit().code();
         if code == Some(143) {
-            assert!(!server.process.err.text().contains("in time"), "{}", server.process.err.text());
+            assert!(!server.process.err.text().contains("did not finish within"), "{}", server.process.err.text());
             return;
         }
-        assert!(code == Some(0) && server.process.err.text().contains("in time"), "{code:?}");
+        assert!(code == Some(0) && server.process.err.text().contains("did not finish within"), "{code:?}");
     }
     panic!("the second signal changed nothing");
 }
