@@ -14,7 +14,6 @@ use super::message::Contact;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// A request of the local application.
 #[derive(Clone, Debug)]
 pub enum Command {
     /// Joins the network through the nodes at these addresses.
@@ -41,7 +40,7 @@ pub enum Command {
     Cancel(RequestId),
 }
 
-/// The subject of a search.
+/// What a search looks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Search {
     /// The nodes closest to an id.
@@ -65,7 +64,6 @@ pub enum Search {
     Peers(Id),
 }
 
-/// The data to store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Store {
     Item {
@@ -91,10 +89,10 @@ pub struct Place {
     pub has: Option<(i64, Bytes)>,
 }
 
-/// The result of a search.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Found {
-    /// The closest nodes that returned a write token, closest first. Usually eight, but more if an attacker crowds the target with nodes.
+    /// The closest nodes that returned a write token, closest first. Usually eight, but more if an attacker has placed nodes near the
+    /// target.
     pub places: Vec<Place>,
     /// The closest nodes that responded, closest first, including nodes that returned no write token.
     pub closest: Vec<Contact>,
@@ -118,7 +116,6 @@ pub struct Found {
     pub is_late: bool,
 }
 
-/// The result of a store request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stored {
     /// Number of nodes that hold the data ([`count_nodes`]). For an item, a node counts only if it returned the item after the write.
@@ -131,7 +128,6 @@ pub struct Stored {
     pub silent: usize,
 }
 
-/// A report to the local application.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
     /// The node has joined a network: its routing table was empty and has gained nodes.
@@ -141,15 +137,28 @@ pub enum Event {
         nodes: usize,
     },
     /// The routing table of a network is empty. The application should provide bootstrap addresses.
-    Alone { family: Family },
-    /// A search has ended.
-    Found { id: RequestId, found: Box<Found> },
+    Alone {
+        family: Family,
+    },
+    Found {
+        id: RequestId,
+        found: Box<Found>,
+    },
     /// A store request has ended, successfully or not.
-    Stored { id: RequestId, stored: Stored },
+    Stored {
+        id: RequestId,
+        stored: Stored,
+    },
     /// A query of a traced search got a response or timed out.
-    Answered { id: RequestId, hop: Box<Hop> },
+    Answered {
+        id: RequestId,
+        hop: Box<Hop>,
+    },
     /// The node has received a query.
-    Queried { from: Endpoint, method: &'static str },
+    Queried {
+        from: Endpoint,
+        method: &'static str,
+    },
     /// The node has stored a new item or a new torrent peer.
     Kept {
         /// The id of the item, or the info hash of the torrent.
@@ -159,9 +168,14 @@ pub enum Event {
         seq: Option<i64>,
     },
     /// The node has rejected an item because of a limit of its store.
-    Full { target: Id, from: Endpoint },
+    Full {
+        target: Id,
+        from: Endpoint,
+    },
     /// The node has deleted an item that was not renewed in time.
-    Expired { target: Id },
+    Expired {
+        target: Id,
+    },
     /// The node has chosen a new id, because other nodes report a public address for which the old id is not valid (BEP 42).
     Renamed {
         /// The public address of this node. The port is 0.

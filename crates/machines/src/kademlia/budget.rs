@@ -11,7 +11,7 @@ const MAX_RESPONSE_BYTES: u64 = 1_472;
 /// Maximum number of sources tracked in one second. All further sources share the quota of a single source.
 const MAX_SOURCES: usize = 16_384;
 
-/// Counts the bytes of responses in the current second. Responses to local addresses are not limited, because they cannot hit a third
+/// Counts the bytes of responses in the current second. Responses to local addresses are not limited, because they cannot flood a third
 /// party.
 ///
 /// The limit cannot be a multiple of the query's size, because a `get` of 88 bytes requests a response of up to 1,439 bytes.

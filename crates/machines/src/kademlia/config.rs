@@ -23,7 +23,6 @@ pub struct Config {
 pub struct Limits {
     /// Maximum total size of the stored items.
     pub item_bytes: usize,
-    /// Maximum number of stored items.
     pub items: usize,
     /// Maximum number of items stored for one public source address.
     pub items_per_source: usize,

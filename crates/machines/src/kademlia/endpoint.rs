@@ -83,7 +83,6 @@ impl Endpoint {
         Ipv6Addr::from(self.octets()).to_canonical()
     }
 
-    /// Returns the IPv4 address, or `None` for an IPv6 address.
     pub fn v4(self) -> Option<Ipv4Addr> {
         Ipv6Addr::from(self.octets()).to_ipv4_mapped()
     }
@@ -135,8 +134,8 @@ impl Endpoint {
         Ipv6Addr::from(ip).to_canonical()
     }
 
-    /// Returns the part of the endpoint that identifies one party: the IPv4 address, or the first 64 bits of the IPv6 address. On loopback
-    /// the port is included, because all nodes of a test share that address.
+    /// Returns the key for rate limits and quotas: the IPv4 address, or the first 64 bits of the IPv6 address. On loopback the port is
+    /// included, because all nodes of a test share that address.
     pub fn source(self) -> Source {
         match self.ip() {
             ip if ip.is_loopback() => Source { net: self.octets(), port: self.port() },
@@ -150,7 +149,7 @@ impl Endpoint {
     }
 }
 
-/// The party behind an endpoint. Rate limits and quotas are counted per source.
+/// Identifies the sender behind an endpoint. Rate limits and quotas are counted per source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Source {
     net: [u8; 16],

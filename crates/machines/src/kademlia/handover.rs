@@ -17,7 +17,8 @@ use super::table::{Change, K, Table};
 use crate::mutant;
 use crate::protocol::Time;
 
-/// Maximum number of unfinished passes over the items. Further table changes are ignored, because the other holders also offer each item.
+/// Maximum number of unfinished passes over the items. Beyond this limit, table changes start no pass. The other nodes that hold an item
+/// still offer it.
 const MAX_PASSES: usize = 1024;
 /// Maximum number of offers in flight.
 const MAX_OFFERS: usize = 32;
@@ -30,7 +31,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// The handovers in one network.
 #[derive(Debug, Default)]
 pub(super) struct Handovers {
-    /// Each unfinished pass, with the last target that it has examined.
+    /// The unfinished passes over the items. Each has the table change that started it, and the id of the last item examined.
     passes: VecDeque<(Change, Option<Id>)>,
     /// The offers in flight. An offer has a write token once the response to its `get` has arrived.
     offers: BTreeMap<(Endpoint, Id), Option<Bytes>>,

@@ -17,7 +17,6 @@ pub struct Id(pub [u8; Self::LEN]);
 pub struct Distance([u8; Id::LEN]);
 
 impl Id {
-    /// Length of an id in bytes.
     pub const LEN: usize = 20;
 
     pub fn distance(self, other: Self) -> Distance {
@@ -71,7 +70,6 @@ impl Id {
     }
 }
 
-/// Error for a string that is not a valid id.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("'{0}' is not an id: an id has 40 hexadecimal digits")]
 pub struct InvalidId(String);

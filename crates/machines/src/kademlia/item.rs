@@ -6,10 +6,8 @@ use sha1::{Digest, Sha1};
 
 use super::id::Id;
 
-/// Maximum length of a salt in bytes.
 pub const MAX_SALT: usize = 64;
 
-/// A mutable or immutable value stored in the DHT.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
     /// The value, bencoded, exactly as it was signed.

@@ -16,25 +16,23 @@ use crate::protocol::Time;
 
 /// A node deletes an item that no client has renewed within this time (BEP 44).
 pub const LIFETIME: Duration = Duration::from_secs(2 * 60 * 60);
-/// The bytes that an item needs in addition to its value.
+/// Bytes of memory that an item needs in addition to its value.
 const OVERHEAD: usize = 256;
 
-/// An item in the store of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredItem {
     pub item: Item,
     /// The sender of the item. Its address family selects the network in which the item is stored.
     pub from: Endpoint,
-    /// When the node deletes the item.
     pub expires: Time,
 }
 
-/// The store of one network. A full store rejects new items. It never evicts an item, because the item may be a chunk of a large value, and
-/// a value is lost if one of its chunks is lost.
+/// The item store of one network. A full store rejects new items and never evicts one. An item may be a chunk of a large value, and losing
+/// one chunk loses the whole value.
 #[derive(Debug)]
 pub(super) struct Items {
     limits: Limits,
-    /// Each item with the number of its last change.
+    /// Each item with its change number, which increases with every write to the store.
     by_target: BTreeMap<Id, (u64, StoredItem)>,
     by_change: BTreeMap<u64, Id>,
     bytes: usize,
@@ -64,7 +62,7 @@ impl Items {
         self.by_target.range((start, Bound::Unbounded)).next().map(|(target, _)| *target)
     }
 
-    /// Returns the items whose last change has a higher number than `change`.
+    /// Returns the items whose change number is higher than `change`.
     pub(super) fn changed_after(&self, change: u64) -> impl Iterator<Item = &StoredItem> {
         self.by_change.range(change + 1..).map(|(_, target)| &self.by_target[target].1)
     }

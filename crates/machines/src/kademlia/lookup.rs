@@ -12,7 +12,8 @@ use super::table::K;
 
 /// Maximum number of queries in flight: Kademlia's alpha plus one.
 const ALPHA: usize = 4;
-/// Number of initial queries of an urgent lookup. If half of all nodes are offline, at least one of five responds in 97 % of lookups.
+/// Number of initial queries of an urgent lookup, which starts with parallel queries. Even if half of all nodes are offline, at least one
+/// of five nodes responds in 97 % of lookups.
 const URGENT_ALPHA: usize = 5;
 /// Maximum number of candidates in a lookup. The limit is high so that many fake nodes cannot displace all honest nodes.
 const MAX_CANDIDATES: usize = 256;
@@ -40,7 +41,7 @@ pub(super) struct Lookup {
     crowd_radius: u64,
     is_radius_taken: bool,
     probes: Probes,
-    /// True while a query with [`Ask::Nodes`] is in flight.
+    /// True while a query with [`QueryKind::Nodes`] is in flight.
     waits_for_nodes: bool,
 }
 
@@ -79,8 +80,8 @@ pub(super) enum NodeListState {
     Unavailable,
 }
 
-/// The progress of a search for nodes farther from the target. All responses list the same few nodes near the target. To find more nodes, a
-/// lookup divides the ids into ranges by distance from the target, and queries one range after another.
+/// The progress of a search for nodes farther from the target. Queries for the target itself all return the same few nodes. To find more
+/// nodes, a lookup divides the id space into ranges by distance from the target, and queries one range after another.
 #[derive(Clone, Copy, Debug)]
 enum Probes {
     Off,
@@ -92,7 +93,7 @@ enum Probes {
     },
 }
 
-/// A query that the lookup needs to have sent.
+/// A query that the caller must send for the lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LookupQuery {
     pub(super) at: Endpoint,
@@ -104,11 +105,11 @@ pub(super) struct LookupQuery {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum QueryKind {
-    /// Requests the subject of the search, such as an item.
+    /// The normal query of the search, which requests the item, the peers or the nodes.
     Subject,
     /// Retries with `find_node` after the first query has timed out, because some programs ignore `get`.
     Fallback,
-    /// Requests the subject again from a slow node that is close to the target. The lookup does not count this query as in flight.
+    /// Repeats the normal query to a slow node that is close to the target. The lookup does not count this query as in flight.
     Repeat,
     /// Requests the nodes near this id from a node that has already responded.
     Nodes(Id),
@@ -179,7 +180,7 @@ impl Lookup {
         (contact.id.distance(self.target), contact.at)
     }
 
-    /// Returns the closest `width` candidates that have not timed out.
+    /// Returns the window: the closest `width` candidates that have not timed out.
     ///
     /// Three kinds of candidates are included but do not count towards `width`: nodes within `crowd_radius`, nodes that store no data, and
     /// additional nodes at the same public address. Otherwise a single attacker could fill the window.
@@ -253,8 +254,8 @@ impl Lookup {
         silent.filter(|_| self.in_flight == 0 && self.is_short_of(K))
     }
 
-    /// Returns a query for more nodes if all candidates in the window have responded but some nodes may be missing. Also returns the new
-    /// value for `probes`.
+    /// Returns a query for more nodes, together with the new value for `probes`. Such a query is needed if the closest candidates have all
+    /// responded, but their node lists may have omitted nodes.
     fn query_for_nodes(&self) -> Option<(LookupQuery, Probes)> {
         if self.waits_for_nodes || matches!(self.probes, Probes::Off) || self.has_pending_candidates() {
             return None;
@@ -304,7 +305,7 @@ impl Lookup {
             None => drop(self.bootstrap_addrs.insert(query.at, (state, None))),
         }
         let (before, place) = (self.closest_known(), self.key(answer.from));
-        // A slow node responds to both the first query and the retry. Keep the first response, because only that response has a token.
+        // A slow node may respond to both the first query and the retry. Keep the first response, because only that response has a token.
         if !self.by_distance.get(&place).is_some_and(|node| matches!(node.state, State::Responded { stores: true, .. }))
         {
             self.by_distance.insert(place, Candidate { contact: answer.from, depth: query.depth, state });
@@ -375,7 +376,7 @@ impl Lookup {
             .map(|(node, _)| node.at)
     }
 
-    /// Returns the distance of the eighth-closest node that responded. Returns `None` before the lookup is done, and on every later call.
+    /// Returns the distance of the eighth-closest node that responded. Returns it only once, and only after the lookup is done.
     pub(super) fn take_radius(&mut self) -> Option<Distance> {
         if self.is_radius_taken || !self.is_done() {
             return None;

@@ -49,12 +49,11 @@ pub enum Body {
     Bad(Refusal),
 }
 
-/// A KRPC error: the reason why a query was rejected.
+/// A KRPC error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
     /// An error code of BEP 5 or BEP 44. Other programs may send any number.
     pub code: i64,
-    /// A human-readable explanation.
     pub text: String,
 }
 
@@ -73,7 +72,6 @@ impl Refusal {
     pub const UNKNOWN_METHOD: i64 = 204;
     /// The value (`v`) is too big.
     pub const TOO_BIG: i64 = 205;
-    /// The signature does not match the key and the value.
     pub const BAD_SIGNATURE: i64 = 206;
     pub const SALT_TOO_BIG: i64 = 207;
     /// Compare-and-swap failed: `cas` differs from the sequence number of the stored item.
@@ -97,7 +95,6 @@ pub struct Query {
     pub method: Method,
 }
 
-/// The address families for which a query requests nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Want {
     /// IPv4 nodes (`n4`).
@@ -152,7 +149,6 @@ pub enum Method {
         /// If set, a mutable item is returned only if its sequence number is higher.
         seq: Option<i64>,
     },
-    /// Stores an item.
     Put {
         /// The write token from the response to `get`.
         token: Bytes,
@@ -232,7 +228,6 @@ impl Reply {
     }
 }
 
-/// The id and address of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Contact {
     pub id: Id,

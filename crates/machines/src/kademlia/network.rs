@@ -12,9 +12,10 @@ use super::token::Tokens;
 use super::votes::Votes;
 use crate::protocol::Time;
 
-/// A target is crowded if its eight closest nodes lie within 1/4 of the usual radius. By chance, this happens once in 1,000 lookups.
+/// A target counts as crowded by an attacker's nodes if its eight closest nodes lie within 1/4 of the usual distance. Without an attacker,
+/// this happens once in 1,000 lookups.
 const CROWDING_THRESHOLD: u64 = 4;
-/// Nodes within 1/16 of the usual radius count as part of a crowd. Only half of all targets have an honest node that close.
+/// Near a crowded target, nodes within 1/16 of the usual distance are suspicious. Only half of all targets have an honest node that close.
 const CROWD_RADIUS_DIVISOR: u64 = 16;
 
 #[derive(Debug)]
@@ -50,7 +51,8 @@ impl Network {
         self.peers.set_id(id);
     }
 
-    /// Detects an attacker that crowds a target with nodes. `radius` is the distance of the eighth node that a lookup found.
+    /// Detects an attacker that has placed a crowd of nodes near a target. `radius` is the distance from the target to the eighth-closest
+    /// node that a lookup found.
     ///
     /// Returns the radius of the crowd, or `None` if there is no crowd. A lookup must continue beyond the crowd to reach honest nodes.
     pub(super) fn crowd_radius(&self, radius: Distance) -> Option<u64> {

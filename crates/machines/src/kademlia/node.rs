@@ -46,7 +46,7 @@ pub struct Kademlia {
     pub(super) counts: Counts,
 }
 
-/// The counters of a node since its start.
+/// Counters since the start of the node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Valid queries that the node has received.

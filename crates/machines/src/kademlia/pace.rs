@@ -1,8 +1,8 @@
 //! Limits how fast this node sends queries to one address.
 //!
 //! libtorrent bans an address that sends 50 datagrams within ten seconds, even on a private network. This node does not know which program
-//! another node runs until that node responds. So each query is charged at the rate that libtorrent accepts, and the charge is refunded if
-//! the response comes from netbelt.
+//! another node runs until that node responds. So each query is charged to the account of its destination, at the rate that libtorrent
+//! accepts. The charge is refunded if the response comes from netbelt.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -12,11 +12,12 @@ use super::pending::{Transaction, free_if_empty};
 use crate::mutant;
 use crate::protocol::Time;
 
-/// The time charged for each query, which allows four queries per second.
+/// The cost of one query in the rate limit. This value allows four queries per second.
 const CHARGE: Duration = Duration::from_millis(250);
-/// The part of the charge that is not refunded for a netbelt node at a public address, because such a node limits its responses (`Budget`).
+/// The cost of a query to a netbelt node at a public address, after the refund. It is not zero, because such a node limits its responses
+/// (`Budget`).
 const PUBLIC_CHARGE: Duration = Duration::from_millis(32);
-/// A query may be sent while the unpaid charges are at most this high. This allows a burst of four queries.
+/// How far `Account::paid_at` may lie in the future when a query is sent. This value allows a burst of four queries.
 const CREDIT: Duration = Duration::from_millis(750);
 
 #[derive(Debug, Default)]
@@ -26,7 +27,7 @@ pub(super) struct Pace {
 
 #[derive(Debug, Default)]
 struct Account {
-    /// The time since the epoch at which all charges are paid off.
+    /// The time, since the epoch, at which the account has no debt. Each query moves this time forward by `CHARGE`.
     paid_at: Duration,
     /// Queries that the rate limit delays.
     queue: VecDeque<Transaction>,

@@ -18,7 +18,8 @@ const MAX_PORTS_PER_ADDRESS: usize = 16;
 /// This many peers fit into a datagram together with the rest of the response.
 const MAX_PEERS_PER_RESPONSE: usize = 100;
 
-/// The torrents, ordered by distance from this node. A full store drops the farthest torrent, because other nodes are closer to it.
+/// The announced peers by torrent. A full store drops the torrent that is farthest from this node's id, because other nodes are closer to
+/// that torrent.
 #[derive(Debug)]
 pub(super) struct Peers {
     own: Id,

@@ -16,7 +16,6 @@ pub(super) const LATE_RESPONSE_LIMIT: Duration = Duration::from_secs(10);
 /// The transaction id of a query, which the response repeats.
 pub(super) type Transaction = [u8; 4];
 
-/// Identifies the search that a query belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SearchId {
     /// A search that the application requested.
@@ -25,7 +24,6 @@ pub(super) enum SearchId {
     Join(Family, u64),
 }
 
-/// The reason why a query is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     /// One step of a search. If `wants_both` is true, the query requests both IPv4 and IPv6 nodes.
@@ -61,7 +59,7 @@ pub(super) enum State {
     TimedOut,
 }
 
-/// Frees the root node that an empty map keeps. These few bytes count when 10,000 nodes are simulated.
+/// Frees the memory that an empty `BTreeMap` keeps for its root. These few bytes matter when 10,000 nodes are simulated.
 pub(super) fn free_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
     if map.is_empty() {
         *map = BTreeMap::new();

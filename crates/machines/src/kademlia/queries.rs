@@ -55,8 +55,8 @@ impl Kademlia {
         while let Some(transaction) = self.pace.first(to) {
             let question = self.queries[&transaction];
             let method = self.method(now, &question);
-            // Many searches may have queued a query for the same dead node. If all were sent at the limited rate, the last searches would
-            // time out.
+            // Skip queries to a node that is known to be dead. Many searches may have queued one, and sending them all at the limited rate
+            // would make the last searches time out.
             let is_dead =
                 matches!(question.purpose, Purpose::Search { .. }) && self.unresponsive.contains(now, question.to);
             if method.is_some() && !is_dead && !self.pace.try_charge(now, to) {
@@ -93,7 +93,8 @@ impl Kademlia {
         }
     }
 
-    /// Ends the newcomer ping or handover offer of a query that got no response. Searches and stores end at their own deadlines.
+    /// Cleans up after a query that will get no response, if it was a ping to a new node or a handover offer. Searches and stores need no
+    /// clean-up, because they end at their own deadlines.
     fn abandon(&mut self, question: &PendingQuery) {
         self.newcomers.on_end(question.to);
         if let Purpose::Offer { target, is_put, .. } = question.purpose

@@ -179,7 +179,7 @@ impl Kademlia {
         }
     }
 
-    /// Ends the requests that have timed out, and resumes the searches whose wait for slow nodes is over.
+    /// Ends the requests that have timed out, and resumes the searches that have waited long enough for slow nodes.
     pub(super) fn on_request_deadlines(&mut self, now: Time, out: &mut Effects<Self>) {
         for id in self.searches.keys().copied().collect::<Vec<_>>() {
             match self.searches.get(&id) {
@@ -236,7 +236,7 @@ impl Kademlia {
         close.into_iter().map(keep).collect()
     }
 
-    /// Continues a store request after the response to a step. `answer` is `None` if both attempts have timed out.
+    /// Continues a store request after the response to a step. `response` is `None` if both attempts have timed out.
     pub(super) fn on_store_response(
         &mut self,
         now: Time,
@@ -284,7 +284,8 @@ fn skip_crowds<'a>(searching: &mut SearchState, network: impl Fn(Family) -> Opti
     is_crowded
 }
 
-/// Decides whether the data in a response may have displaced part of its node list. Some programs omit all nodes when they return data.
+/// Returns whether the node list of a response may have been truncated to make space for an item or peers. Some programs omit all nodes
+/// when they return such data.
 fn node_list_state(message: &Message, reply: &Reply, family: Family) -> NodeListState {
     let has_data = reply.item.is_some() || !reply.peers.is_empty();
     let nodes = reply.nodes.iter().filter(|node| node.at.family() == family).count();

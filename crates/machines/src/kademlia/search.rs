@@ -13,7 +13,8 @@ use super::table::K;
 use crate::mutant;
 use crate::protocol::Time;
 
-/// An item counts as not found only after this many nodes lack it. After a network has grown, the holders may not be the closest nodes.
+/// A search reports an item as missing only after this many nodes have responded without it. After a network has grown, the nodes that hold
+/// the item may not be the closest ones.
 const WIDE_SEARCH_NODES: usize = 3 * K;
 /// How long a search waits for a slow node that is close to the target and may have the newest version of the item.
 const SLOW_HOLDER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -144,7 +145,7 @@ impl SearchState {
         Some(item)
     }
 
-    /// Records that a query timed out or failed. `sent` is the send time, and is set if a late response may still arrive.
+    /// Records that a query timed out or failed. `sent_at` is set if a late response may still arrive.
     pub(super) fn on_failure(&mut self, query: LookupQuery, sent_at: Option<Time>) {
         self.found.silent += 1;
         if let (QueryKind::Subject, Some(sent_at)) = (query.kind, sent_at) {
@@ -184,7 +185,7 @@ impl SearchState {
         close.filter(|node| self.overdue.contains_key(node)).collect()
     }
 
-    /// Returns until when the search must wait for slow nodes.
+    /// Returns the time until which the search must wait for slow nodes.
     pub(super) fn waits_until(&self) -> Option<Time> {
         let latest = self.overdue_holders().iter().map(|node| self.overdue[node].sent_at).max();
         latest.map(|sent| sent + SLOW_HOLDER_TIMEOUT).filter(|_| !mutant!("dht_slow_holder_ignored"))

@@ -36,7 +36,8 @@ impl Kademlia {
         self.respond(now, from, message, body, out);
         let contact = Contact { id: query.id, at: from };
         self.verify_sender(now, contact, query.read_only, out);
-        // netbelt searches for its own id only when it joins. So the sender has restarted, and may have missed items while it was down.
+        // A netbelt node searches for its own id only when it joins. The sender has therefore restarted, and may have missed items while it
+        // was down.
         if matches!(query.method, Method::FindNode { target } if target == query.id)
             && message.is_from_netbelt()
             && let Some(network) = self.networks.get_mut(&from.family())
@@ -76,7 +77,7 @@ impl Kademlia {
             let limit = if has_item { to.family().room() } else { Message::MAX_BYTES };
             (answer.shrink(to.family(), Message::MAX_BYTES), limit)
         };
-        // The response can still be too large, because it repeats the transaction id of the query, which can have any length.
+        // The response can still be too large, because it repeats the query's transaction id. That id can have any length.
         if bytes <= limit && self.budget.allows(now, to, bytes, &self.config.limits) {
             out.send(to, answer);
         }
@@ -101,7 +102,7 @@ impl Kademlia {
         query: &Query,
         out: &mut Effects<Self>,
     ) -> Result<Reply, Refusal> {
-        // Send netbelt twice as many nodes, because half of them may be offline. Other programs have no space for more than eight.
+        // A netbelt node gets twice as many nodes, because half of them may be offline. Other programs have no space for more than eight.
         let count = if is_netbelt { 2 * K } else { K };
         let nodes = |target| self.nodes_for(from, query, target, count);
         let mut reply = match &query.method {
@@ -170,7 +171,7 @@ impl Kademlia {
         }
     }
 
-    /// Writes an item to the local store, and updates the counters and reports the outcome.
+    /// Writes an item to the local store, updates the counters and reports the outcome.
     pub(super) fn store_item(
         &mut self,
         new: &StoredItem,

@@ -23,8 +23,8 @@ pub(super) struct StoreState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Write,
-    /// Reads the item back. `conflict` is the error code if the node rejected the write because of the version that it holds. That version
-    /// may be this very item, if the write was retried and the first attempt had succeeded.
+    /// Reads the item back. `conflict` is the error code if the node rejected the write with a version conflict. The read is still needed
+    /// then, because a retried write can conflict with its own successful first attempt.
     Read {
         conflict: Option<i64>,
     },

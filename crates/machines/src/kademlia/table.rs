@@ -2,10 +2,10 @@
 //!
 //! A node is added only after it has responded to a query, because addresses in responses and source addresses of queries can be forged.
 //!
-//! The table is Kademlia's tree of k-buckets with a root of five bits (§4.2 of the paper; libtorrent's is as wide). Each 5-bit prefix has a
-//! bucket. Further buckets hold the ids that share longer prefixes with this node's id. The first query of a lookup therefore reaches the
-//! correct 1/256 of the id space. The queried node knows all its neighbours (as §2.4 of the paper requires), so the second query can reach
-//! the closest node.
+//! The table is Kademlia's tree of k-buckets, and its root branches on five bits (§4.2 of the paper), as in libtorrent. Each 5-bit prefix
+//! has a bucket. Further buckets hold the ids that share longer prefixes with this node's id. The first query of a lookup therefore reaches
+//! the correct 1/256 of the id space. The queried node knows all its neighbours (as §2.4 of the paper requires), so the second query can
+//! reach the closest node.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -32,8 +32,8 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(15 * 60);
 /// A node is removed after this many consecutive timeouts.
 const MAX_TIMEOUTS: u8 = 2;
 
-/// Maximum number of nodes at one public address while the table has fewer than `NEAR_NODES` nodes, because a small network may run on a
-/// few computers. In a larger table the limit is one, so that a single attacker cannot fill the table.
+/// Maximum number of nodes at one public address while the table has fewer than `NEAR_NODES` nodes. A small network may run on only a few
+/// computers. In a larger table the limit is one, so that a single attacker cannot fill the table.
 const MAX_PER_ADDRESS: usize = 2 * K;
 
 /// With this unit, a round-trip time of up to two seconds fits into one byte, and a table entry into 44 bytes.
@@ -268,7 +268,6 @@ impl Table {
         successor
     }
 
-    /// Returns the last round-trip time of a node.
     pub(super) fn round_trip(&self, at: Endpoint, id: Id) -> Option<Duration> {
         let node = &self.nodes[self.find(Contact { id, at })?];
         Some(ROUND_TRIP_UNIT * node.round_trip.into())
@@ -295,8 +294,8 @@ impl Table {
         let (own, index, end) = (prefix(self.own), self.bucket_index(target), self.buckets.len());
         (0..1 << PREFIX_BITS).flat_map(move |step| {
             let root = prefix(target) ^ step;
-            // Nodes that share a longer prefix with this node than the target does are about as far from the target as this node, so their
-            // buckets form one group.
+            // Some nodes share a longer prefix with this node than the target does. They are all about equally far from the target, so
+            // their buckets form one group.
             let (first, nearer, farther) = match root == own {
                 false => (root, 0..0, 0..0),
                 true if step == 0 => (index, index + 1..end.max(index + 1), 1 << PREFIX_BITS..index),
@@ -330,7 +329,7 @@ impl Table {
 
     /// Returns a random id in a bucket that has free space and is due for a refresh. Marks the bucket as refreshed.
     pub(super) fn next_refresh_target(&mut self, now: Time, rng: &mut ChaCha8Rng) -> Option<Id> {
-        let (now, wide, own) = (seconds(now), 1 << PREFIX_BITS, prefix(self.own)); // ids with this prefix are in deeper buckets
+        let (now, wide, own) = (seconds(now), 1 << PREFIX_BITS, prefix(self.own)); // ids with the prefix `own` are in deeper buckets
         let is_due = |index: &usize| {
             let asked = self.buckets[*index].last_refresh;
             asked.is_none_or(|asked| now.saturating_sub(asked) >= REFRESH_INTERVAL.as_secs() as Seconds)

@@ -84,8 +84,8 @@ impl Kademlia {
         }
     }
 
-    /// Adds a node that has responded to the routing table, and counts its vote on this node's public address. Starts a join if the table
-    /// was empty, or if the vote forces this node to change its id.
+    /// Adds a responding node to the routing table, and records the public address that it reports for this node. Starts a join if the
+    /// table was empty, or if a new public address forces this node to change its id.
     pub(super) fn record_responder(
         &mut self,
         now: Time,
@@ -114,7 +114,7 @@ impl Kademlia {
         }
     }
 
-    /// Pings the nodes listed in a reply for which the routing table has space. Returns true if any node was pinged.
+    /// Pings each node that a reply lists, if the routing table has space for that node. Returns true if any node was pinged.
     pub(super) fn ping_new_nodes(&mut self, now: Time, reply: &Reply, from: Endpoint, out: &mut Effects<Self>) -> bool {
         let mut is_any = false;
         for node in reply.plausible_nodes(from) {

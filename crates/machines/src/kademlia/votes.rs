@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use super::endpoint::Endpoint;
 
-/// Only this many of the latest voters count.
+/// Number of most recent votes that are counted.
 const MAX_VOTERS: usize = 16;
 /// An address needs at least this many votes, and also a majority.
 const MIN_VOTES: usize = 5;

@@ -340,7 +340,7 @@ struct Arguments<'a> {
     target: Option<&'a [u8]>,
     info_hash: Option<&'a [u8]>,
     token: Option<&'a [u8]>,
-    /// Still bencoded.
+    /// The value of the item (`v`), still bencoded.
     value: Option<&'a [u8]>,
     key: Option<&'a [u8]>,
     salt: Option<&'a [u8]>,
@@ -482,7 +482,7 @@ impl<'a> Arguments<'a> {
     }
 
     fn reply(&mut self) -> Result<Reply, WireError> {
-        self.salt = None; // the querying node uses its own salt
+        self.salt = None; // the querying node already knows the salt of the item
         let item = self.value.filter(|value| value.len() <= MAX_READ).and_then(|value| self.item(value));
         let (v4, _) = self.nodes.as_chunks::<{ NODE_BYTES[0] }>();
         let (v6, _) = self.nodes6.as_chunks::<{ NODE_BYTES[1] }>();

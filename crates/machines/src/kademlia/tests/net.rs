@@ -174,7 +174,6 @@ impl Net {
         self.store(at, Store::Item { item: item.clone(), cas: None }, found.places)
     }
 
-    /// Searches for the target of `item`.
     pub(super) fn get(&mut self, at: Endpoint, item: &Item) -> Found {
         let salt = item.signed.as_ref().map(|signed| signed.salt.clone()).unwrap_or_default();
         self.search(at, Search::Item { target: item.target(), salt, first: false })
