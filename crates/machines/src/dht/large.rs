@@ -27,7 +27,6 @@ const MAX_IDS_PER_LIST: usize = MAX_STRING / Id::LEN;
 
 const _: () = assert!(MAX_VALUE <= MAX_IDS_PER_INDEX * MAX_IDS_PER_LIST * MAX_STRING, "every value has an index");
 
-/// A value, split into the items that represent it in the DHT.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
     /// The chunks and chunk lists, without duplicates. Empty if the value fits into one item. Store them in this order and before the
@@ -84,9 +83,6 @@ pub struct Damaged;
 
 impl Index {
     /// Parses an index. Returns `None` if `string` is a plain value.
-    ///
-    /// # Errors
-    /// If `string` starts with the magic prefix but is not a valid index.
     pub fn read(string: &Bytes) -> Result<Option<Self>, Damaged> {
         if !string.starts_with(MAGIC) {
             return Ok(None);
@@ -113,9 +109,6 @@ impl Index {
     }
 
     /// Returns the ids of the chunks in order, possibly with duplicates. `lists` holds the contents of the items in [`Index::lists`].
-    ///
-    /// # Errors
-    /// If the number of ids does not match the length of the value.
     pub fn chunks(&self, lists: &[Bytes]) -> Result<Vec<Id>, Damaged> {
         let chunks = match self.lists() {
             [] => self.ids.clone(),
@@ -124,10 +117,7 @@ impl Index {
         if chunks.len() == self.chunk_count() { Ok(chunks) } else { Err(Damaged) }
     }
 
-    /// Concatenates the chunks and verifies the resulting value.
-    ///
-    /// # Errors
-    /// If the length or the digest does not match the index.
+    /// Concatenates the chunks, and verifies the length and the digest of the result against the index.
     pub fn join(&self, chunks: &[Bytes]) -> Result<Vec<u8>, Damaged> {
         let value = chunks.concat();
         let is_it = value.len() == self.length && *Sha256::digest(&value) == self.digest;

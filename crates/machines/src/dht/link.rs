@@ -6,7 +6,6 @@ use data_encoding::{BASE32_NOPAD, Specification};
 use super::name;
 use crate::kademlia::Id;
 
-/// The alphabet of z-base-32.
 const Z_BASE_32: &str = "ybndrfg8ejkmcpqxot1uwisza345h769";
 
 /// The torrent or mutable item that a magnet link or a pkarr key refers to.
@@ -52,9 +51,6 @@ pub fn is_magnet(text: &str) -> bool {
 }
 
 /// Parses an info hash: 40 hexadecimal digits, 32 digits in base 32, or a magnet link.
-///
-/// # Errors
-/// If the text has none of these forms.
 pub fn info_hash(text: &str) -> Result<Id, String> {
     match (hash(text), Link::parse(text)) {
         (Some(hash), _) | (None, Some(Link::Torrent(hash))) => Ok(hash),

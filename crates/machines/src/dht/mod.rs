@@ -30,9 +30,6 @@ pub fn unquoted(value: &Bytes) -> Option<Bytes> {
 }
 
 /// Converts a bencoded value to JSON. Strings that are not UTF-8 become `{"hex":".."}`. Integers beyond 64 bits become strings.
-///
-/// # Errors
-/// If `value` is not valid bencode.
 pub fn json(value: &[u8]) -> Result<Value, WireError> {
     next_json(&mut Decoder::new(value))
 }

@@ -33,7 +33,7 @@ pub struct Address {
     pub name: Name,
 }
 
-/// The item that a user asks for. The form of the text selects the variant.
+/// A reference to an item, parsed from user input. The form of the text selects the variant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wanted {
     /// `KEY/NAME`.
@@ -46,7 +46,6 @@ pub enum Wanted {
     Name(Name),
 }
 
-/// The reason why a string is not a valid name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidName {
     #[error("a name needs at least one character")]
@@ -58,12 +57,11 @@ pub enum InvalidName {
 }
 
 impl Name {
-    /// Returns the salt of the item with this name.
     pub fn salt(&self) -> Bytes {
         Bytes::copy_from_slice(&Sha256::digest(&self.0))
     }
 
-    /// Returns the signing key for a public name. The key is derived from the name alone, so any user can write to that name.
+    /// Returns the signing key for a public name, which is a name that any user can write to. The key is derived from the name alone.
     pub fn public_key(&self) -> SigningKey {
         SigningKey::from_bytes(&Sha256::new().chain_update(PUBLIC_KEY_DOMAIN).chain_update(&self.0).finalize().into())
     }
@@ -104,9 +102,6 @@ impl FromStr for Wanted {
 }
 
 /// Parses a salt from user input: plain text, or `hex:` followed by hexadecimal digits.
-///
-/// # Errors
-/// If the digits are invalid or the salt is too long.
 pub fn salt(text: &str) -> Result<Bytes, String> {
     let salt = match text.strip_prefix(HEX_PREFIX) {
         Some(digits) => hex::parse(digits.as_bytes())?,

@@ -28,10 +28,8 @@ struct Line {
     sig: Option<String>,
 }
 
-/// The reason why a line is not a valid saved item.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum InvalidRecord {
-    /// The line is malformed.
     #[error("it is not a saved value: {0}")]
     Form(String),
     /// The signature or the target does not match the value.
@@ -54,10 +52,7 @@ pub fn line(item: &Item) -> String {
     serde_json::to_string(&line).expect("a record has string keys")
 }
 
-/// Parses a line and verifies the item.
-///
-/// # Errors
-/// If the line is malformed, or if the signature or the target does not match the value.
+/// Parses a line, and verifies the signature and the target of the item.
 pub fn item(line: &str) -> Result<Item, InvalidRecord> {
     let form = |why: String| InvalidRecord::Form(why);
     let line: Line = serde_json::from_str(line).map_err(|error| form(error.to_string()))?;
