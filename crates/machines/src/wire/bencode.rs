@@ -42,17 +42,11 @@ impl<'a> Decoder<'a> {
     }
 
     /// Reads the next value if it is a string. Otherwise skips the value and returns `None`.
-    ///
-    /// # Errors
-    /// If the next value is missing or malformed.
     pub fn string(&mut self) -> Result<Option<&'a [u8]>, WireError> {
         if self.peek()?.is_ascii_digit() { self.take_string(false).map(Some) } else { self.raw().map(|_| None) }
     }
 
     /// Reads the next value if it is an integer that fits into `i64`. Otherwise skips the value and returns `None`.
-    ///
-    /// # Errors
-    /// If the next value is missing or malformed.
     pub fn integer(&mut self) -> Result<Option<i64>, WireError> {
         if self.peek()? != b'i' {
             return self.raw().map(|_| None);
@@ -62,44 +56,29 @@ impl<'a> Decoder<'a> {
     }
 
     /// Reads the next value of any type, and returns its encoded bytes.
-    ///
-    /// # Errors
-    /// If the next value is missing or malformed.
     pub fn raw(&mut self) -> Result<&'a [u8], WireError> {
         let from = self.rest;
         self.skip_value(false)?;
         Ok(&from[..from.len() - self.rest.len()])
     }
 
-    /// Enters the next value if it is a dictionary, whose keys [`Self::key`] then reads. Otherwise skips the value and returns false.
-    ///
-    /// # Errors
-    /// If the next value is missing, malformed or nested too deeply.
+    /// Enters the next value if it is a dictionary. Call [`Self::key`] to read its keys. Skips any other value and returns false.
     pub fn dictionary(&mut self) -> Result<bool, WireError> {
         self.enter(b'd')
     }
 
-    /// Enters the next value if it is a list, over which [`Self::another`] then iterates. Otherwise skips the value and returns false.
-    ///
-    /// # Errors
-    /// If the next value is missing, malformed or nested too deeply.
+    /// Enters the next value if it is a list. Call [`Self::another`] to iterate over it. Skips any other value and returns false.
     pub fn list(&mut self) -> Result<bool, WireError> {
         self.enter(b'l')
     }
 
     /// Reads the next key of the current dictionary. The caller must then read the value. At the end, leaves the dictionary and returns
     /// `None`.
-    ///
-    /// # Errors
-    /// If the input has neither a key nor the end of the dictionary at this position.
     pub fn key(&mut self) -> Result<Option<&'a [u8]>, WireError> {
         if self.another()? { self.take_string(false).map(Some) } else { Ok(None) }
     }
 
     /// Returns true if the current list has another value, which the caller must then read. At the end, leaves the list and returns false.
-    ///
-    /// # Errors
-    /// If the input is truncated.
     pub fn another(&mut self) -> Result<bool, WireError> {
         if self.peek()? != b'e' {
             return Ok(true);
@@ -223,9 +202,6 @@ fn take_len(from: &[u8], strict: bool) -> Result<(usize, &[u8]), WireError> {
 }
 
 /// Checks that `value` is exactly one value in canonical form: keys are sorted and unique, and no number has leading zeros.
-///
-/// # Errors
-/// If `value` is malformed, is not canonical or has trailing bytes.
 pub fn check_canonical(value: &[u8]) -> Result<(), WireError> {
     let mut decoder = Decoder::new(value);
     decoder.skip_value(true)?;
@@ -267,7 +243,6 @@ impl Sink for Length {
     }
 }
 
-/// Appends a bencoded string.
 pub fn put_string(out: &mut impl Sink, string: &[u8]) {
     put_length(out, string.len());
     out.put(string);
@@ -279,7 +254,6 @@ pub fn put_length(out: &mut impl Sink, len: usize) {
     out.put(b":");
 }
 
-/// Appends a bencoded integer.
 pub fn put_integer(out: &mut impl Sink, integer: i64) {
     out.put(if integer < 0 { b"i-" } else { b"i" });
     put_digits(out, integer.unsigned_abs());

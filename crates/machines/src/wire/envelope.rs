@@ -11,13 +11,11 @@ pub const VERSION: u8 = 1;
 /// A fatal error in a stream of envelopes.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum EnvelopeError {
-    /// The frame exceeds the receiver's size limit.
     #[error("{0}")]
     Frame(#[from] FrameError),
     /// The frame is empty, so it has no version byte.
     #[error("a frame without content")]
     Empty,
-    /// The envelope has an unsupported version.
     #[error("a message of version {0}, and this netbelt uses version {VERSION}. Run the same version on all nodes")]
     Version(u8),
 }

@@ -15,7 +15,6 @@ use thiserror::Error;
 /// Size in bytes of the length prefix of a [`Framing::Length`] frame.
 pub const PREFIX: usize = 4;
 
-/// The way in which a stream is split into frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Framing {
     /// No delimiter: all bytes received so far form one frame.
@@ -38,7 +37,6 @@ impl Framing {
         }
     }
 
-    /// Returns the payload of a complete frame.
     pub fn payload(self, frame: &[u8]) -> &[u8] {
         match self {
             Self::Raw => frame,
@@ -51,7 +49,6 @@ impl Framing {
 /// A fatal error in a framed stream.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum FrameError {
-    /// The payload of a frame exceeds the receiver's limit.
     #[error("a frame of {len} bytes exceeds the limit of {max}")]
     TooLarge {
         /// The payload length. For an unterminated line, the number of bytes received so far.

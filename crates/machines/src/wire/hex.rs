@@ -14,9 +14,6 @@ pub fn of(bytes: &[u8]) -> String {
 }
 
 /// Decodes hexadecimal digits in upper or lower case. Ignores whitespace.
-///
-/// # Errors
-/// If a character is not a hexadecimal digit, or if the number of digits is odd.
 pub fn parse(digits: &[u8]) -> Result<Vec<u8>, String> {
     let values = digits.iter().filter(|byte| !byte.is_ascii_whitespace()).map(|byte| {
         let value = char::from(*byte).to_digit(16).map(|value| value as u8);

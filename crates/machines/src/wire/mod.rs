@@ -7,7 +7,7 @@
 //! - [`hex`]: bytes in hexadecimal.
 //!
 //! Decoders depend only on their input. They check every length against the remaining bytes, using [`take`], the related helpers and the
-//! `try_get` methods of [`Buf`]. Numbers are big-endian. The encoder and the decoder of a type are defined next to each other.
+//! `try_get_*` methods of [`Buf`]. Numbers are big-endian. The encoder and the decoder of a type are defined next to each other.
 
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 
@@ -26,26 +26,20 @@ pub mod sse;
 
 /// A type with a binary encoding.
 pub trait Wire: Sized {
-    /// Appends the encoded value to `out`.
     fn encode(&self, out: &mut BytesMut);
 
     /// Decodes a value that fills `bytes` exactly. The value may share memory with `bytes`.
-    ///
-    /// # Errors
-    /// If `bytes` is not a valid encoding.
     fn decode(bytes: Bytes) -> Result<Self, WireError>;
 }
 
-/// A decoding error.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum WireError {
     /// The input ends in the middle of a value.
     #[error("ends too early")]
     Truncated,
-    /// This number of extra bytes follows the value.
+    /// Extra bytes follow the value. Holds their number.
     #[error("{0} bytes too many")]
     TooLong(usize),
-    /// A tag has an unknown value.
     #[error("unknown {what} {value}")]
     Unknown {
         /// The name of the tag, for the error message.
@@ -64,27 +58,18 @@ impl From<TryGetError> for WireError {
 }
 
 /// Removes and returns the next `len` bytes.
-///
-/// # Errors
-/// If fewer than `len` bytes remain.
 pub fn take(from: &mut Bytes, len: usize) -> Result<Bytes, TryGetError> {
     let available = from.len();
     if available < len { Err(TryGetError { requested: len, available }) } else { Ok(from.split_to(len)) }
 }
 
 /// Removes and returns a length-prefixed byte string, as written by [`put_sized`].
-///
-/// # Errors
-/// If the input is truncated.
 pub fn take_sized(from: &mut Bytes) -> Result<Bytes, TryGetError> {
     let len = from.try_get_u32()?;
     take(from, len as usize)
 }
 
 /// Checks that the input has been consumed completely.
-///
-/// # Errors
-/// If bytes remain.
 pub fn at_end(rest: &Bytes) -> Result<(), WireError> {
     if rest.is_empty() { Ok(()) } else { Err(WireError::TooLong(rest.len())) }
 }
@@ -98,10 +83,7 @@ pub fn put_sized(out: &mut BytesMut, bytes: &[u8]) {
     out.put_slice(bytes);
 }
 
-/// Decodes a boolean from one byte.
-///
-/// # Errors
-/// If the byte is missing, or is neither 0 nor 1.
+/// Decodes a boolean from one byte, which must be 0 or 1.
 pub fn take_bool(from: &mut Bytes) -> Result<bool, WireError> {
     match from.try_get_u8()? {
         0 => Ok(false),
@@ -116,9 +98,6 @@ pub fn put_time(out: &mut BytesMut, time: Time) {
 }
 
 /// Decodes a time written by [`put_time`].
-///
-/// # Errors
-/// If the input is truncated.
 pub fn take_time(from: &mut Bytes) -> Result<Time, TryGetError> {
     Ok(Time::after_epoch(Duration::from_nanos(from.try_get_u64()?)))
 }

@@ -10,8 +10,8 @@ use thiserror::Error;
 /// The header in which a reconnecting client sends the last event id that it received.
 pub const LAST_EVENT_ID: &str = "last-event-id";
 
-/// The id sent after `event: gone`, which reports that missed events are unavailable. A browser sends this id when it reconnects
-/// automatically, and the server then stops it from reconnecting.
+/// The event id that a server sends after `event: gone`, which means that the missed events are unavailable. A browser reconnects
+/// automatically with this id. The server recognises the id and stops the browser from reconnecting again.
 pub const GONE: &str = "gone";
 
 /// Appends an event with `data` encoded as single-line JSON.
@@ -29,7 +29,6 @@ pub fn put_id(out: &mut BytesMut, id: impl Display) {
     out.put_slice(format!("id: {id}\n\n").as_bytes());
 }
 
-/// One message of an event stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Message {
     /// The id after which a reconnecting client resumes.
@@ -42,7 +41,6 @@ pub struct Message {
 /// A fatal error in an event stream.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum SseError {
-    /// A line exceeds the parser's limit.
     #[error("a line of more than {0} bytes")]
     TooLong(usize),
     #[error("a line that is not UTF-8")]
@@ -67,7 +65,6 @@ impl Parser {
         Self { buffer: BytesMut::new(), searched: 0, message: Message::default(), max_line }
     }
 
-    /// Appends received bytes to the buffer.
     pub fn push(&mut self, bytes: &[u8]) {
         self.buffer.put_slice(bytes);
     }
