@@ -1,11 +1,11 @@
-//! Serves many deadlines of a machine with a single timer.
+//! Multiplexes many deadlines of a machine onto a single timer.
 
 use crate::protocol::{Effects, Protocol, Time};
 
 /// Keeps one timer set for the earliest of many deadlines. The caller stores the deadlines themselves.
 ///
-/// The timer fires early if the earliest deadline was removed or postponed. In return, a deadline that never expires costs only a
-/// comparison, and most deadlines never expire.
+/// If the earliest deadline is removed or postponed, the timer is not reset and fires early. This is cheap: most deadlines never expire,
+/// and each of those costs only a comparison.
 #[derive(Clone, Debug)]
 pub struct Deadlines<T> {
     timer: T,
@@ -13,7 +13,6 @@ pub struct Deadlines<T> {
 }
 
 impl<T: Copy> Deadlines<T> {
-    /// Creates an empty set of deadlines that uses `timer`.
     pub const fn on(timer: T) -> Self {
         Self { timer, fires_at: None }
     }

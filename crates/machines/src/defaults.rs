@@ -5,12 +5,13 @@ use std::time::Duration;
 
 /// Interval between a Raft leader's heartbeats. Several fit into the shortest election timeout, so one lost message starts no election.
 pub const HEARTBEAT: Duration = Duration::from_millis(50);
-/// The election timeout that Raft §9.3 recommends. Failover is quick, but a busy computer does not trigger an election.
+/// The election timeout that Raft §9.3 recommends. It is short enough for a quick failover, and long enough that a busy computer triggers
+/// no election.
 pub const ELECTION_TIMEOUT: RangeInclusive<Duration> = Duration::from_millis(150)..=Duration::from_millis(300);
 /// Maximum payload of one append. Large enough to amortise the frame overhead, and small enough not to delay the next heartbeat.
 pub const MAX_APPEND_BYTES: usize = 1 << 20;
-/// Default number of bytes of entries applied between two snapshots. This is a few seconds at the highest write rate, and is quick to
-/// replay after a restart.
+/// Default number of bytes of entries applied between two snapshots. This much log is written in a few seconds at the highest write rate,
+/// and is quick to replay after a restart.
 pub const SNAPSHOT_EVERY: u64 = 64 << 20;
 /// Smallest allowed number of bytes between two snapshots, because each snapshot costs several disk writes.
 pub const MIN_SNAPSHOT_EVERY: u64 = 4 << 10;
@@ -19,15 +20,15 @@ pub const MIN_SNAPSHOT_EVERY: u64 = 4 << 10;
 pub const SNAPSHOT_PAUSE: Duration = Duration::from_millis(4);
 /// Maximum number of backups that a node sends concurrently. Each backup retains the old values of changed keys, up to the whole state.
 pub const MAX_BACKUPS: usize = 2;
-/// A disk counts as stalled if a write takes longer than this. That is 100 times the latency of a slow disk, but short enough that clients
-/// get a response from a new leader within a few seconds.
+/// A disk counts as stalled if a write takes longer than this timeout. The value is 100 times the latency of a slow disk. It is still short
+/// enough that clients get a response from a new leader within a few seconds.
 pub const DISK_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Heartbeat interval of bully-elect. It causes little traffic, and two heartbeats fit into a leader's lease.
 pub const BULLY_HEARTBEAT: Duration = Duration::from_millis(500);
 /// bully-elect considers a node dead after this time without a message, which is three heartbeat intervals.
 pub const BULLY_TIMEOUT: Duration = Duration::from_millis(1500);
-/// Time that the command of a bully-elect leader gets to finish its work and exit after leadership is lost. It is a third of the timeout.
+/// Time that bully-elect gives the leader's command to exit after the node has lost leadership. It is a third of `BULLY_TIMEOUT`.
 pub const BULLY_GRACE: Duration = Duration::from_millis(500);
 
 /// Heartbeat interval of replica-node.
@@ -37,7 +38,7 @@ pub const REPLICA_HEARTBEAT: Duration = Duration::from_secs(2);
 pub const REPLICA_ELECTION_TIMEOUT: RangeInclusive<Duration> = Duration::from_secs(6)..=Duration::from_millis(7500);
 /// Bytes of log that replica-node keeps for followers that reconnect. This holds about 250,000 writes of 256 bytes.
 pub const REPLICA_BACKLOG: u64 = 128 << 20;
-/// Number of writes after which all nodes of replica-node hash their state.
+/// Number of writes between two state hashes. All nodes of replica-node compute these hashes.
 pub const REPLICA_HASH_EVERY: u64 = 10_000;
 
 pub const MAX_KEY_BYTES: usize = 1024;
@@ -67,13 +68,13 @@ pub const MAX_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of concurrent requests per node. Further requests are rejected, so that they do not pile up in a stalled cluster.
 pub const MAX_REQUESTS: usize = 10_000;
 
-/// Maximum bytes of entries that wait for a majority. Further writes are rejected, so that followers with stalled disks cannot exhaust the
-/// leader's memory.
+/// Maximum bytes of uncommitted entries. The leader rejects further writes, so that followers with stalled disks cannot exhaust its memory.
 pub const MAX_UNCOMMITTED_BYTES: u64 = 256 << 20;
 
 /// Range of the exponential backoff for reconnecting to a peer. A peer that returns is reached within about one election timeout.
 pub const RECONNECT: RangeInclusive<Duration> = Duration::from_millis(20)..=Duration::from_millis(200);
-/// A peer connection that has lasted this long counts as accepted. If it ends later, the node logs that and reconnects immediately.
+/// A connection that has lasted this long counts as accepted by the peer. If such a connection ends, the node logs the loss and reconnects
+/// immediately.
 pub const LINK_STABLE_AFTER: Duration = Duration::from_secs(1);
 /// Interval at which a starting node repeats its request to join, or checks whether its cluster has an id yet.
 pub const JOIN_PAUSE: Duration = Duration::from_millis(100);
@@ -107,8 +108,8 @@ pub const UDP_RCVBUF: usize = 4 << 20;
 /// Default limit on replies per second to one source. This is plenty for interactive use, but too little for a reflection attack.
 pub const UDP_REPLY_RATE: u32 = 100;
 
-/// Results per worker that may wait for an earlier result when output is ordered. One slow job then rarely blocks the other workers, and
-/// memory stays bounded.
+/// With ordered output, the number of results per worker that may be buffered until an earlier job finishes. With this window, one slow job
+/// rarely blocks the other workers, and memory stays bounded.
 pub const WINDOW_PER_WORKER: usize = 16;
 /// Maximum size of one job. This is eight times the Linux limit for a single command argument.
 pub const MAX_JOB_BYTES: usize = 1 << 20;

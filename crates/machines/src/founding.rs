@@ -1,18 +1,21 @@
 //! Decides when a new node may take part in a cluster. This keeps a majority of wiped nodes from founding a second cluster.
 //!
-//! Peers detect a wiped member because they remember a different incarnation (data directory) under its name. That keeps the member from
-//! voting with those peers, but not from voting with other wiped members, and two wiped nodes out of three are a majority. So a node with
-//! an empty directory is *new*: it neither sends nor accepts protocol messages, and therefore casts no votes. Once every peer has vouched
-//! for the node, the node has *begun*, and this state is permanent. A peer vouches by reporting that it knows the node under its current
-//! incarnation. This is safe because each peer
+//! An *incarnation* is the random id of a data directory. Peers detect a wiped member because they remember a different incarnation under
+//! its name, and they reject that member. But wiped members could still vote for each other, and two wiped nodes out of three are a
+//! majority.
+//!
+//! Therefore a node with an empty directory is *new*: it neither sends nor accepts protocol messages, so it casts no votes. A peer
+//! *vouches* for the node by reporting that it knows the node's current incarnation. Once every peer has vouched, the node has *begun*, and
+//! this state is permanent. This is safe because each peer
 //!
 //! - permanently stores the incarnations that it knew when it began;
 //! - accepts and stores any incarnation while it is new itself, because it then has no data that could be lost.
 //!
-//! So a node that has begun knows each peer under the incarnation with which that peer began, or may still begin. If a node is wiped later,
-//! no peer with data vouches for it. The node then waits for ever and logs the reason. A node that has begun before its peers is in the
-//! same situation as a node whose peers are down. A crash between any two steps is therefore harmless: stored incarnations survive, and the
-//! node asks its peers to vouch again.
+//! A node that has begun therefore stores, for each peer, the only incarnation with which that peer can take part. If a node is wiped
+//! later, no peer with data vouches for it. The node then waits for ever and logs the reason.
+//!
+//! A node that has begun before its peers behaves like a node whose peers are down. A crash between any two steps is harmless: stored
+//! incarnations survive, and the node asks its peers to vouch again.
 //!
 //! The callers (`net` and `sim`) are responsible for identifying directories and for durable storage.
 
@@ -62,7 +65,7 @@ pub fn accepts_peer(has_begun: bool, known: Option<u64>, is_awaited: bool, intro
     match known {
         _ if !has_begun || mutant!("wiped_node_taken") => true,
         Some(known) => known == introduction.incarnation,
-        // Other nodes have vouched for a peer that has begun. That peer may have become a member without ever meeting this node.
+        // This node has never met the peer. A peer that has begun is accepted, because other nodes have vouched for it.
         None => introduction.has_begun || is_awaited,
     }
 }

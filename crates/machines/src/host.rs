@@ -18,8 +18,8 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use crate::mutant;
 use crate::protocol::{Effect, Effects, Input, Protocol, Time};
 
-/// A batch of records for the disk is full at this size. A modest disk writes it in a few tens of milliseconds, so responses stay timely
-/// even with large values.
+/// Size at which a batch of records is full. A modest disk writes this much in a few tens of milliseconds, so large values do not delay
+/// responses for long.
 const MAX_BATCH_BYTES: usize = 4 << 20;
 
 /// A machine with its running timers and the effects that wait for a disk write.
@@ -104,7 +104,6 @@ impl<P: Protocol> Host<P> {
         }
     }
 
-    /// Returns when the next timer expires.
     pub fn next_deadline(&self) -> Option<Time> {
         self.timers.values().min().copied()
     }
@@ -124,8 +123,8 @@ impl<P: Protocol> Host<P> {
         self.timers.remove(&timer).is_some()
     }
 
-    /// Returns the next records to write, in order. The batch ends with the record that reaches [`MAX_BATCH_BYTES`]. Returns `None` if
-    /// there are no records, or if the previous batch is not yet durable.
+    /// Returns the next records to write, in order. The batch ends as soon as its size reaches [`MAX_BATCH_BYTES`]. Returns `None` if there
+    /// are no records, or if the previous batch is not yet durable.
     pub fn take_batch(&mut self, now: Time) -> Option<Vec<P::Record>> {
         if self.taken > self.durable || self.records.is_empty() {
             return None;
@@ -178,7 +177,7 @@ fn draw(rng: &mut ChaCha8Rng, range: &RangeInclusive<Duration>) -> Duration {
 mod tests {
     use super::*;
 
-    /// A test machine that sends and then emits the number in each command. For the command `(n, true)`, it persists `n` in between.
+    /// A test machine. For the command `(n, persist)`, it sends `n`, persists `n` if `persist` is true, and then emits `n`.
     struct Probe;
 
     impl Protocol for Probe {

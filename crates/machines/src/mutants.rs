@@ -3,7 +3,6 @@
 //! Each bug is guarded by `mutant!("its_name")`. The macro is the constant `false` unless the crate is built with the feature `mutants`,
 //! which no release uses. With the feature, the environment variable `NETBELT_MUTANT` selects the active bug.
 
-/// The names of all bugs.
 pub const NAMES: &[&str] = &[
     // Elections.
     "elected_without_majority",
@@ -121,7 +120,6 @@ macro_rules! mutant {
     }};
 }
 
-/// Returns true if [`NAMES`] contains `name`.
 #[must_use]
 pub const fn is_known(name: &str) -> bool {
     let mut at = 0;

@@ -1,4 +1,4 @@
-//! The name of a node.
+//! Node names.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -30,7 +30,6 @@ impl NodeId {
     }
 }
 
-/// Error for a string that is not a valid node id.
 #[derive(Debug, Error)]
 #[error(
     "'{0}' cannot name a node: use 1 to {max} printable ASCII characters without spaces, '=', ',' or '/'",
@@ -78,7 +77,7 @@ impl Ord for NodeId {
     }
 }
 
-/// Skips the padding, which is most of the bytes. This matters because the model checker mostly hashes node ids.
+/// Skips the zero padding, which is most of the bytes. This matters because the model checker mostly hashes node ids.
 impl Hash for NodeId {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.name[..usize::from(self.len)].hash(hasher);
