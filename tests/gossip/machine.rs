@@ -69,7 +69,6 @@ pub(crate) struct Raise(pub(crate) u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Raised(pub(crate) u64);
 
-/// Timer for the next gossip round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct GossipTimer;
 
@@ -97,7 +96,6 @@ impl<const BUG: u8, R: GossipRecord> GossipNode<BUG, R> {
         Self { others, largest, rng, record: PhantomData }
     }
 
-    /// Returns the largest number that the node knows.
     pub(crate) const fn largest(&self) -> u64 {
         self.largest
     }

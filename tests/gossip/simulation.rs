@@ -148,7 +148,8 @@ impl<const BUG: u8> Scenario for Rumours<BUG> {
         self.largest_at_heal = world.machines().map(GossipNode::largest).max().unwrap_or_default();
     }
 
-    /// All nodes are running at this point. They may agree on more than `largest_at_heal`, because a larger number may have been in flight.
+    /// All nodes are running at this point. They may agree on a number above `largest_at_heal`, because such a number may have been in
+    /// flight when the faults ended.
     fn has_recovered(&self, world: &World<GossipNode<BUG>>) -> bool {
         let numbers: BTreeSet<_> = world.machines().map(GossipNode::largest).collect();
         numbers.len() == 1 && numbers.first() >= Some(&self.largest_at_heal)

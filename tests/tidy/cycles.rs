@@ -36,7 +36,7 @@ impl<'a> Crate<'a> {
         match handed {
             Some(handed) if depth < 9 && handed.path[0] == "crate" => {
                 let (module, left) = self.defining_module(&handed.path, depth + 1)?;
-                // If the import refers to a module, its name is consumed. Otherwise the name is an item and stays in the rest of the path.
+                // An imported module consumes its segment of the path. The name of an imported item stays in the rest of the path.
                 Some((module, if left.is_empty() { &rest[1..] } else { rest }))
             }
             Some(_) => None,

@@ -212,7 +212,7 @@ fn binaries_only_parse_and_call_the_library() {
     }
 }
 
-/// Every user downloads each file, and git keeps the file in its history for ever.
+/// Every user downloads each file of the repository, and git keeps a file in its history for ever.
 #[test]
 fn repository_has_no_large_file() {
     if !root().join(".git").exists() {

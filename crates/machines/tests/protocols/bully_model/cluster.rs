@@ -34,14 +34,13 @@ pub(crate) struct Scope {
 pub(crate) struct Budget {
     pub(crate) crashes: u8,
     pub(crate) heartbeats: u8,
-    /// Timeouts of a node that waits for a message from another node.
+    /// Expiries of `Timer::Silence`, the timeout for a message from another node.
     pub(crate) silences: u8,
     pub(crate) resigns: u8,
     /// Clock jumps, each of which advances one node's clock by an hour.
     pub(crate) hours: u8,
 }
 
-/// A state of the whole cluster.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub(crate) struct State {
     nodes: Vec<ModelNode>,
@@ -59,7 +58,6 @@ pub(crate) struct Envelope {
     pub(crate) message: Message,
 }
 
-/// One step of the model.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Action {
     Elapse(Id, Timer),
@@ -181,8 +179,8 @@ impl Model for Scope {
     }
 
     fn within_boundary(&self, state: &State) -> bool {
-        // A correct node votes once per term, so it has at most `terms` unsynced votes. The bound stops the search if a faulty node has
-        // more.
+        // A correct node votes once per term, so it has at most `terms` unsynced votes. This bound keeps the search finite if a bug causes
+        // more votes.
         state
             .nodes
             .iter()

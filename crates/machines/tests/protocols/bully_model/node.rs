@@ -37,7 +37,7 @@ impl ModelNode {
     pub(crate) fn new(config: Config) -> Self {
         let machine = Bully::recover(config, []).expect("the model's configuration works");
         let mut node = Self { machine, timers: BTreeSet::new(), hours: 0, waiting: Vec::new(), disk: None };
-        node.step(Input::Started, &mut Vec::new()); // the initial greetings are dropped
+        node.step(Input::Started, &mut Vec::new()); // the messages that the node sends at its start are dropped
         node
     }
 

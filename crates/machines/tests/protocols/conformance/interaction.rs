@@ -225,7 +225,8 @@ impl Cluster {
             "stabilize" => self.stabilize(&numbers(&case.words)),
             "tick-heartbeat" => self.node(one()).fire(Timer::Heartbeat),
             "tick-election" => {
-                // Advance the clock by one election timeout, with heartbeats from a leader. A follower times out only on `campaign`.
+                // Advance the clock by one election timeout. A leader sends heartbeats before and after. A follower does not time out,
+                // because only the `campaign` command starts an election.
                 let node = self.node(one());
                 let leads = node.is_leader();
                 if leads {
@@ -237,7 +238,7 @@ impl Cluster {
                 }
             }
             "compact" => {
-                // The snapshot covers all applied entries, which include the entries that etcd compacts.
+                // A snapshot covers all applied entries, so it includes the entries that etcd compacts.
                 let node = self.node(one());
                 assert!(node.raft.last_applied().0 >= case.words[1].parse().expect("an index"), "{}", case.location);
                 node.step(Input::Requested(Command::BeginSnapshot));

@@ -28,7 +28,6 @@ impl Case {
     }
 }
 
-/// Parses all cases in a file, in order.
 pub(crate) fn read(path: &Path) -> Vec<Case> {
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let name = path.file_name().expect("a file").to_string_lossy();

@@ -19,7 +19,7 @@ use crate::model::properties;
 
 /// The time at which all messages arrive, except vote requests.
 const SOON: Time = Time::ZERO;
-/// A time long after `SOON`, when the last contact with every peer has timed out.
+/// A time so long after `SOON` that no node has had recent contact with any peer.
 const LATE: Time = Time::after_epoch(Duration::from_secs(3600));
 
 const ELECTION: RangeInclusive<Duration> = Duration::from_millis(150)..=Duration::from_millis(300);
@@ -76,7 +76,6 @@ pub(crate) struct Budget {
     pub(crate) pre_votes: u8,
 }
 
-/// A state of the whole cluster.
 #[derive(Clone)]
 pub(crate) struct State {
     pub(crate) nodes: Vec<Arc<ModelNode>>,
@@ -84,7 +83,7 @@ pub(crate) struct State {
     network: Vec<Arc<Envelope>>,
     /// The budget that remains in this run.
     pub(crate) remaining: Budget,
-    /// The longest sequence of committed entries that any node has reported to its application, past the barrier.
+    /// The longest sequence of committed entries that any node has reported to its application, after the required disk writes.
     pub(crate) committed: Arc<Vec<Applied>>,
     /// True if a node has reported entries that conflict with `committed`.
     pub(crate) has_conflict: bool,
@@ -196,8 +195,8 @@ impl State {
     }
 
     fn deliver(&mut self, envelope: &Envelope) {
-        // Vote requests arrive late, because a node that has a current leader would ignore them. Message loss covers that case (see
-        // `mod.rs`).
+        // Deliver vote requests at `LATE`, because a node that recently had contact with a leader ignores them. An ignored request needs no
+        // step of its own, because it is equivalent to a lost request.
         let now = if matches!(envelope.message.body, Body::RequestVote { .. }) { LATE } else { SOON };
         let from = name(envelope.from);
         self.apply(envelope.to, &NodeEvent::Received { now, from, message: envelope.message.clone() });

@@ -8,7 +8,7 @@
 //! The model makes these simplifications, none of which hides a safety violation:
 //!
 //! - *Time.* Any timer that is set may fire next. The machine uses the clock for three checks: recent contact with a leader, recent contact
-//!   with a majority, and the age of something that it sent. In the model, all messages arrive at time zero, except vote requests, which
+//!   with a majority, and the time since it sent a message. In the model, all messages arrive at time zero, except vote requests, which
 //!   arrive much later. A vote request that is ignored because of a current leader is equivalent to a lost one. A leader's heartbeat timer
 //!   fires either at time zero or much later. A real clock allows fewer runs. Transfers never time out and snapshot chunks are never
 //!   resent, but safety depends on neither.

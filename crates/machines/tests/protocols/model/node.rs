@@ -32,7 +32,7 @@ pub(crate) struct ModelNode {
     disk: Disk,
     /// If true, `Effect::Meanwhile` messages are sent while the disk is busy. Otherwise they are dropped.
     sends_meanwhile: bool,
-    /// Hash of the whole configuration. It is needed because the hash of `raft` covers only the node's name from the configuration.
+    /// Hash of the whole configuration. The hash of `raft` includes only the node's name, and no other setting.
     config_hash: u64,
     pub(crate) fingerprint: u64,
 }

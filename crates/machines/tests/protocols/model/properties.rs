@@ -1,4 +1,4 @@
-//! The invariants of the Raft model, and the states that a scope must reach to prove that the invariants were exercised.
+//! The invariants of the Raft model. Also lists the states that each scope must reach, to prove that the invariants were exercised.
 
 use std::collections::BTreeSet;
 

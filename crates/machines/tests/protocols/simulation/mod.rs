@@ -20,7 +20,6 @@ const fn cluster_size(seed: u64) -> usize {
     [5, 3, 5, 4, 5, 3, 5, 2, 5, 1][(seed % 10) as usize]
 }
 
-/// Returns the number of seeds to run.
 fn seeds() -> u64 {
     std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"))
 }

@@ -22,7 +22,7 @@ fn run_seeds(seeds: u64, choices: &[(&'static str, &str)]) -> Figures {
 
 /// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
-fn every_seed_of_replicas_keeps_guarantees_of_rule_and_mode() {
+fn every_seed_of_replicas_keeps_configured_guarantees() {
     let sum = run_seeds(seeds(), &[]);
     assert!(
         sum.acknowledged > 50 * seeds() && sum.rejected > seeds() && sum.whole_copies > seeds() / 2,

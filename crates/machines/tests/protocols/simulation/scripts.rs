@@ -1,4 +1,4 @@
-//! Runs the netsim scripts of scenarios from the literature and from the docs, and checks their expectations.
+//! Runs the netsim scripts in the docs and the scripts of scenarios from the literature, and checks their `expect` lines.
 
 use netbelt_machines::sim::bully::script::BullyScript;
 use netbelt_machines::sim::raft::script::RaftScript;
