@@ -74,7 +74,6 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Counts one fault of this kind.
     pub fn count(&mut self, kind: Kind) {
         *match kind.index() {
             Some(place) => &mut self.shared[place],
@@ -92,7 +91,6 @@ impl Tally {
         }
     }
 
-    /// Returns the number of faults of this kind.
     pub fn of(&self, kind: Kind) -> u64 {
         match kind.index() {
             Some(place) => self.shared[place],
@@ -116,7 +114,7 @@ pub struct Faults {
     pub cut_for: RangeInclusive<Duration>,
     /// Probability per tick that a node crashes and loses its unsynced writes.
     pub crash: u32,
-    /// Probability that a node crashes right after a disk write completes, which is the most dangerous moment.
+    /// Probability that a node crashes right after a disk write completes. A crash is most dangerous at this moment.
     pub crash_on_sync: u32,
     /// Time for which a crashed node stays down.
     pub down_for: RangeInclusive<Duration>,
@@ -227,7 +225,6 @@ pub fn draw_within(rng: &mut ChaCha8Rng, range: &RangeInclusive<Duration>) -> Du
     *range.start() + Duration::from_micros(rng.next_u64() % (spread + 1))
 }
 
-/// Returns a random element of `items`.
 pub fn pick<T: Copy>(rng: &mut ChaCha8Rng, items: &[T]) -> T {
     items[(rng.next_u64() % items.len() as u64) as usize]
 }

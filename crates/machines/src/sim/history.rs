@@ -14,10 +14,8 @@ pub trait Operation<S> {
     fn apply(&self, state: &S) -> Option<S>;
 }
 
-/// An operation with its call time and its return time.
 #[derive(Clone, Debug)]
 pub struct Span<O> {
-    /// Time of the call.
     pub called: u64,
     /// Time of the return, not before `called`. `None` if the operation never returned: such an operation may take effect at any time after
     /// the call, or not at all.
@@ -26,7 +24,6 @@ pub struct Span<O> {
     pub operation: O,
 }
 
-/// The result of a linearizability check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// At least one order of the operations explains every result.
@@ -102,11 +99,11 @@ where
 /// A search state: the set of operations that are already ordered, and the resulting state of the object.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Configuration<S> {
-    /// All completed operations with an index below `low` are ordered.
+    /// Every completed operation with an index below `low` is already ordered.
     low: usize,
-    /// Ascending indices above `low` of the other completed operations that are ordered.
+    /// Indices of the completed operations above `low` that are already ordered, ascending.
     above: Vec<usize>,
-    /// Ascending indices of the operations without a result that are ordered.
+    /// Indices of the unanswered operations that are already ordered, ascending.
     open_used: Vec<usize>,
     state: S,
 }

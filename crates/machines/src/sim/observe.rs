@@ -15,7 +15,6 @@ pub trait Observable: Protocol {
     /// [`Look::new`] and [`Label::new`].
     fn looks(&self, number: impl Fn(Self::Peer) -> usize) -> Vec<Look>;
 
-    /// Returns the description of a message for the trace.
     fn label(message: &Self::Message) -> Label;
 }
 
@@ -80,7 +79,6 @@ fn assert_not_reserved(facts: &Facts, reserved: &[&str]) {
     assert!(taken.is_none(), "a trace has its own meaning for {taken:?}: call the fact by another name");
 }
 
-/// Builds `Facts` from pairs of name and value.
 pub fn facts(named: impl IntoIterator<Item = (&'static str, Value)>) -> Facts {
     named.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }

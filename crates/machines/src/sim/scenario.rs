@@ -27,7 +27,8 @@ const MAX_STEPS_PER_SECOND: u64 = 20_000;
 /// The type that identifies a node in scenario `S`.
 pub type PeerOf<S> = <<S as Scenario>::Machine as Protocol>::Peer;
 
-/// The simulated test of a protocol. `Display` prints the parameters that the seed has chosen.
+/// The simulated test of a protocol. `Display` prints the parameters that the seed has chosen. Each `String` error describes a violated
+/// property.
 pub trait Scenario: fmt::Display + Sized + 'static {
     /// The state machine that each node runs.
     type Machine: Observable;
@@ -64,9 +65,6 @@ pub trait Scenario: fmt::Display + Sized + 'static {
     fn act(&mut self, world: &mut World<Self::Machine>);
 
     /// Handles an event of the world and checks the properties of the protocol.
-    ///
-    /// # Errors
-    /// Returns a description of the violated property.
     fn on_occurrence(
         &mut self,
         world: &mut World<Self::Machine>,
@@ -76,28 +74,20 @@ pub trait Scenario: fmt::Display + Sized + 'static {
     /// Called when all faults have ended. After this call, the scenario must not inject faults.
     fn on_healed(&mut self, world: &mut World<Self::Machine>);
 
-    /// Returns true if all nodes have recovered.
     fn has_recovered(&self, world: &World<Self::Machine>) -> bool;
 
     /// Describes the nodes that have not recovered, for the report of a liveness violation.
     fn missing(&self, world: &World<Self::Machine>) -> String;
 
     /// Checks the properties that can only be checked at the end of a run.
-    ///
-    /// # Errors
-    /// Returns a description of the violated property.
     fn check_end(&self, _world: &World<Self::Machine>) -> Result<(), String> {
         Ok(())
     }
 
-    /// Returns the statistics of the run.
     fn figures(&self) -> Self::Figures;
 
-    /// Runs one seed. Override this with a call of [`perform`] to compile the simulation once, in the scenario's own crate, instead of in
-    /// every calling crate.
-    ///
-    /// # Errors
-    /// Returns the first violated property.
+    /// Runs one seed. An implementation can override this method with a call of [`perform`]. The simulation is then compiled once, in the
+    /// scenario's own crate, instead of in every calling crate.
     fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Self::Figures>, Violation> {
         perform::<Self>(seed, plan)
     }
@@ -106,7 +96,6 @@ pub trait Scenario: fmt::Display + Sized + 'static {
 /// The options of a simulated run.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Number of nodes.
     pub nodes: usize,
     /// How long faults last, in virtual time.
     pub faults_for: Duration,
@@ -121,7 +110,6 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Returns true if faults of this kind are enabled.
     pub fn has(&self, kind: Kind) -> bool {
         self.faults.as_ref().is_none_or(|kinds| kinds.contains(&kind))
     }
@@ -161,7 +149,6 @@ impl Draws {
     }
 }
 
-/// The result of a successful run.
 #[derive(Debug)]
 pub struct Report<F> {
     /// Number of injected faults of each kind.
@@ -178,7 +165,6 @@ pub struct Report<F> {
     pub figures: F,
 }
 
-/// A violation of a property of the protocol.
 #[derive(Debug, thiserror::Error)]
 #[error("{what}")]
 pub struct Violation {
@@ -208,10 +194,7 @@ pub trait Experiment: 'static {
     /// Describes the parameters that `seed` chooses.
     fn draws(seed: u64, plan: &Plan) -> String;
 
-    /// Runs one seed.
-    ///
-    /// # Errors
-    /// Returns the first violated property.
+    /// Runs one seed and stops at the first violation.
     fn run(seed: u64, plan: &Plan) -> Result<Report<Self::Figures>, Violation>;
 }
 
@@ -240,18 +223,12 @@ pub fn draw<S: Scenario>(seed: u64, plan: &Plan) -> S {
     S::draw(&mut ChaCha8Rng::seed_from_u64(seed), plan)
 }
 
-/// Runs one seed.
-///
-/// # Errors
-/// Returns the first violated property.
+/// Runs one seed and stops at the first violation.
 pub fn run<S: Scenario>(seed: u64, plan: &Plan) -> Result<Report<S::Figures>, Violation> {
     S::run_seed(seed, plan)
 }
 
 /// Runs one seed. This is the implementation behind [`Scenario::run_seed`].
-///
-/// # Errors
-/// Returns the first violated property.
 pub fn perform<S: Scenario>(seed: u64, plan: &Plan) -> Result<Report<S::Figures>, Violation> {
     let scenario: S = draw(seed, plan);
     let peers = scenario.peers();

@@ -11,7 +11,7 @@ use std::thread;
 use super::scenario::{Experiment, Plan, Report, Violation};
 use super::trace::Keep;
 
-/// The determinism check runs every seed twice that is a multiple of this number.
+/// The determinism check runs a seed twice if the seed is a multiple of this number.
 pub const DETERMINISM_EVERY: u64 = 10;
 
 /// Runs the seeds and passes each result to `each` in seed order, until `each` returns false. Uses fewer threads if the system cannot start

@@ -28,14 +28,11 @@ pub struct Moment {
     pub what: What,
 }
 
-/// The kind and the details of a trace event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum What {
-    /// A node sent a message.
     Sent(Flight),
     /// A message arrived at its receiver.
     Delivered(Flight),
-    /// A message was lost.
     Lost(Flight, Loss),
     /// The visible state of a node changed.
     Changed {
@@ -44,27 +41,38 @@ pub enum What {
         look: Look,
     },
     /// Records became durable on a node's disk.
-    Persisted { node: usize, records: usize },
+    Persisted {
+        node: usize,
+        records: usize,
+    },
     /// A node crashed and lost all state that was not durable.
-    Crashed { node: usize },
+    Crashed {
+        node: usize,
+    },
     /// A node lost its disk.
-    Wiped { node: usize },
+    Wiped {
+        node: usize,
+    },
     /// A node started and recovered its state from its disk.
     Started {
         node: usize,
         /// Number of records on the disk.
         records: usize,
     },
-    /// A node was paused.
     Paused {
         node: usize,
-        /// Duration of the pause.
         lasts: Duration,
     },
     /// A link was disconnected and drops all further messages.
-    Cut { from: usize, to: usize },
+    Cut {
+        from: usize,
+        to: usize,
+    },
     /// A disconnected link was restored.
-    Joined { from: usize, to: usize },
+    Joined {
+        from: usize,
+        to: usize,
+    },
     /// All faults ended.
     Healed,
     /// A line of a script was executed.
@@ -82,11 +90,9 @@ pub struct Flight {
     pub id: u64,
     pub from: usize,
     pub to: usize,
-    /// Type and contents of the message.
     pub label: Label,
 }
 
-/// The reason why a message was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     /// The link is disconnected.
@@ -154,7 +160,6 @@ impl Trace {
         self.keep == Keep::Moments
     }
 
-    /// Returns the hash of all events so far.
     pub const fn hash(&self) -> u64 {
         self.hash.0
     }

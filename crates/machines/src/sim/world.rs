@@ -31,11 +31,11 @@ pub struct World<P: Observable> {
     /// Future events, ordered by time and then by scheduling order. The events are boxed because the map often moves its values.
     queue: BTreeMap<(Time, u64), Box<SimEvent<P>>>,
     scheduled: u64,
-    /// Id of the last message that was sent.
     last_message_id: u64,
     spawn: Spawn<P>,
     peers: Vec<P::Peer>,
-    /// All peer ids in the order of their first appearance, for node numbers in the trace. Includes ids that belong to no node.
+    /// All peer ids in the order of their first appearance. This order gives the node numbers in the trace. Includes ids that belong to no
+    /// node.
     numbers: RefCell<Vec<P::Peer>>,
     nodes: BTreeMap<P::Peer, SimNode<P>>,
     cuts: BTreeSet<(P::Peer, P::Peer)>,
@@ -116,7 +116,6 @@ impl<P: Observable> World<P> {
         world
     }
 
-    /// Returns the current virtual time.
     pub const fn now(&self) -> Time {
         self.now
     }
@@ -180,7 +179,6 @@ impl<P: Observable> World<P> {
         self.disks.insert(node, sync);
     }
 
-    /// Sets the fault rates.
     pub fn set_faults(&mut self, faults: Faults) {
         self.faults = faults;
     }

@@ -21,21 +21,20 @@ pub(super) const RESIGN: Kind = Kind::Own("resign");
 const MAX_START_DELAY: Duration = Duration::from_millis(50);
 /// Maximum time until a killed process has exited.
 const MAX_EXIT_DELAY: Duration = Duration::from_millis(5);
-/// Interval for polling a paused elector. Also the time in which a running elector must step down after its lease expires.
+/// Interval for polling a paused elector. An elector that is not paused must step down within this time after its lease expires.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The simulated leader commands of all nodes.
 pub(super) struct Commands {
     /// Time that a command has to exit before it is killed.
     grace: Duration,
     /// Maximum time until a command exits by itself. `None` if commands never exit by themselves.
     max_lifetime: Option<Duration>,
     guarantee: Guarantee,
-    /// Delay before a new leader starts its command. Needed in classic mode, where no node waits for the previous command to exit.
+    /// Delay before a new leader starts its command. Without a quorum, the delay is needed because no node waits for the previous command
+    /// to exit.
     start_delay: Duration,
     slots: BTreeMap<Id, Slot>,
     last_token: Term,
-    /// Number of commands started so far.
     pub(super) started: u64,
     violation: Option<String>,
 }
@@ -45,9 +44,8 @@ pub(super) struct Commands {
 pub(super) enum Guarantee {
     /// With leases: no two commands run at the same time, and fencing tokens increase.
     Fenced,
-    /// In classic mode without faults: no two commands run at the same time.
+    /// Without a quorum and without faults: no two commands run at the same time.
     Exclusive,
-    /// No property is checked.
     Nothing,
 }
 
@@ -57,7 +55,7 @@ struct Slot {
     /// The term in which the node is the leader, and the time at which its command must start.
     pending_start: Option<(Term, Time)>,
     running: Option<Running>,
-    /// The token of a command that has exited, and the time at which the machine must be notified.
+    /// The fencing token of a command that has exited, and the time at which the machine must be notified.
     pending_exit: Option<(Term, Time)>,
     /// Time by which an elector with an expired lease must have stepped down, unless it is paused.
     step_down_deadline: Option<Time>,
@@ -98,7 +96,7 @@ impl Commands {
         self.slots.values().filter_map(of_post).min()
     }
 
-    /// Schedules the command of a new leader. In classic mode, a command from another term may still run; this command is stopped first.
+    /// Schedules the command of a new leader. Without a quorum, the node's command from another term may still run and is stopped first.
     pub(super) fn on_leader(&mut self, world: &mut World<Bully>, node: Id, term: Term) {
         let is_new = self.slot(node).pending_start.is_none() && self.slot(node).running.is_none();
         let pause = if is_new { self.start_delay } else { Duration::ZERO };
@@ -207,8 +205,8 @@ impl Commands {
         }
     }
 
-    /// Notifies the machine that its command has exited. A machine that is still the leader resigns first. This happens if the command
-    /// exited by itself, or if the guard stopped the command while the elector was paused.
+    /// Notifies the machine that its command has exited. If the machine is still the leader, it resigns first. A leader's command can exit
+    /// by itself, or the guard can stop the command while the elector is paused.
     fn report_exit(&mut self, world: &mut World<Bully>, node: Id) {
         let now = world.now();
         let Some((token, _)) = self.slot(node).pending_exit.filter(|(_, at)| *at <= now) else { return };

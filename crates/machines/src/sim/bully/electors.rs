@@ -35,7 +35,6 @@ use crate::sim::world::{Occurrence, Spawn, World};
 /// Time limit for agreeing on a leader after the faults end: four times the longest timeout.
 pub const RECOVERY: Duration = Duration::from_secs(6);
 
-/// Statistics of a run.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
     /// Number of elections started.

@@ -12,13 +12,11 @@ use crate::protocol::Input;
 use crate::sim::observe::{Facts, facts};
 use crate::sim::script::{Alarm, Answer, Field, Nodes, Refusal, Scripted, Words};
 
-/// The Bully-specific state of a script.
 #[derive(Default)]
 pub struct BullyScript {
     checker: Checker,
 }
 
-/// A node option in a script.
 #[derive(Clone, Copy)]
 pub enum Setting {
     /// Selects whether the highest or the lowest id wins.
@@ -29,7 +27,6 @@ pub enum Setting {
     Sticky(bool),
 }
 
-/// All options of a node.
 #[derive(Clone, Copy, Default)]
 pub struct Settings {
     rule: Rule,

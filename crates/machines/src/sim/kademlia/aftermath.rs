@@ -14,7 +14,7 @@ use crate::kademlia::{Endpoint, Family, Id, StoredItem};
 use crate::protocol::Time;
 use crate::sim::world::World;
 
-/// Time to wait after a restart and after the last join. The nodes hand their items over within this time.
+/// Time to wait after a restart and after the last join, so that the nodes can hand their items over to closer nodes.
 const SETTLE: Duration = Duration::from_secs(20);
 
 /// The saved id and items that each node loads at its next start.

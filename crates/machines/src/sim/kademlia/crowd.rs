@@ -15,10 +15,9 @@ use crate::kademlia::{Body, Contact, Endpoint, Id, Message, Method, Query, Reply
 const CONTACTS_PER_RESPONSE: usize = 8;
 /// The port that attackers use for the first target. Each further target uses the next port.
 const FIRST_PORT: u16 = 10_000;
-/// Maximum number of targets. The limit exists because each target needs its own port.
+/// Maximum number of targets. Each target needs its own port.
 pub const MOST_TARGETS: usize = 50_000;
 
-/// The colluding attackers and their targets.
 #[derive(Debug, Default)]
 pub struct Crowd {
     /// The attackers with their real contacts, sorted by node index.
@@ -40,7 +39,6 @@ impl Crowd {
         (self.liars, self.targets) = (liars, targets);
     }
 
-    /// Returns true if `node` is an attacker.
     pub fn has(&self, node: Node) -> bool {
         self.find(node).is_some()
     }

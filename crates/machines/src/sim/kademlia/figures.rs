@@ -11,7 +11,6 @@ impl Sample {
         self.0.push(value);
     }
 
-    /// Returns the number of measurements.
     pub const fn count(&self) -> usize {
         self.0.len()
     }
@@ -40,7 +39,6 @@ impl Serialize for Sample {
     }
 }
 
-/// The measurements of a large network.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Figures {
     /// Number of contacts in each node's routing table.
@@ -51,7 +49,7 @@ pub struct Figures {
     pub idle_bytes: Option<f64>,
     /// Number of nodes that accepted each stored item.
     pub copies: Sample,
-    /// Number of searches for items that a reachable node still has.
+    /// Number of searches for items that at least one reachable node still stores.
     pub gets: usize,
     /// Number of the searches in `gets` that found their item.
     pub found: usize,
@@ -73,7 +71,7 @@ pub struct Figures {
     pub lookup_ms: Sample,
     /// Number of the eight closest live nodes that a lookup found.
     pub closest: Sample,
-    /// Number of the eight nodes in a lookup result that had received a copy of the item.
+    /// Number of nodes that store the item, among the eight nodes in a lookup result.
     pub overlap: Sample,
 }
 

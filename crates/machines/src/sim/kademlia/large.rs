@@ -30,9 +30,7 @@ const COPIES: usize = 8;
 /// The parameters of a large network and of its measurement.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// Seed for all random choices.
     pub seed: u64,
-    /// Number of nodes.
     pub nodes: usize,
     /// Number of items that are stored and then looked up.
     pub lookups: usize,
@@ -42,11 +40,11 @@ pub struct Setup {
     pub silent: f64,
     /// Fraction of the nodes that attack the items. The attack starts before the items are stored.
     pub liars: f64,
-    /// Distribution of the round-trip times.
     pub trips: RoundTrips,
-    /// Distribution of session lengths, and the duration of churn before the items are stored. A new node replaces each node that leaves.
+    /// Distribution of session lengths, and how long nodes leave and join before the items are stored. A new node replaces each node that
+    /// leaves.
     pub churn: Option<(Sessions, Duration)>,
-    /// Duration of an idle period before the items are stored, which measures the maintenance traffic.
+    /// Duration of an idle period before the items are stored. The maintenance traffic is measured in this period.
     pub idle: Duration,
 }
 
@@ -66,7 +64,6 @@ struct TestItem {
     holders: Vec<Node>,
 }
 
-/// The result of a search.
 struct Outcome {
     item_index: usize,
     /// The node that ran the search.
@@ -347,7 +344,6 @@ impl Network {
     }
 }
 
-/// Returns a random number below `bound`.
 fn below(rng: &mut ChaCha8Rng, bound: usize) -> usize {
     (rng.next_u64() % bound as u64) as usize
 }

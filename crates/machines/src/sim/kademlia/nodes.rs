@@ -36,7 +36,7 @@ use crate::sim::world::{Occurrence, Spawn, World};
 pub const RECOVERY: Duration = Duration::from_secs(40 * 60);
 /// Time after the end of the faults by which all items must have expired. The margin covers a put that is still in flight.
 const EXPIRY: Duration = LIFETIME.saturating_add(Duration::from_secs(25));
-/// A node deletes its expired items within this time after a pause.
+/// Time that a node gets to delete its expired items after it resumes from a pause.
 const WAKE_UP: Duration = Duration::from_secs(1);
 /// Request timeout. A request that times out returns its partial result.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,7 +50,6 @@ const COPIES: usize = 8;
 const BOOTSTRAP_NODES: usize = 3;
 const PORT: u16 = 6881;
 
-/// Statistics of a run.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
     /// Number of put requests.

@@ -21,10 +21,8 @@ use crate::protocol::Input;
 use crate::sim::observe::{Facts, facts};
 use crate::sim::script::{Alarm, Answer, Field, Late, Nodes, Scripted, Words};
 
-/// Timeout of a search or a store request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The DHT-specific state of a script.
 #[derive(Default)]
 pub struct DhtScript {
     next_request: u64,

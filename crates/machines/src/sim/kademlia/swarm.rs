@@ -34,20 +34,17 @@ pub struct Swarm {
     free: Vec<u32>,
     effects: Effects<Kademlia>,
     emitted: Vec<(Node, Event)>,
-    /// The colluding attackers and their targets.
     pub crowd: Crowd,
     /// Total traffic so far.
     pub sent: Sent,
-    /// The traffic in bytes of `find_node` queries and their responses, for each target that the caller has inserted.
+    /// Bytes of `find_node` queries and their responses, by target. Only targets that the caller has inserted into this map are counted.
     pub watched: BTreeMap<Id, u64>,
     /// Target of the `find_node` query that a node is handling, so that the response is counted in `watched`.
     current_target: Option<Id>,
 }
 
-/// Traffic counters.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sent {
-    /// Number of datagrams.
     pub messages: u64,
     /// Total size of the datagrams, including IPv4 and UDP headers.
     pub bytes: u64,
@@ -73,7 +70,7 @@ const fn timer_index(timer: Timer) -> usize {
     }
 }
 
-/// A scheduled event. Messages are boxed, so that routing tables can reuse their memory after a burst of messages.
+/// A scheduled event. Each message is a separate allocation, so that its memory can be reused for routing tables after a burst of messages.
 enum SwarmEvent {
     Arrives { from: Endpoint, to: Endpoint, message: Box<Message> },
     Wakes(Node),
@@ -100,12 +97,10 @@ impl Swarm {
         }
     }
 
-    /// Returns the current virtual time.
     pub const fn now(&self) -> Time {
         self.now
     }
 
-    /// Returns the random number generator of the simulation.
     pub const fn rng(&mut self) -> &mut ChaCha8Rng {
         &mut self.rng
     }
@@ -145,7 +140,6 @@ impl Swarm {
         self.members[node as usize].is_silent = true;
     }
 
-    /// Passes a command to `node`.
     pub fn request(&mut self, node: Node, command: Command) {
         self.step(node, Input::Requested(command));
     }

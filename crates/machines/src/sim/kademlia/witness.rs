@@ -15,7 +15,6 @@ use crate::protocol::{Effect, Effects, Input, NoRecord, Protocol, Time};
 /// Size of the largest response in bytes, used to convert the limit on responses to a limit on bytes.
 const MAX_RESPONSE_BYTES: u64 = 1472;
 
-/// The behaviour of a simulated node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Manner {
     /// The node follows the protocol.
@@ -57,7 +56,6 @@ impl Witness {
         assert!(self.machine.restore(stored), "a node has no room for an item that it had before its restart");
     }
 
-    /// Returns the wrapped machine.
     pub const fn machine(&self) -> &Kademlia {
         &self.machine
     }

@@ -12,7 +12,7 @@ pub(super) struct Checker {
     /// Every entry that was ever durable on any node, with the position of its predecessor.
     entries: BTreeMap<Position, (Entry, Position)>,
     disks: BTreeMap<NodeId, Disk>,
-    /// Every committed entry, with an upper bound on the term in which the entry was committed.
+    /// Every committed entry, with a term: the entry was committed in this term or earlier.
     pub(super) committed: BTreeMap<Index, (Entry, Term)>,
     /// For each node, the index up to which its log has been compared with `committed` since its last start.
     compared: BTreeMap<NodeId, Index>,
@@ -150,7 +150,7 @@ impl Checker {
         self.on_restart(node);
     }
 
-    /// Forgets the commit index of a node that has crashed or restarted, because the index may go back.
+    /// Forgets the commit index of a node that has crashed or restarted, because a restart may lower the index.
     pub(super) fn on_restart(&mut self, node: NodeId) {
         self.compared.remove(&node);
     }

@@ -43,12 +43,10 @@ const SNAPSHOT_EVERY: u64 = 2000;
 /// Interval at which nodes that are not members are shut down after the faults end.
 const CLEANUP_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Statistics of a run.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
     /// Number of terms that had a leader.
     pub leaders: usize,
-    /// Number of committed entries.
     pub committed: u64,
     /// Number of requests that returned a result.
     pub answered: usize,

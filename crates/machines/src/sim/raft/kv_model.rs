@@ -87,8 +87,8 @@ pub(super) fn check(key: &Bytes, spans: &[Span<KvOperation>]) -> Result<(), Stri
     }
 }
 
-/// Returns the history without the unanswered writes whose value no client ever saw, so that the search need not try them at every
-/// position. This does not change the verdict, because no operation can have observed the value of such a write before it was overwritten.
+/// Removes each unanswered write whose value no client ever saw, so that the search need not try the write at every position. The verdict
+/// stays the same, because no operation depends on such a value.
 fn without_unseen_writes(spans: &[Span<KvOperation>]) -> Vec<Span<KvOperation>> {
     let mut seen = BTreeSet::new();
     for span in spans {
@@ -105,7 +105,8 @@ fn without_unseen_writes(spans: &[Span<KvOperation>]) -> Vec<Span<KvOperation>> 
     }
     let matters = |span: &&Span<KvOperation>| match &span.operation {
         KvOperation::Write(Write { value: Some(value), .. }, None) => seen.contains(value),
-        // This write changed nothing. The unknown value that failed its condition may come from a write that is removed here.
+        // Omit a write that was rejected earlier: it changed nothing, and the value that caused the rejection may come from a removed
+        // write.
         KvOperation::Write(_, Some(WriteResult::RefusedEarlier)) => false,
         KvOperation::Write(..) | KvOperation::Get(_) => true,
     };

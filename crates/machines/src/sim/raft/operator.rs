@@ -38,7 +38,6 @@ impl Operator {
         Self { next_at, mean_interval, pending: BTreeMap::new(), nodes, initial_nodes: nodes }
     }
 
-    /// Returns the time of the next request.
     pub(super) const fn next_at(&self) -> Option<Time> {
         self.next_at
     }

@@ -30,10 +30,8 @@ const TICK: Duration = Duration::from_millis(20);
 const FAULTS_FOR: Duration = Duration::from_secs(12);
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The result of a successful run.
 #[derive(Clone, Copy, Debug)]
 pub struct Report {
-    /// Number of acknowledged writes.
     pub acknowledged: usize,
     /// Number of nodes that lost their disk.
     pub wiped: usize,
@@ -48,7 +46,7 @@ struct Directory {
     has_begun: bool,
     is_wiped: bool,
     known_peers: BTreeMap<NodeId, u64>,
-    /// The peers that have vouched for this node, with their incarnations. A crash clears this map.
+    /// The peers that have confirmed that this node may finish founding, with their incarnations. A crash clears this map.
     vouched: BTreeMap<NodeId, u64>,
 }
 
@@ -67,10 +65,7 @@ struct Run {
     probes: BTreeMap<RequestId, NodeId>,
 }
 
-/// Runs one seed.
-///
-/// # Errors
-/// Returns a description of the violated property.
+/// Runs one seed. An error describes the violated property.
 pub fn run(seed: u64) -> Result<Report, String> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let nodes: Vec<_> = (1..=if seed.is_multiple_of(3) { 5 } else { 3 }).map(NodeId::numbered).collect();

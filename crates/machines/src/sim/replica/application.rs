@@ -74,7 +74,8 @@ fn keep(ledger: &mut Ledger, rejected: &Rejected) {
     rejected.writes.iter().for_each(|write| ledger.reject(write.position));
 }
 
-/// Returns the entries after `fork` that a snapshot ending at `base` has compacted, newest first.
+/// Returns the positions of the entries after `fork` up to `base`, newest first. A snapshot that ends at `base` has compacted these
+/// entries.
 pub(super) fn replaced(chains: &super::chains::Chains, base: Position, fork: Position) -> Vec<Position> {
     let mut entries = Vec::new();
     let mut at = base;

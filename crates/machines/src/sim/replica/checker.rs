@@ -46,17 +46,18 @@ pub(super) struct Checker {
     pub(super) leaderships: usize,
     /// The candidate that each node voted for in each term.
     promises: BTreeMap<(NodeId, Term), NodeId>,
-    /// The committed entries in offset order, each with an upper bound on the term of its commit. Used only in lossless modes.
+    /// The committed entries in offset order, each with a term: the entry was committed in this term or earlier. Used only in lossless
+    /// modes.
     committed: Vec<(Position, Term)>,
     last_checks: BTreeMap<NodeId, LastCheck>,
 }
 
-/// The state of a node at its last check since it started.
+/// The offsets that a node had at its last check. A restart clears them.
 #[derive(Clone, Copy, Debug, Default)]
 struct LastCheck {
     commit: Offset,
     applied: Offset,
-    /// Time at which the applied offset decreased, until the node reports a truncation or a full copy that explains the decrease.
+    /// Time at which the applied offset decreased. Cleared when the node reports a truncation or a full copy that explains the decrease.
     back_since: Option<Time>,
 }
 
@@ -70,7 +71,7 @@ impl Checker {
         self.guarantees = promised;
     }
 
-    /// Forgets the commit and applied offsets of a crashed node, because they may go back after a restart.
+    /// Forgets the commit and applied offsets of a crashed node, because a restart may lower them.
     pub(super) fn on_crashed(&mut self, node: NodeId) {
         self.last_checks.remove(&node);
     }

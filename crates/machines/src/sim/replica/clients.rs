@@ -67,7 +67,6 @@ impl Clients {
         self.clients.iter().filter(|client| !client.is_busy).map(|client| client.next_at).min()
     }
 
-    /// Stops all clients from sending further requests.
     pub(super) fn abandon(&mut self) {
         self.clients.clear();
     }
@@ -139,7 +138,7 @@ impl Clients {
         let Some(PendingRequest { client: number, node, at, kind }) = self.pending.remove(&id) else { return Ok(()) };
         self.set_free(number);
         let machine = world.machine(node);
-        let mut placeholder = Client::default(); // placeholder for a client that `abandon` has removed
+        let mut placeholder = Client::default(); // used if `abandon` has removed the client
         let client = self.clients.get_mut(number).unwrap_or(&mut placeholder);
         match (kind, answer) {
             (RequestKind::Write { write, term: asked }, Ok(Answer::Written { outcome, term, offset, acks })) => {

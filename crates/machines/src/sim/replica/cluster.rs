@@ -54,10 +54,8 @@ const CLIENTS: usize = 3;
 const PROBE_INTERVAL: Duration = Duration::from_millis(40);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// Statistics of a run, including the lost writes.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
-    /// Number of acknowledged writes.
     pub acknowledged: u64,
     /// Number of acknowledged writes that are lost at the end of the run.
     pub lost: u64,
@@ -109,7 +107,7 @@ pub struct Cluster {
     config: Config,
     /// True if nodes start without the names of their peers and learn the names later.
     unnamed: bool,
-    /// True if the only faults are crashes and duplicated messages. Such runs also call `check_living_copies`.
+    /// True if the only faults are crashes and duplicated messages. Such runs also call `check_running_copies`.
     only_crashes: bool,
     has_forked: bool,
     operator_rate: u32,
@@ -381,8 +379,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Checks the rejected writes of a node whose snapshot, which ends at `base`, has compacted some of them. Of the compacted writes, the
-    /// node must save only the last value of each key.
+    /// Checks the rejected writes of a node whose snapshot ends at `base`. If the snapshot has compacted rejected writes, the node must
+    /// save only the last value of each key among them.
     fn check_snapshot_values(&mut self, node: NodeId, base: Position, rejected: &mut Rejected) -> Result<(), String> {
         let chains = &self.checker.chains;
         let mut kept = BTreeSet::new();
@@ -549,7 +547,7 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
     let replication = drawn.map_or(replication, |place| Replication::ALL[place]);
     let followers = peers.len() - 1;
     let replication = if followers == 0 { Replication::Async } else { replication };
-    // With votes, `semi-sync` requires at least a majority and is thus lossless, unless the plan overrides `min-replicas`.
+    // With votes, the drawn `min_replicas` makes `semi-sync` wait for a majority, so no write is lost. The plan can override this value.
     let few = match (rule, replication) {
         (Rule::Vote, Replication::SemiSync) => majority(peers.len()) - 1,
         (_, Replication::Sync) => 0,

@@ -7,7 +7,6 @@ use super::chains::Chains;
 use crate::protocol::Time;
 use crate::replica::{Epoch, Offset, Position};
 
-/// The record of all writes of a run.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     acknowledged: BTreeMap<(Epoch, Offset), Times>,
@@ -19,14 +18,12 @@ pub(super) struct Ledger {
     compacted: BTreeSet<(Epoch, Offset)>,
 }
 
-/// The times at which a write was requested and acknowledged.
 #[derive(Clone, Copy, Debug)]
 struct Times {
     requested: Time,
     acknowledged: Time,
 }
 
-/// The numbers of acknowledged, lost and rejected writes of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Losses {
     pub(super) acknowledged: u64,
@@ -100,8 +97,8 @@ impl Ledger {
         Ok(())
     }
 
-    /// Checks that the lost writes of each epoch span less than `lag_timeout`. The span runs from the first acknowledgement of a lost write
-    /// to the last request of a lost write.
+    /// Checks the lost writes of each epoch: the last of them must have been requested less than `lag_timeout` after the first of them was
+    /// acknowledged.
     pub(super) fn check_lost_within(
         &self,
         lag_timeout: Duration,

@@ -35,7 +35,6 @@ impl Operator {
         Self { next_at, mean_interval, may_force, pending: BTreeSet::new() }
     }
 
-    /// Returns the time of the next request.
     pub(super) const fn next_at(&self) -> Option<Time> {
         self.next_at
     }

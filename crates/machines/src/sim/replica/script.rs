@@ -24,7 +24,6 @@ use crate::sim::script::{Alarm, Answer, Field, Late, LostWrite, Nodes, Scripted,
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The replica-specific state of a script.
 #[derive(Default)]
 pub struct ReplicaScript {
     checker: Checker,
@@ -61,10 +60,8 @@ enum PendingRequest {
     Other(&'static str),
 }
 
-/// A node option in a script.
 #[derive(Clone, Copy)]
 pub enum Setting {
-    /// The rule that selects the leader.
     Rule(Rule),
     /// The replication mode, which determines when a write is acknowledged.
     Replication(Replication),
@@ -78,7 +75,6 @@ pub enum Setting {
     SavesByHand(bool),
 }
 
-/// All options of a node.
 #[derive(Clone, Copy, Default)]
 pub struct Settings {
     rule: Rule,
@@ -560,7 +556,7 @@ fn save(nodes: &mut Nodes<ReplicaScript>, node: usize) -> Result<Answer, String>
     Ok(Answer::Done)
 }
 
-/// Describes a write that every running node lacks, including the stopped nodes and the files that still have the write.
+/// Describes a write that every running node lacks. The description names the stopped nodes and the files that still have the write.
 fn lost_write(nodes: &Nodes<ReplicaScript>, Acknowledged { node, entry, write }: &Acknowledged) -> LostWrite {
     let script = &nodes.own;
     let has_rejected = |(_, writes): &(&usize, &Vec<(Position, String)>)| writes.iter().any(|(at, _)| at == entry);

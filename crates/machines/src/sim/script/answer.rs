@@ -8,7 +8,6 @@ use crate::sim::trace::Flight;
 #[error("{0}")]
 pub struct Violation(pub String);
 
-/// The result of a script command.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer {
     /// The command succeeded.
@@ -19,7 +18,6 @@ pub enum Answer {
     Moved(usize),
     /// A request was submitted. [`Script::take_late`](super::Script::take_late) returns its response when the response has arrived.
     Asked,
-    /// The command was rejected.
     Refused(Refusal),
     /// The node states to print.
     States(Vec<Facts>),
@@ -39,13 +37,11 @@ pub struct Unmet {
     pub found: String,
 }
 
-/// The reason why a command was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The script is invalid, for example because it names a node that does not exist.
     #[error("{0}")]
     Mistake(String),
-    /// The node is not the leader.
     #[error("not leader")]
     NotLeader {
         /// The leader that the node knows, if any.
@@ -59,7 +55,6 @@ pub enum Refusal {
 /// The response to an earlier request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Late {
-    /// True if the request succeeded.
     pub ok: bool,
     /// The number of the responding node and the details of the response.
     pub facts: Facts,
@@ -68,19 +63,17 @@ pub struct Late {
 /// An acknowledged write that no running node has.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LostWrite {
-    /// The write, the node that acknowledged it, and the nodes that kept it elsewhere.
+    /// The write, the node that acknowledged it, the stopped nodes that have it, and the nodes that saved it as a rejected write.
     pub facts: Facts,
     /// A sentence that describes the lost write.
     pub text: String,
 }
 
 impl Answer {
-    /// Returns the rejection of a command for a node that is down.
     pub fn is_down(node: usize) -> Self {
         Self::not_now(format!("node {node} is down"))
     }
 
-    /// Returns the rejection of a command that is impossible in the current state.
     pub const fn not_now(why: String) -> Self {
         Self::Refused(Refusal::NotNow(why))
     }

@@ -24,7 +24,6 @@ pub enum Command<S: Scripted> {
     DeliverAll,
     /// Drops the given number of messages on a link, oldest first, optionally only messages of one type.
     Drop(Link, Option<&'static str>, usize),
-    /// Drops all messages in flight.
     DropAll,
     /// Duplicates the oldest message on a link.
     Dup(Link),
@@ -50,7 +49,6 @@ pub enum Command<S: Scripted> {
     Wipe(usize),
     /// Shows the state of one node, or of all nodes.
     State(Option<usize>),
-    /// Shows the messages in flight.
     Pending,
     /// Checks that fields of a node have the given values.
     Expect(usize, Vec<(Field, String)>),
@@ -59,10 +57,7 @@ pub enum Command<S: Scripted> {
 }
 
 impl<S: Scripted> Command<S> {
-    /// Parses a line. Returns `None` for a blank line or a comment.
-    ///
-    /// # Errors
-    /// Returns a message that describes the mistake and shows the correct usage.
+    /// Parses a line. Returns `None` for a blank line or a comment. An error describes the mistake and shows the correct usage.
     pub fn parse(line: &str) -> Result<Option<Self>, String> {
         let comment = line.match_indices('#').find(|(at, _)| line[..*at].ends_with(char::is_whitespace) || *at == 0);
         let line = comment.map_or(line, |(at, _)| &line[..at]).trim();
@@ -163,9 +158,6 @@ fn nodes<S: Scripted>(words: &mut Words<'_>) -> Result<Command<S>, String> {
 }
 
 /// Parses all remaining words as node options.
-///
-/// # Errors
-/// Fails if a word is not a valid option.
 pub fn settings<S: Scripted>(words: &mut Words<'_>) -> Result<Vec<S::Setting>, String> {
     let mut settings = Vec::new();
     while let Some(option) = words.optional(Words::word)? {

@@ -3,8 +3,8 @@
 //! Messages stay in flight until the script delivers them. Disk writes complete immediately, unless the script holds the disk. Each node
 //! has its own clock, which advances only on command. The invariants are checked after each command.
 //!
-//! From the outside, a node behaves like a slow machine with synchronous disk writes. While its disk is held, the node shows no message or
-//! decision that depends on records that are not durable.
+//! From the outside, a node behaves like a slow computer with synchronous disk writes. The command `hold-disk` delays the writes of a node.
+//! Until they are durable, the node shows no message or decision that depends on them.
 //!
 //! - `words` and `command` parse a line, `play` executes the command, and `answer` defines its result;
 //! - `nodes`: the trait [`Scripted`], which each protocol implements, and the simulated nodes;

@@ -7,14 +7,12 @@ use super::words::Link;
 use crate::sim::observe::Observable;
 use crate::sim::trace::{Flight, Loss, What};
 
-/// A message in flight.
 pub(super) struct Sent<P: Observable> {
     id: u64,
     pub(super) link: Link,
     pub(super) message: P::Message,
 }
 
-/// The messages in flight and the disconnected links.
 pub(super) struct Network<P: Observable> {
     /// Messages in the order in which they were sent.
     in_flight: Vec<Sent<P>>,
@@ -42,7 +40,6 @@ impl<P: Observable> Network<P> {
         self.cuts.contains(&link)
     }
 
-    /// Returns the disconnected links.
     pub(super) const fn cuts(&self) -> &BTreeSet<Link> {
         &self.cuts
     }

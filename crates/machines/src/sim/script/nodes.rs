@@ -20,7 +20,7 @@ type PeerOf<S> = <<S as Scripted>::Machine as Protocol>::Peer;
 type TimerOf<S> = <<S as Scripted>::Machine as Protocol>::Timer;
 
 /// The protocol-specific part of scripts. The implementing type holds the state that all nodes share, such as a checker or the pending
-/// requests.
+/// requests. Each `String` error describes a violated property, except in `command`.
 pub trait Scripted: Default {
     /// The state machine that each node runs.
     type Machine: Observable;
@@ -46,10 +46,8 @@ pub trait Scripted: Default {
     /// The fields of a node that the `expect` command can check.
     const FIELDS: &'static [Field];
 
-    /// Converts a node number to a peer id.
     fn peer(number: usize) -> PeerOf<Self>;
 
-    /// Converts a peer id to a node number.
     fn number(peer: PeerOf<Self>) -> usize;
 
     /// Returns true if `message` has the type that scripts call `name`.
@@ -63,13 +61,10 @@ pub trait Scripted: Default {
     /// Parses the option `name=value`. Returns `None` if the option is unknown.
     fn setting(name: &str, value: &str) -> Option<Self::Setting>;
 
-    /// Applies one option to the settings of a node.
     fn set(settings: &mut Self::Settings, setting: &Self::Setting);
 
-    /// Parses the arguments of the protocol-specific command `name`. Returns `None` if the command is unknown.
-    ///
-    /// # Errors
-    /// Returns a message if the arguments are invalid.
+    /// Parses the arguments of the protocol-specific command `name`. Returns `None` if the command is unknown, and an error message if the
+    /// arguments are invalid.
     fn command(name: &str, words: &mut Words<'_>) -> Result<Option<Self::Own>, String>;
 
     /// Returns the numbers of the nodes that must exist for the command to be valid.
@@ -86,9 +81,6 @@ pub trait Scripted: Default {
     }
 
     /// Executes a protocol-specific command.
-    ///
-    /// # Errors
-    /// Returns a description of the violated property.
     fn obey(nodes: &mut Nodes<Self>, own: &Self::Own) -> Result<Answer, String>;
 
     /// Rebuilds the machine and the application of a node from its disk.
@@ -111,9 +103,6 @@ pub trait Scripted: Default {
     }
 
     /// Handles an event that a machine emits to its application.
-    ///
-    /// # Errors
-    /// Returns a description of the violated property.
     fn on_event(
         &mut self,
         node: usize,
@@ -123,9 +112,6 @@ pub trait Scripted: Default {
     ) -> Result<(), String>;
 
     /// Called when records have become durable on a node's disk.
-    ///
-    /// # Errors
-    /// Returns a description of the violated property.
     fn on_durable(&mut self, _node: usize, _records: &[<Self::Machine as Protocol>::Record]) -> Result<(), String> {
         Ok(())
     }
@@ -136,9 +122,6 @@ pub trait Scripted: Default {
     }
 
     /// Called when all records of a node are durable, so that its state may be visible to other nodes and to clients.
-    ///
-    /// # Errors
-    /// Returns a description of the violated property.
     fn on_settled(
         &mut self,
         _node: usize,
@@ -148,10 +131,8 @@ pub trait Scripted: Default {
         Ok(())
     }
 
-    /// Called after a node has crashed.
     fn on_crashed(&mut self, _node: usize) {}
 
-    /// Called after a node has lost its disk.
     fn on_wiped(&mut self, _node: usize) {}
 
     /// Removes and returns the responses to earlier requests that have arrived since the last call.
@@ -165,9 +146,6 @@ pub trait Scripted: Default {
     }
 
     /// Checks the invariants. Called after each line of the script.
-    ///
-    /// # Errors
-    /// Returns a description of the violated invariant.
     fn check(nodes: &Nodes<Self>) -> Result<(), String>;
 }
 
@@ -207,7 +185,6 @@ impl Field {
     }
 }
 
-/// A simulated node in a script.
 pub struct Node<S: Scripted> {
     pub settings: S::Settings,
     /// Volatile state of the node. `None` while the node is down.
@@ -231,7 +208,7 @@ pub struct Up<S: Scripted> {
     last_looks: Vec<Look>,
 }
 
-/// All nodes of a script.
+/// All nodes of a script. Each `String` error of its methods describes a violated property.
 pub struct Nodes<S: Scripted> {
     pub(super) nodes: BTreeMap<usize, Node<S>>,
     /// Protocol-specific state that all nodes share.
@@ -256,12 +233,10 @@ impl<S: Scripted> Nodes<S> {
         }
     }
 
-    /// Returns the numbers of all nodes.
     pub fn numbers(&self) -> Vec<usize> {
         self.nodes.keys().copied().collect()
     }
 
-    /// Returns true if a node with this number exists.
     pub fn has(&self, node: usize) -> bool {
         self.nodes.contains_key(&node)
     }
@@ -301,9 +276,6 @@ impl<S: Scripted> Nodes<S> {
     }
 
     /// Adds a node and starts it.
-    ///
-    /// # Errors
-    /// Returns a description of the violated property.
     pub fn insert(&mut self, node: usize, settings: S::Settings) -> Result<(), String> {
         let now = self.recorder.now;
         self.nodes.insert(node, Node { settings, up: None, disk: Vec::new(), held: false, now, boot: 0 });
@@ -311,9 +283,6 @@ impl<S: Scripted> Nodes<S> {
     }
 
     /// Passes an input to a running node and carries out all resulting effects on that node.
-    ///
-    /// # Errors
-    /// Returns a description of the violated property.
     pub fn step(&mut self, node: usize, input: Input<S::Machine>) -> Result<(), String> {
         let state = self.node_mut(node);
         let now = state.now;
@@ -396,9 +365,6 @@ impl<S: Scripted> Nodes<S> {
     }
 
     /// Delivers up to `max` messages, oldest first, and returns their number. `link` and `kind` optionally filter the messages.
-    ///
-    /// # Errors
-    /// Returns a description of the violated property.
     pub fn deliver(&mut self, link: Option<Link>, kind: Option<&str>, max: usize) -> Result<usize, String> {
         for delivered in 0..max {
             let is_meant = |message: &_| kind.is_none_or(|kind| S::is_called(message, kind));
@@ -450,9 +416,6 @@ impl<S: Scripted> Nodes<S> {
     }
 
     /// Advances the clocks of `nodes` by `time` and fires their timers in deadline order. On a tie, the lower node number goes first.
-    ///
-    /// # Errors
-    /// Returns a description of the violated property.
     pub fn elapse(&mut self, time: Duration, nodes: &[usize]) -> Result<Answer, String> {
         let mut left = time;
         loop {
@@ -478,9 +441,6 @@ impl<S: Scripted> Nodes<S> {
     }
 
     /// Advances the clocks of all nodes by `time` and delivers all messages that the nodes send meanwhile.
-    ///
-    /// # Errors
-    /// Returns a description of the violated property.
     pub fn run(&mut self, time: Duration) -> Result<Answer, String> {
         let all = self.numbers();
         let mut left = time;

@@ -7,8 +7,8 @@ use super::nodes::{Nodes, Scripted};
 use crate::sim::scenario::catch_panic;
 use crate::sim::trace::{Keep, Moment, What};
 
-/// Limit on the deliveries of one `deliver all`; more count as a livelock. No timer fires during the command, so correct nodes stop sending
-/// long before this limit.
+/// Maximum number of deliveries in one `deliver all`; more count as a livelock. No timer fires during the command, so correct nodes stop
+/// sending long before this limit.
 const MAX_DELIVERIES: usize = 100_000;
 
 /// A simulated cluster that a script controls.
@@ -23,9 +23,6 @@ impl<S: Scripted> Script<S> {
     }
 
     /// Executes one command and then checks the invariants.
-    ///
-    /// # Errors
-    /// Fails if a property of the protocol is violated.
     pub fn run(&mut self, line: usize, text: &str, command: &Command<S>) -> Result<Answer, Violation> {
         // A command that only displays or checks state does not start a new step.
         let only_looks = matches!(command, Command::State(_) | Command::Pending | Command::Expect(..))
@@ -59,7 +56,6 @@ impl<S: Scripted> Script<S> {
         self.nodes.nodes.keys().max().copied().unwrap_or_default()
     }
 
-    /// Returns the number of messages in flight.
     pub fn in_flight(&self) -> usize {
         self.nodes.network.in_flight().len()
     }

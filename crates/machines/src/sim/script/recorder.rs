@@ -10,7 +10,6 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    /// Adds an event to the trace at the current time.
     pub(super) fn record(&mut self, what: impl FnOnce() -> What) {
         self.trace.moment(self.now, what);
     }

@@ -5,7 +5,6 @@ use std::time::Duration;
 /// Maximum virtual time that one command may advance.
 pub(super) const LONGEST_ELAPSE: Duration = Duration::from_secs(3600);
 
-/// Maximum number of nodes in a script.
 pub const MOST_NODES: usize = 99;
 
 /// A one-way network link between two nodes.
@@ -42,9 +41,6 @@ impl<'a> Words<'a> {
     }
 
     /// Consumes and returns the next word.
-    ///
-    /// # Errors
-    /// Fails if no word is left.
     pub fn word(&mut self) -> Result<&'a str, String> {
         let word = self.peek().ok_or_else(|| self.expected("an argument"))?;
         self.rest = &self.rest.trim_start()[word.len()..];
@@ -52,17 +48,11 @@ impl<'a> Words<'a> {
     }
 
     /// Parses an optional argument with `take`. Returns `None` if no word is left.
-    ///
-    /// # Errors
-    /// Fails if `take` fails.
     pub fn optional<T>(&mut self, take: impl FnOnce(&mut Self) -> Result<T, String>) -> Result<Option<T>, String> {
         if self.peek().is_none() { Ok(None) } else { take(self).map(Some) }
     }
 
     /// Parses a node and then the rest of the line as text, including spaces. `what` names the text in error messages.
-    ///
-    /// # Errors
-    /// Fails if the text is missing or the node is invalid.
     pub fn node_and_text(&mut self, what: &str) -> Result<(usize, String), String> {
         let (node, text) = self.rest.trim_start().split_once(char::is_whitespace).ok_or_else(|| self.expected(what))?;
         self.rest = "";
@@ -79,9 +69,6 @@ impl<'a> Words<'a> {
     }
 
     /// Parses a node, written as `3` or `n3`.
-    ///
-    /// # Errors
-    /// Fails if the next word is missing or is not a node.
     pub fn node(&mut self) -> Result<usize, String> {
         let word = self.word()?;
         self.number(word)
@@ -115,9 +102,6 @@ impl<'a> Words<'a> {
     }
 
     /// Parses a duration of up to one hour, written as `1500` or `1500ms`.
-    ///
-    /// # Errors
-    /// Fails if the next word is missing or is not such a duration.
     pub fn milliseconds(&mut self) -> Result<Duration, String> {
         let word = self.word()?;
         let number = word.strip_suffix("ms").unwrap_or(word).parse::<u64>().ok();

@@ -3,7 +3,6 @@
 use super::node::{RaftScript, Setting};
 use crate::sim::script::{Words, settings};
 
-/// A parsed Raft-specific script command.
 pub enum Own {
     /// Proposes a command on a node.
     Propose(usize, String),
@@ -21,7 +20,6 @@ pub enum Own {
     Progress(usize),
 }
 
-/// Usage texts of the Raft-specific commands.
 pub(super) const USAGES: &[&str] =
     &["propose N TEXT", "read N", "snapshot N", "transfer N M", "add N [OPTION=..]", "remove N", "progress N"];
 

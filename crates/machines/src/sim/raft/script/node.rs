@@ -9,7 +9,6 @@ use crate::raft::{self, Config, Index, Raft, Recovered, Recovery, Ticket};
 use crate::sim::raft::checker::Checker;
 use crate::sim::script::Node;
 
-/// The Raft-specific state of a script.
 #[derive(Default)]
 pub struct RaftScript {
     pub(super) checker: Checker,
@@ -23,7 +22,6 @@ pub struct RaftScript {
     pub(super) shown_logs: BTreeMap<usize, (u64, Vec<u64>)>,
 }
 
-/// The result of a read.
 #[derive(Clone)]
 pub(super) struct ReadAnswer {
     /// The node that served the read.
@@ -39,7 +37,6 @@ impl RaftScript {
     }
 }
 
-/// A node option in a script.
 #[derive(Clone, Copy)]
 pub enum Setting {
     /// True if elections start with a pre-vote (Raft thesis §9.6).
@@ -66,7 +63,6 @@ impl Setting {
     }
 }
 
-/// All options of a node.
 #[derive(Clone, Copy)]
 pub struct Settings {
     pre_vote: bool,
@@ -90,7 +86,6 @@ impl Settings {
     }
 }
 
-/// The application state of a node.
 #[derive(Default)]
 pub struct Application {
     /// The externally visible commit index. Updated only when all records of the node are durable.
