@@ -18,26 +18,17 @@ pub fn duration_range(text: &str) -> Result<RangeInclusive<Duration>, String> {
 }
 
 /// Parses a duration above zero, such as `500ms`, `5s` or `2m`.
-///
-/// # Errors
-/// Fails if the text is not a duration, or if the duration is zero.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let duration = duration_or_zero(text)?;
     if duration.is_zero() { Err("must be above zero".to_owned()) } else { Ok(duration) }
 }
 
 /// Parses a duration, such as `0s`, `500ms`, `5s` or `2m`.
-///
-/// # Errors
-/// Fails if the text is not a duration.
 pub fn duration_or_zero(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text).map_err(|_| format!("'{text}' is not a duration such as 500ms, 5s or 2m"))
 }
 
 /// Parses a number of bytes, such as `64`, `64KiB`, `1MiB` or `1.5MB`.
-///
-/// # Errors
-/// Fails if the text is not a size, or if the size does not fit into `usize`.
 pub fn size(text: &str) -> Result<usize, String> {
     let size =
         parse_size::parse_size(text).map_err(|_| format!("'{text}' is not a size such as 512, 64KiB or 1MiB"))?;
@@ -57,18 +48,10 @@ pub fn switch(text: &str) -> Result<bool, String> {
     }
 }
 
-/// Parses a port number.
-///
-/// # Errors
-/// Fails if the text is not a number from 0 to 65535.
 pub fn port(text: &str) -> Result<u16, String> {
     text.trim().parse().map_err(|_| "a port is a number from 0 to 65535".to_owned())
 }
 
-/// Parses a count that must be at least 1.
-///
-/// # Errors
-/// Fails if the text is not a positive integer.
 pub fn at_least_one(text: &str) -> Result<usize, String> {
     text.parse().ok().filter(|number| *number > 0).ok_or_else(|| format!("'{text}' is not a number of at least 1"))
 }

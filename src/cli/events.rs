@@ -37,23 +37,17 @@ enum Item {
 
 impl Events {
     /// Starts the writer thread. The thread cancels `closed` if a write to stdout fails.
-    ///
-    /// # Errors
-    /// Fails if the thread cannot be started.
     pub fn start(closed: CancellationToken) -> io::Result<Self> {
         Self::start_on(Stream::Stdout, closed)
     }
 
     /// Like `start`, but writes to `stream`.
-    ///
-    /// # Errors
-    /// Fails like [`Events::start`].
     pub fn start_on(stream: Stream, closed: CancellationToken) -> io::Result<Self> {
         let (queue, items) = sync_channel(QUEUE);
         threads::spawn("events", move || {
             let mut text = String::new();
-            // If the queue is empty, the thread sleeps briefly before it blocks. A wake-up for each event would cost more than writing the
-            // event.
+            // If the queue is empty, the thread sleeps briefly before it blocks, so that events accumulate. Waking the thread for each
+            // event would cost more than writing the event.
             let next = || {
                 items.try_recv().or_else(|_| {
                     std::thread::park_timeout(BATCH_DELAY);

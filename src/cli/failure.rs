@@ -32,7 +32,6 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Returns the exit code.
     pub const fn code(self) -> u8 {
         match self {
             Self::ClosedPipe => 0,
@@ -81,12 +80,10 @@ impl Failure {
         Self { kind, message: message.into() }
     }
 
-    /// Creates a failure for an invalid command line.
     pub fn usage(message: impl Into<String>) -> Self {
         Self::new(Kind::Usage, message)
     }
 
-    /// Creates a failure for a problem on this machine.
     pub fn local(message: impl Into<String>) -> Self {
         Self::new(Kind::Local, message)
     }

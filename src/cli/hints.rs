@@ -59,7 +59,7 @@ fn takes_address(argument: &clap::Arg) -> bool {
     argument.get_value_names().into_iter().flatten().any(|name| name.contains("HOST:PORT"))
 }
 
-/// Returns true if the command expects an address at the position of `word`. `option` is the preceding word.
+/// Returns true if the command accepts `word` as an address. `option` is the word before `word` on the command line.
 fn is_host(command: &Command, word: &str, option: Option<&String>) -> bool {
     let is_named = |argument: &&clap::Arg| {
         let (long, short) = (argument.get_long(), argument.get_short());

@@ -37,7 +37,6 @@ pub fn microseconds(nanoseconds: u64) -> f64 {
     (nanoseconds as f64 / 100.0).round() / 10.0
 }
 
-/// The outcome of a finished measurement.
 #[derive(Clone, Copy, Debug)]
 pub struct Measured {
     /// Length of the measurement, without the warm-up.
@@ -51,9 +50,6 @@ impl Period {
     ///
     /// `done` returns the number of completed operations, and `unit` is their name. On a terminal, a status line shows the current rate
     /// every second. SIGUSR1 prints the count and the rate as an `interval` result.
-    ///
-    /// # Errors
-    /// Fails if the signal handlers cannot be installed or an interval cannot be printed.
     pub async fn measure(
         &self,
         unit: &str,
@@ -66,9 +62,6 @@ impl Period {
 
     /// Like `measure`, but also calls `row` at the interval `every`, with the seconds since the start. The caller must report the last
     /// interval itself.
-    ///
-    /// # Errors
-    /// Fails like [`Period::measure`], or with the error of `row`.
     pub async fn measure_in_rows(
         &self,
         unit: &str,

@@ -102,7 +102,6 @@ pub trait Tool: Parser {
         arguments
     }
 
-    /// Returns the options that every tool has.
     fn common(&self) -> &Common;
 
     fn run(self, output: &Output) -> impl Future<Output = Result<(), Failure>>;
@@ -138,7 +137,8 @@ pub fn main<T: Tool + 'static>() -> ExitCode {
     let result = threads::local_runtime().map_err(|error| Failure::local(format!("cannot start: {error}"))).and_then(
         |runtime| {
             let output = output.clone();
-            // The tool runs as a spawned task, because tokio polls the OS for events before each poll of the future in `block_on`.
+            // The tool runs as a spawned task. Directly in `block_on`, it would be slower: tokio would poll the OS for events before each
+            // poll of the tool.
             let result = runtime.block_on(runtime.spawn_local(async move { tool.run(&output).await }));
             runtime.shutdown_background(); // does not wait for a pending DNS lookup
             result.unwrap_or_else(|error| resume_unwind(error.into_panic()))
@@ -196,7 +196,8 @@ fn usage(error: &clap::Error) -> ExitCode {
     ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
 }
 
-/// Prints through clap, which chooses the colours. A non-blocking pipe is written directly, because clap would not wait for it.
+/// Prints a clap error through clap, which chooses the colours. Bypasses clap for a non-blocking pipe, because clap would not wait if the
+/// pipe is full.
 fn print_usage(error: &clap::Error) -> std::io::Result<()> {
     fn print<T: AsFd + Write>(error: &clap::Error, mut to: stdio::Blocking<T>) -> std::io::Result<()> {
         if to.0.as_fd().is_terminal() || !fcntl_getfl(&to.0)?.contains(OFlags::NONBLOCK) {

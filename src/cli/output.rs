@@ -11,7 +11,6 @@ use super::{Failure, Kind, escape};
 /// Number of bytes that `Output::results` collects before it writes them.
 const BATCH_BYTES: usize = 64 << 10;
 
-/// Prints results.
 #[derive(Clone, Debug)]
 pub struct Output {
     json: bool,
@@ -29,7 +28,6 @@ pub enum Stream {
 }
 
 impl Output {
-    /// Creates an output to stdout that prints JSON lines if `json` is true, and text otherwise.
     pub const fn new(json: bool) -> Self {
         Self { json, stream: Stream::Stdout }
     }
@@ -55,9 +53,6 @@ impl Output {
     }
 
     /// Prints one result, as JSON or as text.
-    ///
-    /// # Errors
-    /// Fails if stdout is closed or cannot be written.
     pub fn result(&self, json: &impl Serialize, text: impl FnOnce() -> String) -> Result<(), Failure> {
         if self.json {
             self.line(&serde_json::to_string(json).expect("results have string keys"))
@@ -67,9 +62,6 @@ impl Output {
     }
 
     /// Prints a collection of results, with many lines per write.
-    ///
-    /// # Errors
-    /// Fails if stdout is closed or cannot be written.
     pub fn results<R>(
         &self,
         results: impl IntoIterator<Item = R>,
@@ -89,9 +81,6 @@ impl Output {
     }
 
     /// Prints `line` unchanged, followed by a newline.
-    ///
-    /// # Errors
-    /// Fails if stdout is closed or cannot be written.
     pub fn line(&self, line: &str) -> Result<(), Failure> {
         match self.stream {
             Stream::Stdout => self.bytes(format!("{line}\n").as_bytes()),
@@ -104,17 +93,11 @@ impl Output {
     }
 
     /// Writes `bytes` to stdout unchanged.
-    ///
-    /// # Errors
-    /// Fails if stdout is closed or cannot be written.
     pub fn bytes(&self, bytes: &[u8]) -> Result<(), Failure> {
         self.write_with(|stdout| stdout.write_all(bytes))
     }
 
     /// Locks stdout, calls `write` with it, and flushes it.
-    ///
-    /// # Errors
-    /// Fails if stdout is closed or cannot be written.
     pub fn write_with(
         &self,
         write: impl FnOnce(&mut stdio::Blocking<StdoutLock<'_>>) -> io::Result<()>,

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::{Failure, Output};
 
-/// The number of parts that are neither ready nor failed, and whether at least one part is ready.
+/// The number of the tool's parts (see `expect`) that are still starting, and whether at least one part is ready.
 static PARTS: Mutex<(usize, bool)> = Mutex::new((1, false));
 
 thread_local! {
@@ -36,9 +36,6 @@ pub fn forget(ready_file: Option<&Path>) {
 }
 
 /// Reports on stdout, in `ready_file` and to systemd that `tool` listens on `addr`. `id` is the name of the node, if it has one.
-///
-/// # Errors
-/// Fails if stdout or the file cannot be written.
 pub fn announce(
     output: &Output,
     tool: &str,
@@ -62,8 +59,8 @@ pub fn announce(
     Ok(())
 }
 
-/// Sets the number of parts of the tool that start independently, each on its own thread. systemd is notified when every part is ready or
-/// has failed, and at least one part is ready.
+/// Sets the number of parts of the tool. Each part starts on its own thread. systemd is notified once no part is still starting and at
+/// least one part is ready.
 pub fn expect(parts: usize) {
     lock_parts().0 = parts;
 }

@@ -26,17 +26,11 @@ pub struct Signals(mpsc::Receiver<Signal>);
 
 impl Signals {
     /// Installs the signal handlers. The second stop signal ends the process.
-    ///
-    /// # Errors
-    /// Fails if the handlers cannot be installed.
     pub fn new() -> Result<Self, Failure> {
         Self::with_exit_after(2)
     }
 
     /// Like `new`, but only the third stop signal ends the process. For tools that handle the second signal themselves.
-    ///
-    /// # Errors
-    /// Fails like [`Signals::new`].
     pub fn patient() -> Result<Self, Failure> {
         Self::with_exit_after(3)
     }
@@ -46,7 +40,8 @@ impl Signals {
         let (queue, signals) = mpsc::channel(QUEUE);
         let (registered, result) = std::sync::mpsc::channel();
         // A dedicated thread receives signals even if the other threads are blocked, for example on a full pipe. The thread counts each
-        // signal before it forwards the signal, so a signal sent after the tool's reaction to the first always counts as the second.
+        // signal before it forwards the signal. Therefore, once the tool has reacted to the first signal, the next signal always counts as
+        // the second.
         let receive = move |runtime: &Runtime| {
             runtime.block_on(async {
                 let handlers = match Handlers::register() {
@@ -121,9 +116,6 @@ impl Handlers {
 }
 
 /// Returns a token that SIGINT and SIGTERM cancel. A second signal ends the process at once.
-///
-/// # Errors
-/// Fails if the signal handlers cannot be installed.
 pub fn stop_token() -> Result<CancellationToken, Failure> {
     let mut signals = Signals::new()?;
     let token = CancellationToken::new();

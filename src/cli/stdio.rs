@@ -1,7 +1,7 @@
 //! Standard streams that block until they are ready, even if they are in non-blocking mode.
 //!
-//! Node.js and CI runners leave pipes in non-blocking mode. All processes that use a pipe share its mode, so a tool must not change the
-//! mode, and another process can change it at any time.
+//! Node.js and CI runners leave pipes in non-blocking mode. All processes that use a pipe share its mode. A tool therefore must not change
+//! the mode, and must expect that another process changes it at any time.
 
 use std::io::{self, BufRead, ErrorKind, Read, StderrLock, StdinLock, StdoutLock, Write};
 use std::os::fd::AsFd;
