@@ -16,7 +16,6 @@ const EXAMPLES: &[&str] = &[
     "printf 'nodes 3\\nelapse 500 3\\ndeliver all\\nstate\\n' | netsim bully --script -",
 ];
 
-/// Script commands that are specific to the bully protocol.
 const COMMANDS: &[(&str, &str)] = &[
     (
         "nodes COUNT [OPTION..]",

@@ -21,7 +21,6 @@ use crate::sim::kademlia::nodes::Nodes;
 use crate::sim::kademlia::script::DhtScript;
 use crate::threads;
 
-/// Maximum number of nodes in a simulation with faults.
 const MAX_NODES_WITH_FAULTS: usize = 99;
 /// Upper limit of `--lookups`. The lying nodes need one port per value, and more lookups would not change the results.
 const MAX_LOOKUPS: usize = 50_000;
@@ -37,7 +36,6 @@ const EXAMPLES: &[&str] = &[
     "netsim dht --seed 7 --faults crash --trace - | netsim draw - > run.svg",
 ];
 
-/// Script commands that are specific to the DHT.
 const COMMANDS: &[(&str, &str)] = &[
     (
         "nodes COUNT [OPTION..]",

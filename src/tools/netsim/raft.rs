@@ -15,7 +15,6 @@ const EXAMPLES: &[&str] = &[
     "printf 'nodes 3\\nfire 1 election\\ndeliver all\\n' | netsim raft --script -",
 ];
 
-/// Script commands that are specific to Raft.
 const COMMANDS: &[(&str, &str)] = &[
     (
         "nodes COUNT [OPTION..]",

@@ -18,7 +18,6 @@ const EXAMPLES: &[&str] = &[
     "printf 'nodes 3\\nrun 2000\\nput 1 a x\\nrun 100\\n' | netsim replica --script -",
 ];
 
-/// Script commands that are specific to `replica-node`.
 const COMMANDS: &[(&str, &str)] = &[
     (
         "nodes COUNT [OPTION..]",

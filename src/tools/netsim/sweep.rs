@@ -23,7 +23,6 @@ use crate::sim::sweep::sweep;
 use crate::sim::trace::Keep;
 use crate::threads;
 
-/// The options that all scenarios share.
 #[derive(clap::Args)]
 pub(super) struct SeedOptions<S: Experiment> {
     #[arg(

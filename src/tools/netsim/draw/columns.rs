@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::line::Line;
 use super::timeline::Arrow;
 
-/// Deliveries to different nodes share a column, so that a picture is as narrow as possible. Each node has at most one step in a
-/// column, and no message arrives in the column in which it was sent.
+/// Assigns script steps to columns. Deliveries to different nodes share a column, so that the picture stays narrow. A node has at most one
+/// step per column, and no message arrives in the column in which it was sent.
 #[derive(Default)]
 pub(super) struct Columns {
     step: u64,

@@ -12,7 +12,7 @@ const MAX_WIDTH: f64 = 900.0;
 const MIN_INNER_WIDTH: f64 = 480.0;
 /// Preferred width of a script step. Steps are narrower if the picture would be too wide.
 const STEP: f64 = 26.0;
-/// Height of a band.
+/// Height of the coloured band that shows the role of a node.
 pub(super) const BAND: f64 = 26.0;
 /// Additional height of a lane that shows a log.
 const LOG: f64 = 62.0;
@@ -31,7 +31,8 @@ pub(super) struct Picture<'a> {
     pub(super) top: f64,
     /// Position of the next legend entry.
     pub(super) pen: (f64, f64),
-    /// Whether arrows are labelled with their entry indices, and with yes or no. Labels appear only if there are few such arrows.
+    /// Whether arrows are labelled with the indices of their entries. `label_answers` does the same for the yes or no of a vote. Each kind
+    /// of label appears only if few arrows need it.
     pub(super) label_entries: bool,
     pub(super) label_answers: bool,
     /// The arrow labels that are already placed, as (x, y, half width).

@@ -23,7 +23,6 @@ pub(super) enum TraceError {
     Empty,
 }
 
-/// A parsed trace.
 #[expect(clippy::large_enum_variant, reason = "there is one")]
 pub(super) enum Trace {
     /// A simulation run or a script.
@@ -60,10 +59,8 @@ pub(super) fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
     reader.and_then(Reader::finish).map(Trace::Run).ok_or(TraceError::Empty)
 }
 
-/// The state of the parser.
 #[derive(Default)]
 struct Reader {
-    /// Assigns the steps of a script to columns.
     columns: Columns,
     /// The current, unfinished band of each node.
     open: BTreeMap<usize, Band>,
@@ -362,8 +359,8 @@ impl Reader {
         }
     }
 
-    /// Updates the partitions after a link has changed. A node is isolated if no path of links, in either direction, joins it to a
-    /// majority.
+    /// Updates the partitions after a link has changed. A node is isolated if it is not connected to a majority, directly or through other
+    /// nodes. A link that works in only one direction counts as connected.
     fn update_partitions(&mut self, at: f64) {
         let nodes: Vec<usize> = self.open.keys().copied().collect();
         let mut off = BTreeSet::new();

@@ -43,9 +43,7 @@ pub(super) struct Timeline {
 pub(super) struct Words {
     /// True for a Raft trace. The legend then explains that candidates request votes.
     pub(super) is_raft: bool,
-    /// Names of message types.
     pub(super) types: Vec<String>,
-    /// Names of node states.
     pub(super) states: Vec<String>,
 }
 

@@ -8,13 +8,12 @@ use super::timeline::{
 const MAX_ARROWS: usize = 400;
 /// Maximum number of arrows if the window is selected automatically.
 const MAX_AUTO_ARROWS: usize = 150;
-/// Maximum number of marks in a picture.
 const MAX_MARKS: usize = 200;
 /// An automatic window is selected so that it has at most this many arrows, not counting routine messages.
 const MAX_AUTO_NON_ROUTINE: usize = 90;
 /// Maximum length of an automatic window, as a multiple of the median message delay. In a longer window, arrows would look vertical.
 const MAX_AUTO_LENGTH_IN_DELAYS: f64 = 120.0;
-/// Lower and upper bound for the maximum length of an automatic window, in microseconds.
+/// The length limit that `MAX_AUTO_LENGTH_IN_DELAYS` gives is clamped to this range, in microseconds.
 const AUTO_LENGTH_BOUNDS: [f64; 2] = [120e3, 2e6];
 /// Margin on each side of an automatic window, as a fraction of its maximum length.
 const MARGIN: f64 = 0.06;
