@@ -30,9 +30,11 @@ pub struct Moment {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum What {
+    /// A node sent a message.
     Sent(Flight),
     /// A message arrived at its receiver.
     Delivered(Flight),
+    /// A message was lost.
     Lost(Flight, Loss),
     /// The visible state of a node changed.
     Changed {
@@ -41,38 +43,23 @@ pub enum What {
         look: Look,
     },
     /// Records became durable on a node's disk.
-    Persisted {
-        node: usize,
-        records: usize,
-    },
+    Persisted { node: usize, records: usize },
     /// A node crashed and lost all state that was not durable.
-    Crashed {
-        node: usize,
-    },
+    Crashed { node: usize },
     /// A node lost its disk.
-    Wiped {
-        node: usize,
-    },
+    Wiped { node: usize },
     /// A node started and recovered its state from its disk.
     Started {
         node: usize,
         /// Number of records on the disk.
         records: usize,
     },
-    Paused {
-        node: usize,
-        lasts: Duration,
-    },
+    /// A node was paused.
+    Paused { node: usize, lasts: Duration },
     /// A link was disconnected and drops all further messages.
-    Cut {
-        from: usize,
-        to: usize,
-    },
+    Cut { from: usize, to: usize },
     /// A disconnected link was restored.
-    Joined {
-        from: usize,
-        to: usize,
-    },
+    Joined { from: usize, to: usize },
     /// All faults ended.
     Healed,
     /// A line of a script was executed.
