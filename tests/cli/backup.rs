@@ -262,7 +262,8 @@ fn interrupted_restore_reports_progress_and_can_be_rerun() {
     ctl(&node, &["snapshot", "--out", &file]).expect(0);
     let (other, _other_dir) = alone();
     let mut restore = Process::start(command(&other, &["restore", &file, "--timeout", "20s"]));
-    // At most `RESTORE_WRITERS` writes are in flight. If the node has more keys than that, `raft-ctl` has counted at least one write.
+    // Wait until `raft-ctl` has counted at least one write. This is certain once the node has more than `RESTORE_WRITERS` keys, because at
+    // most that many writes are in flight.
     crate::common::eventually("an answered write", || match other.get("/status").json()["keys"].as_u64() {
         Some(keys) if keys > RESTORE_WRITERS as u64 => Ok(()),
         keys => Err(format!("{keys:?} keys")),

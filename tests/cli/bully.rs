@@ -36,7 +36,6 @@ fn send_request(addr: SocketAddr, method: &str, path: &str, headers: &[&str]) ->
     Http::connect(addr).unwrap().request(method, path, headers, b"").unwrap()
 }
 
-/// Sends a GET request with the given `Host` header.
 fn as_host(addr: SocketAddr, path: &str, host: &str) -> Response {
     let mut connection = Http::connect(addr).unwrap();
     connection.send(format!("GET {path} HTTP/1.1\r\nhost: {host}\r\n\r\n")).unwrap();
@@ -157,7 +156,7 @@ fn term_increases_across_restarts_with_quorum() {
 #[test]
 fn first_term_option_raises_term_but_never_lowers_it() {
     let dir = tempfile::tempdir().unwrap();
-    // Stop a new node before its first election. The node keeps waiting, because peer 1 never confirms that it is new too.
+    // This new node never starts an election, because peer 1 is not running and cannot confirm that it is new too.
     let elsewhere = tempfile::tempdir().unwrap();
     let peer = format!("1=127.0.0.1:{}", crate::common::cluster::reserve_port());
     let lonely = |flags: &[&str]| {

@@ -413,7 +413,7 @@ fn write_without_leader_reports_that_nothing_was_done() {
 }
 
 #[test]
-fn only_sequential_calls_share_a_client_session() {
+fn client_session_is_reused_unless_another_call_holds_it() {
     let scene = Fixture::new();
     let names = || {
         let metrics = scene.node.get("/metrics").text();
@@ -479,7 +479,7 @@ fn retry_in_evicted_session_does_not_overwrite_newer_value() {
     // The session of `raft-ctl` was evicted too, so `raft-ctl` switches to a new client name.
     scene.prints(&["set", "k", "newer"]);
     assert_eq!(scene.prints(&["get", "k"]), "newer\n");
-    // The cluster rejects a new client name with an old `since`, because that name could belong to an evicted session.
+    // The cluster rejects an unknown client name whose `since` version is old, because that name could belong to an evicted session.
     named("never heard of;since=1:1", &old).expect(409);
     assert_eq!(scene.prints(&["get", "k"]), "newer\n");
     let version = scene.node.get("/status").json()["version"].clone();

@@ -93,7 +93,8 @@ fn stalled_disk_does_not_delay_requests_beyond_timeout() {
 fn disk_error_stops_node_without_acknowledging_failed_write() {
     // `at` is the number of the system call that fails, counted from when strace attaches.
     for (call, error, at) in [("fdatasync", "EIO", 3), ("fdatasync", "EIO", 1), ("pwrite64", "EIO", 5)] {
-        // On a busy machine, the node may also record its commit index. That extra system call makes the fault occur early, so retry.
+        // On a busy machine, the node may also write its commit index to disk. That extra system call triggers the fault too early, so
+        // retry.
         eventually("a round without notes", || match acknowledged_with_failing_disk(call, error, at) {
             Some(acknowledged) if acknowledged < at - 1 => Err(format!("{acknowledged} of {} writes", at - 1)),
             Some(acknowledged) => {

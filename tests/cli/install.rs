@@ -268,7 +268,7 @@ fn uninstall_removes_a_prefix_that_install_created() {
     let prefix = home.path().join("netbelt");
     let prefix = prefix.to_str().unwrap();
     install(binaries.path(), &["--units", "--prefix", prefix]).expect(0);
-    install(binaries.path(), &["--prefix", prefix]).expect(0); // an update keeps the units
+    install(binaries.path(), &["--prefix", prefix]).expect(0); // an update keeps the systemd units
     for unit in ["lib/systemd/system/raft-node.service", "share/systemd/user/sync-peer@.service"] {
         let unit = fs::read_to_string(Path::new(prefix).join(unit)).unwrap();
         assert!(unit.contains(&format!("\nExecStart=\"{prefix}/bin/")), "{unit}");

@@ -72,8 +72,8 @@ fn node_loads_all_data_from_directory_of_earlier_build() {
     assert!(peers.contains(r#""removed":true"#), "{peers}");
     assert_eq!(status["members"].as_array().map(Vec::len), Some(1), "n2 came and went");
 
-    // Retries get the stored responses of both sessions. These cover a write in the snapshot, a failed write and a write after the
-    // snapshot.
+    // Retry requests from both stored client sessions, and expect the original responses. The requests include a write in the snapshot, a
+    // failed write and a write after the snapshot.
     let order = r#"{"key":"order","value":"first"}"#;
     let failed = r#"{"key":"order","value":"second","if_value":"none"}"#;
     let tea = r#"{"key":"tea","value":"grün ☕"}"#;

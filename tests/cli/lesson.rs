@@ -13,7 +13,6 @@ fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Returns the directory that contains the binaries.
 fn tools() -> PathBuf {
     Path::new(env!("CARGO_BIN_EXE_netsim")).parent().unwrap().to_owned()
 }

@@ -77,7 +77,8 @@ fn absent_host_is_reported_as_unreachable_not_as_timeout() {
     let mut command = udp_send();
     command.args([&silent.addr.to_string(), "anybody?", "--wait-reply", "300ms"]);
     run(net.on(1, &command)).expect(124).expect_stderr(&["no reply"]);
-    // The first loop times out while the kernel still resolves the address. The second loop waits until the kernel reports a failure.
+    // In the first loop, `udp-send` times out while the kernel is still resolving the address. In the second loop, it waits until the
+    // kernel reports a failure.
     for nobody in ["10.99.0.66:9000", "[fd00:99::66]:9000"] {
         let mut command = udp_send();
         command.args([nobody, "anybody?", "--wait-reply", "200ms"]);

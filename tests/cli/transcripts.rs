@@ -21,8 +21,9 @@ struct Page {
     varies: &'static [&'static str],
     /// Shell commands that run before the first command of the page.
     before: &'static str,
-    /// Pairs of a command suffix and hidden shell commands that run after each command with that suffix. The hidden commands wait, or
-    /// perform steps from another terminal or page. A page with hidden commands may print more lines than it shows.
+    /// Pairs of a command suffix and hidden shell commands. The hidden commands run after each page command that ends with the suffix. They
+    /// wait, or perform steps from another terminal or page. If this list is not empty, the real output may have more lines than the page
+    /// shows.
     after: &'static [(&'static str, &'static str)],
 }
 
@@ -134,8 +135,8 @@ fn expected_lines(step: &Step, varies: &[Regex], printed: &BTreeSet<String>) -> 
     shapes
 }
 
-/// Returns the lines that are shown but not printed, and the lines that are printed but not shown. If the page contains a `...` line, the
-/// second list is empty, because the page may then omit any line.
+/// Returns two lists: lines that are on the page but not in the output, and lines that are in the output but not on the page. The second
+/// list is empty if the page contains a `...` line, which allows the page to omit any line.
 fn differences(steps: &[Step], printed: &str, varies: &[Regex]) -> (Vec<String>, Vec<String>) {
     // Log lines start with a timestamp before the level, such as `INFO`. The pages omit the timestamp.
     let is_logged = |line: &&str| line.starts_with(char::is_uppercase);

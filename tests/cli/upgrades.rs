@@ -55,7 +55,6 @@ impl StoppedNode {
         }
     }
 
-    /// Adds a record to the log.
     fn append(&self, record: &[u8]) {
         let (mut log, _) = Log::open(&self.dir.join("log"), Options::new(7)).unwrap().finish().unwrap();
         let mut batch = Batch::new();

@@ -34,12 +34,10 @@ impl Stream {
         Self(connection)
     }
 
-    /// Reads the lines of the next message.
     fn next(&mut self) -> Vec<String> {
         self.try_next().unwrap()
     }
 
-    /// Reads the lines of the next message, or returns the error that ended the stream.
     fn try_next(&mut self) -> io::Result<Vec<String>> {
         let mut lines = Vec::new();
         loop {
@@ -127,8 +125,8 @@ fn read_change(lines: &[String]) -> (bool, u64) {
     }
 }
 
-/// A browser's EventSource reconnects whenever a stream ends, so it would get the `gone` event forever. Status 204 stops the reconnects
-/// (WHATWG HTML).
+/// A browser's EventSource reconnects whenever a stream ends, so it would get the `gone` event forever. Status 204 stops the reconnects, as
+/// the WHATWG HTML standard specifies.
 #[test]
 fn reconnect_after_gone_event_gets_204() {
     let (node, _dir) = alone();
@@ -143,9 +141,9 @@ fn reconnect_after_gone_event_gets_204() {
 /// Version of the last change in [`missed_changes`].
 const LATEST: u64 = 140;
 
-/// Makes [`LATEST`] changes while one watcher reads promptly and a slow watcher reads nothing.
+/// Makes [`LATEST`] changes while a fast watcher reads every event and a slow watcher reads nothing.
 ///
-/// Returns the node, its directory, the prompt watcher, the last version sent to the slow watcher, and the oldest stored version. Returns
+/// Returns the node, its directory, the fast watcher, the last version sent to the slow watcher, and the oldest stored version. Returns
 /// `None` if the machine was so busy that the node disconnected the slow watcher first.
 #[expect(clippy::disallowed_methods, reason = "the node disconnects a client that reads nothing for a time")]
 fn missed_changes() -> Option<(TestNode, tempfile::TempDir, Stream, u64, u64)> {
@@ -259,7 +257,8 @@ fn read_all(streams: &[Stream], stop: &AtomicBool) {
     }
 }
 
-/// A commit must not wake every watcher. Waking 1,000 watchers cuts the write rate to 2 %, or to a third if no prefix matches.
+/// A commit must not wake every watcher. Waking 1,000 watchers would cut the write rate to 2 %, or to a third if no watched prefix matches
+/// the written key.
 #[test]
 fn write_rate_stays_high_with_1000_watchers() {
     let (node, _dir) = alone();

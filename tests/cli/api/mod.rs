@@ -27,7 +27,6 @@ fn without_leader() -> (TestNode, TempDir) {
     (TestNode::start(command), dir)
 }
 
-/// Sends a request with `headers` on a new connection.
 fn send_request(node: &TestNode, method: &str, path: &str, headers: &[&str], body: &Value) -> Response {
     let body = if body.is_null() { String::new() } else { body.to_string() };
     Http::connect(node.addr).unwrap().request(method, path, headers, body.as_bytes()).unwrap()

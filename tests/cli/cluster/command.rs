@@ -164,8 +164,8 @@ enum Fault {
 
 /// Injects one fault per round and checks that two commands never run at once.
 ///
-/// `NETBELT_ROUNDS` sets the number of rounds; the default is one round per fault. With leases (`--quorum`), every round counts. Without
-/// leases, an overlap is tolerated in a round in which the machine stalled.
+/// `NETBELT_ROUNDS` sets the number of rounds; the default is one round per fault. With leases (`--quorum`), any overlap fails the test.
+/// Without leases, an overlap is tolerated if the computer stalled during the round.
 fn never_two_at_once(flags: &[&str], troubles: &[Fault], check: fn(&[(u64, u64)])) {
     if !std::process::Command::new("flock").arg("--version").output().is_ok_and(|output| output.status.success()) {
         assert!(std::env::var_os("NETBELT_CI").is_none(), "CI has flock");
@@ -250,7 +250,7 @@ fn commands_never_overlap_in_quorum_mode() {
     never_two_at_once(&["--quorum"], &troubles, assert_tokens_grow);
 }
 
-/// Tokens are not checked, because in classic mode they may repeat after a node is killed.
+/// Fencing tokens (terms) are not checked, because without `--quorum` they may repeat after a node is killed.
 #[test]
 fn commands_never_overlap_in_classic_mode_without_partition() {
     use Fault::{End, Kill, KillCommand, KillGuard, Stop, StopGuard};

@@ -106,7 +106,8 @@ fn paused_leader_does_not_claim_leadership_after_resuming() {
             connection.send(request("GET", "/leader", &[], b"")).unwrap();
         }
         electors.node(3).process.signal("CONT");
-        // Node 3 may be re-elected in a later term before it has answered all four requests. That takes two rounds of messages.
+        // Node 3 may be re-elected in a later term before it responds to all four requests. The first response must still be 503, because
+        // an election takes two rounds of messages.
         let answers: Vec<_> =
             connections.iter_mut().map(|connection| connection.read_response(false).unwrap()).collect();
         assert_eq!(answers[0].status, 503, "{answers:?}");
@@ -184,7 +185,7 @@ fn wiped_node_does_not_vote_and_reports_reason() {
         if answer.status == 503 && why.contains(" knows is ") { Ok(why) } else { Err(why) }
     });
     assert!(why.contains("new, empty data directory") && !why.contains("raft"), "{why}");
-    // The message includes the highest known term, because a new cluster must not reuse old tokens.
+    // The message includes the highest known term, because a new cluster must not reuse old terms as fencing tokens.
     assert!(why.contains("docs/nodes.md") && why.contains(&format!("knows is {term}")), "{why}");
     electors.kill(3);
     let lone = electors.node(2).process.out.clone();

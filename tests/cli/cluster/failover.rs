@@ -153,13 +153,15 @@ fn writes_fail_without_majority_and_resume_when_it_returns() {
 #[test]
 fn paused_leader_never_serves_stale_read() {
     let cluster = Cluster::with_election_timeout("150ms..300ms");
-    // Keep writes in flight, so that follower responses queue up while the leader is paused and look recent when it resumes.
+    // Keep writes in flight, so that responses from followers queue up while the leader is paused. After resuming, the leader could mistake
+    // them for recent responses.
     let writers = Writers::start(&cluster.addrs(), "background", 4);
     for round in 0..8 {
         let leader = cluster.leader();
         let (old, new) = (format!("old {round}"), format!("new {round}"));
         cluster.node(leader).set("k", &old);
-        // Open the connections before the pause. Their later reads are sent during and after the pause, once the new value is acknowledged.
+        // Open the connections before the pause. After the new leader acknowledges the new value, they send reads to the old leader, some
+        // during the pause and some after it.
         let mut connections: Vec<_> = (0..12).map(|_| Http::connect(cluster.addr(leader)).unwrap()).collect();
         for connection in &mut connections {
             assert_eq!(value_in(&connection.request("GET", "/kv/k", &[], b"").unwrap()).as_deref(), Some(old.as_str()));

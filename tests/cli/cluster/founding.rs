@@ -61,7 +61,7 @@ fn wiped_majority_creates_no_cluster_if_a_member_has_data() {
 }
 
 #[test]
-fn first_start_waits_for_all_peers_unless_no_data_flag_is_set() {
+fn first_start_waits_for_all_peers_unless_overridden() {
     let mut cluster = Cluster::of_three_not_started();
     cluster.restart(0);
     cluster.restart(1);
@@ -95,7 +95,7 @@ fn first_start_waits_for_all_peers_unless_no_data_flag_is_set() {
 }
 
 #[test]
-fn no_data_flag_is_ignored_if_a_peer_reports_data() {
+fn peers_have_no_data_option_is_ignored_if_a_peer_has_data() {
     let mut cluster = Cluster::of_three();
     let survivor = cluster.leader();
     let wiped = [(survivor + 1) % 3, (survivor + 2) % 3];

@@ -77,8 +77,8 @@ fn wiped_data_directory_is_rejected_until_node_is_re_added() {
     cluster.converged();
 }
 
-/// A joining node contacts its peers before it learns that they are members, and must still remember their incarnations. Otherwise its vote
-/// could elect a wiped member, and an acknowledged write would be lost.
+/// A joining node must remember the incarnations (data directory ids) of its peers, even before it learns that they are members. Otherwise
+/// its vote could elect a wiped member, and an acknowledged write would be lost.
 #[test]
 fn node_that_joined_later_also_rejects_wiped_member() {
     let mut cluster = Cluster::of_three();
@@ -251,7 +251,7 @@ fn cluster_elects_leader_after_storm_of_restarts() {
     cluster.converged();
 }
 
-/// Only the operator can know which of two copies of a disk is the right one.
+/// Only the operator can know which of two copies of a disk is the right one. `raft-ctl members vouch` records that choice.
 #[test]
 fn vouch_command_admits_rejected_copy_without_leader() {
     let mut cluster = Cluster::of_three();

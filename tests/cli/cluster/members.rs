@@ -52,7 +52,8 @@ fn node_joins_under_load_and_stays_member_after_restart() {
     writers.wait_for_more(50);
     assert_eq!(fourth.stop().code(), Some(0));
     let acknowledged = writers.stop();
-    // n4 restarts on a new port and announces it to its peers. `members add` stores the new address, so that it survives their restarts.
+    // n4 restarts on a new port and announces the port to its peers. `members add` stores the new address, so that the peers still know it
+    // after they restart.
     let fourth = TestNode::start(node_in(cluster.dir(), "n4"));
     fourth.wait_healthy();
     let moved = format!("n4={}", fourth.addr);
@@ -250,7 +251,7 @@ fn log_shows_why_entries_are_rejected() {
     let (next, away) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.kill(away);
     cluster.node(leader).set("a", "1");
-    // A new leader assumes that all others have its whole log.
+    // A new leader assumes that every follower has its whole log, so it first sends entries that the restarted node must reject.
     run(ctl(cluster.addr(next), &["transfer", &Cluster::id(next)])).expect(0);
     cluster.restart_with(away, &["-vv"]);
     let line = cluster.node(away).process.err.line_with("rejected entries of");

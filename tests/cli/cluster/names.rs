@@ -128,7 +128,7 @@ fn node_on_loopback_reports_that_remote_peers_cannot_reach_it() {
     let said = third.process.err.line_with("n1:7001 cannot reach this node");
     assert!(said.contains("10.99.0.1:7001 is on another machine") && said.contains("INSECURE=1"), "{said}");
 
-    // replica-node and bully-elect log the same warning. Without contact, each replica would become a leader.
+    // replica-node and bully-elect log the same warning. Replicas that cannot reach each other would all become leaders.
     let lesson =
         [("replica", replica_node(), ("PEERS", "http://n1:7001")), ("2", bully_elect(), ("PEER_IDS", "1=n1:7001"))];
     for (name, mut command, (variable, peers)) in lesson {

@@ -111,7 +111,8 @@ fn paused_leader_accepts_no_write_after_resuming() {
     replicas.node(first).process.signal("CONT");
     for mut connection in connections {
         let answer = connection.read_response(false).unwrap();
-        // Old messages from peers may still make the old leader assume that it has followers. The write then times out unreplicated.
+        // Stale messages from peers may make the old leader assume that it still has followers. The write is then not replicated and times
+        // out.
         assert!(matches!(answer.status, 409 | 503 | 504), "{answer:?}");
     }
     let fenced = eventually("that it follows", || {
@@ -157,7 +158,7 @@ fn paused_async_leader_loses_no_acknowledged_write_silently() {
         }
         replicas.get(first, &format!("/key/late{number}")).expect(404);
     }
-    // The old leader may read old peer messages from its sockets before it checks the clock, so it may acknowledge some writes.
+    // The old leader may acknowledge some writes, because it may read stale peer messages from its sockets before it checks the clock.
     assert!(acknowledged == 0 || fenced.status == 503, "{statuses:?}, and {told} leads");
     assert!(acknowledged < statuses.len(), "nothing was fenced: {statuses:?}");
 }
@@ -209,7 +210,7 @@ fn promoting_lagging_node_needs_force_and_reports_risk() {
         if peers.as_array().unwrap().iter().any(is_gone) { Ok(()) } else { Err(peers.to_string()) }
     });
     let forced = replicas.request(2, "POST", "/promote?timeout=5s", r#"{"force":true}"#).expect(200).json();
-    // The possible loss is unknown, because node-1 is unreachable and may have more entries than node-2 reported.
+    // The node cannot report how many writes may be lost, because node-1 is unreachable and may have more entries than node-2 reported.
     assert_eq!((&forced["mayLose"], &forced["unheard"]), (&Value::Null, &json!(["node-1"])), "{forced}");
 }
 

@@ -167,7 +167,7 @@ fn wiped_leader_does_not_erase_data_of_followers() {
 
 /// A follower that is killed soon after the first write has the data, but not yet the id of the cluster.
 #[test]
-fn wiped_leader_gives_no_new_cluster_id_to_a_follower() {
+fn wiped_leader_keeps_data_of_follower_without_cluster_id() {
     restart_with_a_wiped_leader(|replicas| drop(fs::remove_file(replicas.data_dir(1).join("cluster.json"))));
 }
 
@@ -202,7 +202,7 @@ fn restart_with_a_wiped_leader(while_down: impl FnOnce(&Replicas)) {
     }
 }
 
-/// Like a cancelled synchronous commit in PostgreSQL, the write is stored but not acknowledged. Reads do not return the write until enough
+/// The write is stored but not acknowledged, like a cancelled synchronous commit in PostgreSQL. Reads do not return the write until enough
 /// replicas have it.
 #[test]
 fn under_replicated_write_returns_504_and_is_not_yet_visible() {
@@ -229,7 +229,7 @@ fn flip(pid: u32, word: &str) {
         let [from, to] = [from, to].map(|address| u64::from_str_radix(address, 16).unwrap());
         let mut bytes = vec![0; usize::try_from(to - from).unwrap()];
         if memory.read_exact_at(&mut bytes, from).is_err() {
-            continue; // a mapping of the kernel, which cannot be read
+            continue; // skip kernel mappings, which cannot be read
         }
         for at in memchr::memmem::find_iter(&bytes, word.as_bytes()) {
             memory.write_all_at(&[bytes[at] ^ 1], from + at as u64).unwrap();

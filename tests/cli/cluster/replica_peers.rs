@@ -158,7 +158,7 @@ fn settings_mismatch_error_names_setting_and_node() {
         let mut command = replicas.command(2);
         command.args(flags);
         let ended = refused_by_a_running_node(command).expect_stderr(&["refuses this node", "the settings of node-3"]);
-        // The node that accepts the connection writes the message, so "here" and "there" are swapped.
+        // The running node writes the message from its own point of view, so "here" and "there" are swapped.
         let (theirs, ours) = said.split_once(" there and ").unwrap();
         let (name, theirs) = theirs.split_once(" is ").unwrap();
         let turned = format!("{name} is {} there and {theirs} here", ours.trim_end_matches(" here"));

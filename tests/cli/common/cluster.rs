@@ -33,7 +33,7 @@ pub(crate) fn reserve_port() -> u16 {
     }
 }
 
-/// Long enough for nodes that share a busy machine with other tests.
+/// Election timeout that is long enough for a machine that is busy with other tests.
 const ELECTION_TIMEOUT: &str = "600ms..1200ms";
 
 /// A cluster of nodes n1, n2, ... with their data in one temporary directory. The nodes are killed on drop.
@@ -96,7 +96,6 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the command that starts node `number`.
     pub(crate) fn command(&self, number: usize) -> Command {
         self.command_with(number, &self.addr(number).to_string(), &self.dir.path().join(Self::id(number)))
     }
@@ -160,7 +159,6 @@ impl Cluster {
         self.members[number].node.take().expect("it runs").stop()
     }
 
-    /// Starts a node that is down.
     #[track_caller]
     pub(crate) fn restart(&mut self, number: usize) {
         assert!(self.members[number].node.is_none(), "node {number} is up");
@@ -212,7 +210,6 @@ impl Cluster {
     }
 }
 
-/// Returns the JSON body of `GET /status`.
 pub(crate) fn status(addr: SocketAddr) -> io::Result<Value> {
     let mut connection = Http::connect_with(addr, Duration::from_secs(2))?;
     let answer = connection.request("GET", "/status", &["connection: close"], b"")?;

@@ -42,7 +42,6 @@ impl Electors {
         Self { command: command.iter().map(|word| (*word).to_owned()).collect(), ..self }
     }
 
-    /// Starts all electors.
     #[track_caller]
     pub(crate) fn started(mut self) -> Self {
         for id in self.ids() {

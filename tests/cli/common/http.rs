@@ -10,13 +10,11 @@ use serde_json::{Value, json};
 
 use super::WAIT_TIMEOUT;
 
-/// An HTTP client connection.
 #[derive(Debug)]
 pub(crate) struct Http {
     stream: BufReader<TcpStream>,
 }
 
-/// A complete HTTP response.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Response {
     pub(crate) status: u16,
@@ -72,7 +70,6 @@ impl Http {
         Ok(Self { stream: BufReader::new(stream) })
     }
 
-    /// Sends raw bytes.
     pub(crate) fn send(&mut self, bytes: impl AsRef<[u8]>) -> io::Result<()> {
         self.stream.get_mut().write_all(bytes.as_ref())
     }
@@ -91,7 +88,6 @@ impl Http {
         self.stream.get_ref().shutdown(std::net::Shutdown::Write)
     }
 
-    /// Sends a request and reads the response.
     pub(crate) fn request(&mut self, method: &str, path: &str, headers: &[&str], body: &[u8]) -> io::Result<Response> {
         self.send(request(method, path, headers, body))?;
         self.read_response(method == "HEAD")
@@ -133,10 +129,7 @@ impl Http {
         Ok(line.trim_end().to_owned())
     }
 
-    /// Reads until the server closes or resets the connection.
-    ///
-    /// # Errors
-    /// Fails if the read timeout expires first.
+    /// Reads until the server closes or resets the connection. Fails if the read timeout expires first.
     pub(crate) fn until_closed(&mut self) -> io::Result<Vec<u8>> {
         let mut all = Vec::new();
         self.read_until_closed(&mut all)?;
@@ -153,7 +146,6 @@ impl Http {
     }
 }
 
-/// Encodes a request as bytes.
 pub(crate) fn request(method: &str, path: &str, headers: &[&str], body: &[u8]) -> Vec<u8> {
     let mut head = format!("{method} {path} HTTP/1.1\r\nhost: localhost\r\n");
     for header in headers {

@@ -25,7 +25,7 @@ pub(crate) mod http;
 pub(crate) mod net;
 pub(crate) mod replicas;
 
-/// Deadline for a condition that must become true. Only a failing test waits until the deadline, so the value can allow for a busy machine.
+/// Longest time to wait for a condition. The value is generous to allow for a busy machine; only a failing test waits that long.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Environment variables that netbelt reads. Child processes must not inherit them from the user who runs the tests.
@@ -166,12 +166,10 @@ impl ProcessResult {
     }
 }
 
-/// Runs a command until it exits.
 pub(crate) fn run(command: Command) -> ProcessResult {
     run_with(command, "")
 }
 
-/// Runs a command with the input `stdin` until it exits.
 pub(crate) fn run_with(command: Command, stdin: impl Into<Vec<u8>>) -> ProcessResult {
     let mut command = assert_cmd::Command::from_std(children::adopt(command));
     // The timeout is long because a command may perform thousands of operations, and a busy machine delays each operation.
@@ -286,7 +284,6 @@ impl CapturedOutput {
         printed
     }
 
-    /// Returns all output so far.
     pub(crate) fn text(&self) -> String {
         lock(&self.0).0.clone()
     }
@@ -333,7 +330,6 @@ impl Process {
         (process, stdin)
     }
 
-    /// Starts a command. `reader` selects how much of its stdout is read.
     pub(crate) fn start_with_read_mode(command: Command, reader: ReadMode) -> Self {
         Self::spawn(command, reader, Stdio::null())
     }

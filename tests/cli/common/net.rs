@@ -52,7 +52,6 @@ impl Net {
         Some(net)
     }
 
-    /// Returns the IPv4 address of host `number`.
     pub(crate) fn addr(number: u8) -> String {
         format!("10.99.0.{number}")
     }

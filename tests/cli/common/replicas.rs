@@ -88,7 +88,6 @@ impl Replicas {
         Ok(())
     }
 
-    /// Returns the command that starts node `number`.
     pub(crate) fn command(&self, number: usize) -> Command {
         let mut command = replica_node();
         command.args(["--id", &Self::id(number), "--listen", &self.addr(number).to_string(), "--json"]);
@@ -143,7 +142,6 @@ impl Replicas {
         self.nodes[number].take().expect("it runs").stop()
     }
 
-    /// Starts a node that is down.
     #[track_caller]
     pub(crate) fn start(&mut self, number: usize) {
         assert!(self.nodes[number].is_none(), "node {number} is up");
@@ -186,7 +184,6 @@ impl Replicas {
         })
     }
 
-    /// Returns the status of a running node.
     #[track_caller]
     pub(crate) fn status(&self, number: usize) -> Value {
         status(self.addr(number)).unwrap_or_else(|error| panic!("the status of node {number}: {error}"))
@@ -241,7 +238,6 @@ impl Replicas {
     }
 }
 
-/// Returns the JSON body of `GET /status`.
 pub(crate) fn status(addr: SocketAddr) -> io::Result<Value> {
     let mut connection = Http::connect_with(addr, Duration::from_secs(2))?;
     let answer = connection.request("GET", "/status", &["connection: close"], b"")?;

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use netbelt::kademlia::{Body, Contact, Id, Message, Method, Query, Refusal, Reply};
 use netbelt::wire::Wire;
 
-/// Starts a fake node that responds to each query with the result of `answer`. The node runs until the process exits.
+/// Starts a fake node that responds to each query with the result of `respond`. The node runs until the process exits.
 pub(super) fn node(mut answer: impl FnMut(&Query) -> Option<Body> + Send + 'static) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let addr = socket.local_addr().unwrap();

@@ -187,7 +187,7 @@ fn get_warns_if_a_close_node_does_not_answer() {
 }
 
 #[test]
-fn put_counts_no_copy_that_cannot_be_read_back() {
+fn put_counts_only_copies_that_can_be_read_back() {
     let home = tempfile::tempdir().unwrap();
     let forgetful = fake::node(|_| Some(Body::Reply(reply(Id([7; 20]), &[]))));
     let ended = put(forgetful, home.path(), &["x", "1", "--json"])
@@ -202,7 +202,7 @@ fn node_on_ipv4_and_ipv6_counts_as_one_copy() {
         return;
     }
     let home = tempfile::tempdir().unwrap();
-    let node = node_at("[::]:0", &["--bootstrap", "[::1]:0"]); // an IPv6 address makes it join both networks
+    let node = node_at("[::]:0", &["--bootstrap", "[::1]:0"]); // with an IPv6 bootstrap address, the node joins both networks
     let both = format!("127.0.0.1:{0},[::1]:{0}", node.addr.port());
     let put = put(node.addr, home.path(), &["x", "1", "--json", "--bootstrap", &both]).expect(0).json();
     let found = get(node.addr, home.path(), &["x", "--json", "--bootstrap", &both]).expect(0).json();

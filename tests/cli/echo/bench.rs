@@ -42,7 +42,7 @@ fn run_until_reply(bench: impl Fn() -> Command) -> ProcessResult {
     })
 }
 
-/// Requests a progress report with SIGUSR1. Fails if `bench` has no handler yet, because the signal would kill the process.
+/// Requests a progress report with SIGUSR1. Returns an error if `bench` has no handler yet, because the signal would then kill it.
 fn request_progress(bench: &Process) -> Result<(), String> {
     const USR1: u64 = 1 << 9;
     let status = std::fs::read_to_string(format!("/proc/{}/status", bench.pid())).map_err(|error| error.to_string())?;
@@ -65,7 +65,7 @@ fn wait_for_seconds(bench: &Process, seconds: f64) -> Value {
     })
 }
 
-/// Starts a server that changes the received bytes with `answer` and sends the result back. The server never stops.
+/// Starts a server that changes the received bytes with `transform` and sends the result back. The server never stops.
 fn fake_server(answer: impl Fn(&mut Vec<u8>) + Clone + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
@@ -376,7 +376,7 @@ fn huge_durations_do_not_panic() {
     echo(&["send", &address, "x", "--timeout", ages, "--connect-timeout", ages]).expect(0);
 }
 
-/// With `--rate`, the timers also count against the limit on open files, so only half as many connections fit.
+/// With `--rate`, each connection also needs a file descriptor for its timer, so only half as many connections fit.
 #[test]
 fn connections_beyond_file_limit_are_rejected() {
     let server = serving(&[]);

@@ -32,7 +32,6 @@ fn serving_at(listen: &str, arguments: &[&str]) -> Server {
     Server::start(command)
 }
 
-/// Starts a server that may open at most `files` files.
 #[track_caller]
 fn serving_with_file_limit(files: usize, arguments: &[&str]) -> Server {
     let mut command = with_file_limit(files);

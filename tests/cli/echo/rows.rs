@@ -129,7 +129,7 @@ fn exported_histograms_match_interval_rows() {
 }
 
 #[test]
-fn one_way_reports_throughput_and_tcp_statistics() {
+fn one_way_mode_reports_throughput_and_tcp_statistics() {
     let server = serving(&["--discard"]);
     let events = events(&bench(&server, &["--one-way", "--interval", "200ms", "--json"]).expect(0));
     for event in &events {
@@ -188,7 +188,7 @@ fn server_total(server: &Server, field: &str) -> u64 {
 }
 
 #[test]
-fn reverse_counts_the_data_that_the_server_sends() {
+fn reverse_mode_counts_data_sent_by_server() {
     let server = serving(&["--discard"]);
     let summary = bench(&server, &["-R", "--json"]).expect(0).json();
     let received = summary["messages"].as_u64().unwrap() * (128 << 10);

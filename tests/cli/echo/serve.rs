@@ -282,7 +282,7 @@ fn server_listens_on_ipv6_dual_stack_and_localhost() {
 }
 
 #[test]
-fn greeting_is_sent_first_and_not_lost_with_hangup() {
+fn greeting_is_sent_first_and_not_lost_with_hangup_option() {
     let server = serving(&["--greet", "Hello from server"]);
     let connection = dial(server.addr);
     assert_eq!(read_bytes(&connection, 17), b"Hello from server");

@@ -83,7 +83,7 @@ fn stale_socket_is_replaced_but_live_socket_is_not() {
     let _second = serving_at(&path, &[]);
     assert_eq!(round_trip(&path, b"taken over"), b"taken over");
 
-    // Sockets of other programs must stay too: a listener that never accepts, and a datagram socket.
+    // The server must not replace sockets of other programs either: a listener that never accepts, and a datagram socket.
     let (busy, datagrams) = (dir.path().join("busy"), dir.path().join("datagrams"));
     let _busy = UnixListener::bind(&busy).unwrap();
     let _datagrams = UnixDatagram::bind(&datagrams).unwrap();

@@ -259,7 +259,7 @@ fn other_protocols_events_are_not_interpreted_as_raft_events() {
 }
 
 #[test]
-fn heartbeat_reply_is_a_heartbeat_in_the_legend() {
+fn legend_counts_heartbeat_replies_as_heartbeats() {
     let svg = picture_of_trace(
         r#"{"event":"role","id":1,"state":"leader","term":1,"voters":2,"time_us":0}
 {"event":"role","id":2,"state":"follower","term":1,"voters":2,"time_us":0}
@@ -274,7 +274,7 @@ fn heartbeat_reply_is_a_heartbeat_in_the_legend() {
     assert!(!svg.contains("forwarded"), "{svg}");
 }
 
-/// Without this check, node id 0 would cause a panic, and an id of one million would need gigabytes.
+/// Without a range check, node id 0 would cause a panic, and an id of one million would need gigabytes of memory.
 #[test]
 fn node_id_out_of_range_is_rejected() {
     let dir = tempfile::tempdir().unwrap();

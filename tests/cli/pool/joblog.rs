@@ -1,4 +1,4 @@
-//! `--joblog` and `--resume`.
+//! Tests `--joblog` and `--resume`.
 
 use std::io::Write;
 
@@ -119,7 +119,7 @@ fn resume_continues_after_pool_is_killed() {
         text => Err(text),
     });
     process.kill();
-    // The killed pool has left job 3 running. Open the gate so that this job can exit.
+    // The killed pool has left job 3 running. Write to the named pipe `gate`, so that this job can exit.
     open_gate(&dir.path().join("gate"));
     eventually("the orphan's end", || match fs::read_to_string(dir.path().join("ran")).unwrap_or_default() {
         text if text.ends_with("3\n") => Ok(()),

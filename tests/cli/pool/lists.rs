@@ -60,7 +60,7 @@ fn csv_fields_keep_delimiters_quotes_and_newlines() {
 }
 
 #[test]
-fn header_names_the_columns() {
+fn header_line_provides_column_names() {
     let echo =
         |list: &str, arguments: &[&str]| run_pool(list, &[arguments, &["-k", "echo", "{size}", "{file/.}"]].concat());
     assert_eq!(echo("file,size\nx/a.png,1\nb,2\n", &["--csv", "--header"]).expect(0).stdout, "1 a\n2 b\n");

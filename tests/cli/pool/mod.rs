@@ -32,12 +32,10 @@ fn pool(arguments: &[&str]) -> Command {
     command
 }
 
-/// Runs `worker-pool` with `jobs` on stdin, and waits for it to exit.
 fn run_pool(jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> ProcessResult {
     run_with(pool(arguments), jobs)
 }
 
-/// Runs `worker-pool` in `dir` with `jobs` on stdin, and waits for it to exit.
 fn run_pool_in(dir: &Path, jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> ProcessResult {
     let mut command = pool(arguments);
     command.current_dir(dir);

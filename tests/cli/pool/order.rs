@@ -52,7 +52,7 @@ fn no_job_starts_while_window_is_full() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate2"));
     fifo(&dir.path().join("gate3"));
-    // Job 1 waits until jobs 2 and 3 have started, and then counts the started jobs. Job 4 is outside the window.
+    // Job 1 waits until jobs 2 and 3 have started, and then counts the started jobs. With `--window 3`, job 4 must not start yet.
     let script = "echo $1 >> begun; \
                   case $1 in 1) read _ < gate2; read _ < gate3; cat begun | wc -l;; 2|3) echo > gate$1;; esac";
     let arguments = ["-k", "--window", "3", "-j4", "--", "sh", "-c", script, "sh"];

@@ -99,7 +99,7 @@ fn sighup_and_sigquit_kill_jobs_immediately() {
 }
 
 #[test]
-fn nohup_is_honoured() {
+fn pool_under_nohup_survives_sighup() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let script = "trap '' HUP; exec \"$0\" --json -- sh -c 'echo $$ >> pids; read _ < gate'";

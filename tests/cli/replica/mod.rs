@@ -17,7 +17,7 @@ use crate::common::http::{Http, Response};
 use crate::common::replicas::TIMES;
 use crate::common::{Server, eventually, replica_node};
 
-/// Returns the command for a node named node-1 that keeps its data in `dir`.
+/// Returns the command that starts node-1 with its data in `dir`.
 fn command_in(dir: &Path, flags: &[&str]) -> Command {
     let mut command = replica_node();
     command.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json"]).args(TIMES).args(flags).current_dir(dir);

@@ -111,7 +111,8 @@ fn unmounting_subdirectory_deletes_nothing_on_peers() {
     let (first, _second) = folder.start_two();
     folder.agree_on(&[("a", "1"), ("photos/1", "one"), ("photos/2/3", "three")]);
     drop(mounted);
-    // Files that a program or a peer writes to the empty mount point must not be mistaken for the full contents of the directory.
+    // A program or a peer may write files to the empty mount point. These files must not be mistaken for the full contents of the
+    // directory.
     save(&photos, &[("log", "of a program")]);
     first.process.out.line_with("on another file system than before");
     save(&folder.dir(1), &[("photos/4", "four")]);
@@ -131,7 +132,7 @@ fn unmounting_subdirectory_deletes_nothing_on_peers() {
     assert_eq!(texts(&tree(&folder.dir(1))).len(), 4);
 }
 
-/// The hidden files must not count as deleted, even when the new file system contains a file.
+/// Files hidden by a new mount must not count as deleted, even if the mounted file system is not empty.
 #[test]
 fn files_hidden_by_mount_are_not_deleted_on_peers() {
     let folder = Folder::of(2);

@@ -108,13 +108,13 @@ fn editor_saves_sync_as_complete_versions_without_deletes() {
             scope.spawn(move || {
                 for number in 1..=LAST {
                     save(&path, &version(number));
-                    pause_ms(150); // a save that starts before the previous close is reported could be read half-written
+                    pause_ms(150); // if the next save started before the watcher reports the close, the file could be read half-written
                 }
             });
         }
         for (name, _) in programs {
             eventually(&format!("the last version of {name}"), || {
-                // A rename is repeated on peer 1, so the file may be missing for a moment.
+                // Peer 1 replays the editor's renames, so the file may be missing for a moment.
                 let text = fs::read(b.join(file(name))).map_err(|error| error.to_string())?;
                 match number_of(&text) {
                     Some(LAST) => Ok(()),
@@ -147,7 +147,7 @@ fn new_file_is_sent_only_after_writer_closes_it() {
 /// A program has the file open while a peer's version replaces it. Later writes go to the replaced inode and must be kept too.
 #[test]
 fn write_to_open_file_replaced_by_peer_is_not_lost() {
-    // Test a large file too, because keeping only the chunks that the next version lacks would lose the write.
+    // Test a large file too. The write would be lost if the peer kept only those chunks of the old version that the new version lacks.
     for begun in ["begun\n".to_owned(), "begun\n".repeat(50_000)] {
         let folder = Folder::of(2);
         let (a, b) = (folder.dir(0).join("log"), folder.dir(1).join("log"));

@@ -230,7 +230,7 @@ fn file_is_not_created_from_wrong_chunk_list() {
     // A file that would fill the disk, and whose content no peer has.
     let huge = file("huge", ContentId([7; 32]), u64::MAX);
     let large = chain_after(&file("large", genuine.content(), genuine.size()), 2, &huge);
-    // A file with a wrong size. It must not make the honest peers disconnect from each other.
+    // A file with a wrong size. This file must not make the honest peers disconnect from each other.
     let longer = chain_after(&file("longer", genuine.content(), genuine.size() + 1), 3, &large);
     let answer = |villain: &mut Attacker, manifest: &Manifest| {
         while !matches!(villain.receive().expect("it asks"), Message::GetManifest { content, .. } if content == genuine.content())

@@ -218,7 +218,7 @@ fn peers_find_each_other_on_ipv6_only_network() {
     check_discovery(&net);
 }
 
-/// A copy with the same id is never synchronised, so both processes must log the reason.
+/// Two copies of a directory with the same id never synchronise with each other, so both processes must log the reason.
 #[test]
 fn discovery_warns_about_running_copy_with_same_id() {
     let Some(net) = Net::of(1, &[]) else { return };

@@ -129,7 +129,7 @@ fn reserved_name_is_reported_and_other_files_still_sync() {
     first.process.out.line_with("a path in it cannot be synchronised");
     let there = || texts(&tree(&folder.dir(1)));
     eventually("the others", || if there().len() == 2 { Ok(()) } else { Err(format!("{:?}", there())) });
-    // The root is checked because it contains a reserved name, but a change of the root itself must not be sent to peers.
+    // The reserved name makes the peer scan the root directory itself. A change of the root's permissions must still not be sent to peers.
     fs::set_permissions(&a, std::os::unix::fs::PermissionsExt::from_mode(0o700)).unwrap();
     save(&a, &[("c", "5")]);
     eventually("what comes later", || if there().len() == 3 { Ok(()) } else { Err(format!("{:?}", there())) });

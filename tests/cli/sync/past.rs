@@ -219,7 +219,7 @@ fn ls_remote_shows_offline_peer_as_of_its_last_change() {
     assert!(ls(&"7".repeat(64), 1).stderr.contains("are unknown"));
 }
 
-/// One request can name only a limited number of contents, so `checkout` must split its requests.
+/// One request can list only a limited number of content ids, so `checkout` must split its requests.
 #[test]
 fn checkout_fetches_thousands_of_old_versions_from_peer() {
     let folder = Folder::in_memory(2);

@@ -93,7 +93,7 @@ fn change_of_hard_linked_file_syncs_under_both_names() {
     folder.agree_on(&[("three", "2"), ("two", "3")]);
 }
 
-/// After the rename, two new names match the same old file. Reporting that file as moved twice must not crash the process.
+/// After the rename, both hard links match the same old file. The process must not crash when that file is reported as moved twice.
 #[test]
 fn rename_of_directory_with_hard_links_is_synced() {
     let folder = Folder::of(2);

@@ -1,4 +1,4 @@
-//! `udp-listen` and `udp-send`.
+//! Tests `udp-listen` and `udp-send`.
 
 use std::net::UdpSocket;
 use std::process::Command;

@@ -31,8 +31,8 @@ fn stamp(run: u64, number: u64, since: Duration) -> Vec<u8> {
 
 /// Starts a relay that forwards one stamped run to `to`, and returns the relay's address and thread.
 ///
-/// The relay calls `select` with each received sequence number, and forwards the datagrams whose numbers `select` returns. Only the last
-/// `ends` end reports are forwarded.
+/// For each received sequence number, `select` returns the numbers of the datagrams to forward. Of the sender's end reports, only the last
+/// `ends` are forwarded.
 fn relay(
     to: SocketAddr,
     ends: usize,
