@@ -7,8 +7,8 @@
 //! - The average chunk length depends on the content size. It is 64 KiB by default, 128 KiB from 64 MiB, 256 KiB from 1 GiB, and 1 MiB from
 //!   8 GiB.
 //! - A content of up to 64 KiB is one chunk. An empty content has no chunks.
-//! - In a larger content, a chunk ends at the first byte at which the gear hash is less than 2^64 / (3/4 of the average). Bytes in the
-//!   first quarter of the average length cannot end a chunk. The maximum length is four times the average.
+//! - In a larger content, a chunk ends at the first byte where the gear hash is less than 2^64 / (3/4 of the average length).
+//! - Except at the end of the content, a chunk is at least a quarter of the average length. The maximum length is four times the average.
 //! - For each byte, the gear hash is doubled and the byte's entry in [`GEAR`] is added, modulo 2^64. The hash therefore depends only on the
 //!   last 64 bytes.
 
@@ -40,7 +40,6 @@ const WINDOW: usize = 64;
 
 static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
 
-/// Splits a stream of bytes into chunks, and hashes the chunks.
 #[derive(Debug)]
 pub struct Hasher {
     size: u64,
@@ -59,7 +58,6 @@ pub struct Hasher {
 }
 
 impl Hasher {
-    /// Creates a hasher for a content of `size` bytes.
     pub fn new(size: u64) -> Self {
         let average = average(size);
         let is_whole = size <= WHOLE;
@@ -77,7 +75,6 @@ impl Hasher {
         }
     }
 
-    /// Processes the next bytes of the content.
     pub fn update(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let len = self.update_chunk(bytes);
@@ -145,7 +142,6 @@ impl Hasher {
         self.offset += u64::from(len);
     }
 
-    /// Returns the number of bytes processed so far.
     pub(super) const fn offset(&self) -> u64 {
         self.offset
     }
@@ -155,7 +151,6 @@ impl Hasher {
         self.chunk_len == 0
     }
 
-    /// Returns true if contents of these two sizes have the same average chunk length.
     pub(super) fn has_same_average(size: u64, other: u64) -> bool {
         average(size) == average(other)
     }
@@ -169,7 +164,6 @@ impl Hasher {
     }
 }
 
-/// Returns the average chunk length for a content of `size` bytes.
 fn average(size: u64) -> usize {
     AVERAGES.iter().find(|(from, _)| size >= *from).map_or(64 << 10, |(_, average)| *average)
 }
@@ -216,7 +210,7 @@ mod tests {
         Manifest { chunks }
     }
 
-    /// These values must never change, because the ids of all existing files would change too.
+    /// These values must never change. Different values would mean different ids for all existing files.
     #[test]
     fn chunk_boundaries_and_ids_match_golden_vectors() {
         assert_eq!((GEAR[0], GEAR[255]), (0xe220_a839_7b1d_cdaf, 0x5a58_32bb_47bc_f19e));

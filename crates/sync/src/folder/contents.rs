@@ -16,15 +16,12 @@ pub struct Contents<'a, F: FileSystem> {
     disk: &'a F,
     store: Store,
     files: BTreeMap<ContentId, RelPath>,
-    /// The file and offset of each chunk in the current files. An old version usually shares most chunks with the current version.
+    /// The path and offset of each chunk in the current files. These files usually contain most chunks of their old versions.
     chunks: OnceCell<BTreeMap<ChunkId, (RelPath, u64)>>,
 }
 
 impl<'a, F: FileSystem> Contents<'a, F> {
     /// Indexes the files in `tree` and their copies, and opens the store.
-    ///
-    /// # Errors
-    /// Fails if the store cannot be read.
     pub fn new<'e>(disk: &'a F, tree: impl Iterator<Item = (&'e RelPath, &'e Entry)>) -> io::Result<Self> {
         let file = |(path, entry): (&RelPath, &Entry)| match entry {
             Entry::File { content, .. } => Some((*content, path.clone())),
@@ -37,9 +34,6 @@ impl<'a, F: FileSystem> Contents<'a, F> {
     }
 
     /// Returns true if all parts of a content exist locally. Does not verify their hashes.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn has(&self, content: ContentId, size: u64) -> io::Result<bool> {
         let is_there = |path| matches!(self.disk.find(path), Ok(Some(stat)) if stat.size == size);
         if size == 0 || self.files.get(&content).is_some_and(is_there) || self.store.has_content(self.disk, content)? {
@@ -55,10 +49,8 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         Ok(true)
     }
 
-    /// Passes a content to `take` in verified pieces. Returns false if a piece is missing. The caller must then discard the earlier pieces.
-    ///
-    /// # Errors
-    /// Fails if the disk or `take` fails.
+    /// Passes a content to `take` in verified pieces. Returns false if a piece is missing, and the caller must then discard the earlier
+    /// pieces.
     pub fn copy(
         &self,
         content: ContentId,
@@ -86,9 +78,6 @@ impl<'a, F: FileSystem> Contents<'a, F> {
     }
 
     /// Returns the whole content of a file, or `None` if the content is missing or has more than `most` bytes.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn read_up_to(&self, most: u64, entry: &Entry) -> io::Result<Option<Vec<u8>>> {
         let Entry::File { content, size, .. } = *entry else { return Ok(None) };
         let mut bytes = Vec::new();

@@ -14,9 +14,6 @@ pub fn copy_of(content: ContentId) -> RelPath {
 }
 
 /// Returns the ids of all contents in `.sync/copies`.
-///
-/// # Errors
-/// Fails if the directory cannot be listed.
 pub fn copied<F: FileSystem>(disk: &F) -> io::Result<BTreeSet<ContentId>> {
     let names = match disk.list(&RelPath::private(COPIES)) {
         Err(error) if is_absent(&error) => Vec::new(),

@@ -8,7 +8,7 @@ use super::file_system::FileSystem;
 use super::manifest::Manifest;
 use crate::merge::ChunkId;
 
-/// Splits a file on a disk into chunks, and hashes the chunks.
+/// Splits a file into chunks, and hashes the chunks.
 ///
 /// Finding chunk boundaries is slower than hashing. The hasher therefore first tries the chunks of the previous version of the file. If the
 /// hash of an old chunk still matches at its position, the old boundary is reused.
@@ -34,9 +34,6 @@ impl FileHasher {
     }
 
     /// Hashes the next buffer or chunk, and any hole before it. Returns false at the end of the file.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be read.
     pub fn work<F: FileSystem>(&mut self, disk: &F, file: &F::File, buffer: &mut [u8]) -> io::Result<bool> {
         if self.hasher.offset() >= self.data.end && self.hasher.offset() < self.size {
             self.data = match disk.next_data(file, self.hasher.offset())? {
@@ -68,7 +65,8 @@ impl FileHasher {
         Ok(read > 0)
     }
 
-    /// Returns the old chunk that started at the current offset, measured from either the start or the end of the file.
+    /// Returns the chunk of the previous version that had the same distance from the start or from the end of the file as the current
+    /// offset.
     fn old_chunk_here(&self) -> Option<(ChunkId, u32)> {
         let at = self.hasher.offset();
         if !self.hasher.is_between_chunks() || self.old.is_empty() {
@@ -78,7 +76,7 @@ impl FileHasher {
         let found = starts.into_iter().flatten().find_map(|at| self.old.binary_search_by_key(&at, |old| old.0).ok());
         let (start, chunk, len) = self.old[found?];
         let end = at + u64::from(len);
-        // The last old chunk ended only because the file ended, so it can be reused only at the end of the new file.
+        // The last chunk of the old version has no content-defined boundary. It can be reused only at the end of the new file.
         let ends_alike = start + u64::from(len) < self.old_size || end == self.size;
         (ends_alike && end <= self.data.end.min(self.size)).then_some((chunk, len))
     }

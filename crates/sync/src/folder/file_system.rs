@@ -41,7 +41,7 @@ pub trait FileSystem {
     /// Returns true if each component of `path` has exactly this spelling on the disk, even if the file system ignores case.
     fn has_spelling(&self, path: &RelPath) -> io::Result<bool>;
 
-    /// Clears the cache of directory listings, because users may have changed the directories since the last work step.
+    /// Clears the cached directory listings, because users may have changed the directories in the meantime.
     fn forget_names(&self) {}
 
     fn read_link(&self, path: &RelPath) -> io::Result<Box<[u8]>>;
@@ -71,7 +71,6 @@ pub trait FileSystem {
         false
     }
 
-    /// Returns the result of `has_writer` for each file.
     fn have_writers(&self, files: &[Self::File]) -> Vec<bool> {
         files.iter().map(|file| self.has_writer(file)).collect()
     }
@@ -106,8 +105,8 @@ pub trait FileSystem {
     /// Starts to flush a file in the background, so that a later [`Self::sync`] is faster. Does not guarantee durability.
     fn begin_sync(&self, _file: &Self::File) {}
 
-    /// Makes the content, permissions and modification time of a file durable. Lost metadata would look like a user's edit after a power
-    /// failure. The name of the file becomes durable only with [`Self::sync_directory`].
+    /// Makes the content, permissions and modification time of a file durable. Metadata is included because its loss in a power failure
+    /// would look like an edit by the user. The name of the file becomes durable only with [`Self::sync_directory`].
     fn sync(&self, file: &Self::File) -> io::Result<()>;
 
     /// Makes the names in a directory durable. Does not include subdirectories.
@@ -192,7 +191,6 @@ pub(super) fn copy_with_buffer<F: FileSystem + ?Sized>(
     Ok(())
 }
 
-/// The metadata of an entry on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stat {
     pub kind: Kind,
@@ -212,7 +210,6 @@ pub struct Stat {
     pub links: u64,
 }
 
-/// The type of an entry on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     File,

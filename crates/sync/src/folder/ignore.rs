@@ -19,7 +19,6 @@ const SHARED_FILE: &str = ".syncignore";
 /// The maximum size of an ignore file, in bytes.
 const MAX_FILE_BYTES: u64 = 256 * 1024;
 
-/// Rules that exclude paths from the synchronisation.
 #[derive(Clone, Debug)]
 pub struct IgnoreRules(Gitignore);
 

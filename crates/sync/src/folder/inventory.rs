@@ -37,9 +37,6 @@ impl Default for Inventory {
 
 impl Inventory {
     /// Lists the next directory. Returns false if no directory is left.
-    ///
-    /// # Errors
-    /// Fails if the directory cannot be listed.
     pub fn work<F: FileSystem>(&mut self, disk: &F) -> io::Result<bool> {
         let Some((kind, directory)) = self.unlisted.last() else { return Ok(false) };
         let contents = contents_in(disk, directory)?.into_iter();
@@ -53,14 +50,12 @@ impl Inventory {
         self.items.iter().map(|item| item.bytes).sum()
     }
 
-    /// Returns the old contents to remove: those older than `since`, and then the oldest ones until the rest fits into `max_bytes`.
+    /// Returns the old contents to remove. Selects all contents older than `since`, and then the oldest ones until the rest fits into
+    /// `max_bytes`.
     ///
     /// A content that is larger than `max_bytes` by itself is removed first. Otherwise, all others would have to make room for it.
     ///
     /// The result excludes all parts of the `needed` contents, and the manifests of contents that are in the tree.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn garbage<F: FileSystem>(
         mut self,
         disk: &F,
@@ -91,9 +86,6 @@ impl Inventory {
 
 impl Store {
     /// Returns for each item whether a program has it open for writing.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn are_open<F: FileSystem>(&self, disk: &F, items: &[Item]) -> io::Result<Vec<bool>> {
         let (mut files, mut places) = (Vec::new(), Vec::new());
         for (number, item) in items.iter().enumerate().filter(|(_, item)| item.kind != MANIFESTS) {
@@ -112,10 +104,6 @@ impl Store {
         Ok(are_open)
     }
 
-    /// Removes an item from the store.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn remove<F: FileSystem>(&mut self, disk: &F, item: &Item) -> io::Result<()> {
         if item.kind == FILES {
             return self.remove_file(disk, item.content);

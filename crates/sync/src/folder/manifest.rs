@@ -44,7 +44,6 @@ impl Manifest {
         ContentId(all.finalize().into())
     }
 
-    /// Returns the size of the content in bytes.
     pub fn size(&self) -> u64 {
         self.chunks.iter().map(|(_, len)| u64::from(*len)).sum()
     }

@@ -1,4 +1,4 @@
-//! Helpers for the tests of disks.
+//! Helpers for disk tests.
 
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 

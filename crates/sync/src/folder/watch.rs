@@ -3,7 +3,7 @@
 //! The old files in the store are watched too, because a program may continue to write to a file that was replaced or deleted.
 //!
 //! Each directory has its own watch. When a directory is created, removed or moved, the watcher recreates all watches in that subtree, and
-//! reports the whole subtree as changed. The caller then scans the subtree, and so finds the changes from before the watches existed.
+//! reports the whole subtree as changed. The caller's scan of the subtree then finds any changes that happened before the watches existed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -21,8 +21,9 @@ use super::store;
 use crate::merge::{ContentId, PRIVATE, RelPath};
 
 /// The `inotify` events that are watched in user directories. Reads are excluded, because hashing alone would fill the queue. Single writes
-/// are excluded too, so a file is reported when it is closed. Only a scan finds a file that is never closed, or a change of only the mtime
-/// (`touch -m`), which `inotify` treats as a write.
+/// are excluded too, so a file is reported only when it is closed.
+///
+/// Two kinds of changes therefore need a scan: writes to a file that is never closed, and `touch -m`, which `inotify` treats as a write.
 const EVENTS: WatchFlags = WatchFlags::CLOSE_WRITE
     .union(WatchFlags::CREATE)
     .union(WatchFlags::DELETE)
@@ -36,7 +37,6 @@ const BUFFER: usize = if cfg!(test) { 300 } else { 64 * 1024 };
 /// An `inotify` event: the watch descriptor, the event flags, and the file name.
 type Event = (i32, ReadFlags, Option<Vec<u8>>);
 
-/// A change that the watcher reports.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Change {
     /// The entry at this path was created, changed or removed.
@@ -51,7 +51,6 @@ pub enum Change {
     Rules,
 }
 
-/// Watches a directory recursively.
 #[derive(Debug)]
 pub struct Watcher {
     inotify: OwnedFd,
@@ -94,9 +93,6 @@ impl Watcher {
     }
 
     /// Blocks until an event is available.
-    ///
-    /// # Errors
-    /// Fails if `poll` fails.
     pub fn wait(&self) -> io::Result<()> {
         loop {
             match poll(&mut [PollFd::new(&self.inotify, PollFlags::IN)], None) {
@@ -108,9 +104,6 @@ impl Watcher {
     }
 
     /// Returns changes since the last call, without blocking. The descriptor stays readable if more events are pending.
-    ///
-    /// # Errors
-    /// Fails if the events cannot be read, or if a directory cannot be opened or watched.
     pub fn changes(&mut self, disk: &Disk, is_ignored: impl Fn(&RelPath) -> bool) -> io::Result<BTreeSet<Change>> {
         let (mut changes, mut moved) = (BTreeSet::new(), BTreeSet::new());
         for (watch, events, name) in self.read()? {

@@ -1,13 +1,14 @@
-//! Attributes of files that sync-peer does not synchronise.
+//! Copies the file attributes that are not synchronised from the old version of a file to the new version.
 
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 
 use rustix::fs::{Gid, Uid, XattrFlags, fchown, fgetxattr, flistxattr, fsetxattr};
 
-/// Linux limits the names of all attributes of a file, and the value of each, to this size.
+/// The Linux size limit for the value of one extended attribute, and for the list of all attribute names of a file.
 const MAX_XATTR_BYTES: usize = 64 * 1024;
-/// Prefixes of the attributes that a new version of a file inherits. Others, such as capabilities, must not pass to a new content.
+/// Name prefixes of the extended attributes that a new version of a file inherits. Other attributes, such as capabilities, must not be
+/// inherited.
 const INHERITED_PREFIXES: [&[u8]; 3] = [b"user.", b"system.posix_acl_access\0", b"security.selinux\0"];
 
 /// Copies the owner, the access control list and the extended attributes from `old` to `new`. Ignores errors such as missing permissions.
@@ -15,7 +16,7 @@ pub(super) fn copy(old: &File, new: &File) {
     if let (Ok(before), Ok(now)) = (old.metadata(), new.metadata()) {
         let group = (before.gid() != now.gid()).then(|| Gid::from_raw(before.gid()));
         if before.uid() != now.uid() && fchown(new, Some(Uid::from_raw(before.uid())), group).is_ok() {
-            // This call has also set the group.
+            // The `fchown` above has set both the owner and the group.
         } else if group.is_some() {
             let _ = fchown(new, None, group);
         }

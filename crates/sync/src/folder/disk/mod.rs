@@ -42,7 +42,6 @@ const MAX_CACHED_DIRECTORIES: usize = 64;
 const DIRECTORY: OFlags = OFlags::PATH.union(OFlags::DIRECTORY);
 const BELOW: ResolveFlags = ResolveFlags::BENEATH.union(ResolveFlags::NO_SYMLINKS).union(ResolveFlags::NO_MAGICLINKS);
 
-/// A directory on a real file system.
 #[derive(Debug)]
 pub struct Disk {
     root: Arc<OwnedFd>,
@@ -140,8 +139,9 @@ impl Disk {
         Ok(())
     }
 
-    /// Renames without overwriting, on file systems such as NFS that lack `RENAME_NOREPLACE`. A file is first hard-linked to its new name,
-    /// which fails if that name exists. A directory cannot be hard-linked, but its rename can only overwrite an empty directory.
+    /// Renames without overwriting, on file systems such as NFS that lack `RENAME_NOREPLACE`. For a file, creates a hard link under the new
+    /// name, which fails if the name exists. A directory cannot be hard-linked and gets a plain rename, which can overwrite only an empty
+    /// directory.
     fn rename_new_fallback(&self, from: &RelPath, to: &RelPath) -> io::Result<()> {
         let ((there, old), (here, new)) = (self.open_parent(from)?, self.open_parent(to)?);
         if fs::linkat(&there, old, &here, new, AtFlags::empty()).is_ok() {
@@ -433,7 +433,7 @@ fn stat_open(file: impl AsFd) -> Result<Stat, Errno> {
 }
 
 fn stat_of(stat: &Statx) -> Stat {
-    /// Marks a mount point. No real device number has this bit.
+    /// A flag in `Stat::device` that marks a mount point. No real device number has this bit set.
     const MOUNT_POINT_BIT: u64 = 1 << 63;
     let kind = match FileType::from_raw_mode(stat.stx_mode.into()) {
         FileType::RegularFile => Kind::File,

@@ -11,7 +11,6 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 
-/// The names of the entries in each directory.
 type Names = BTreeMap<RelPath, BTreeSet<Box<[u8]>>>;
 
 /// Caches directory listings, and whether the file system ignores the case of names.
@@ -19,7 +18,8 @@ type Names = BTreeMap<RelPath, BTreeSet<Box<[u8]>>>;
 pub(super) struct Spelling {
     /// True if the file system ignores case or the Unicode form of names. Unknown until `.sync/tmp` exists.
     ignores_case: OnceLock<bool>,
-    /// The listings that were read during the current work step. Without this cache, each lookup of a file would read its whole directory.
+    /// The directory listings that were read since the engine last cleared this cache. Without the cache, each lookup would read a whole
+    /// directory.
     names: Mutex<Names>,
 }
 

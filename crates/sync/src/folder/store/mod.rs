@@ -10,10 +10,12 @@
 //! shared chunks are then read from the newer version, which later enters the store too. A file that a program has open for writing is
 //! always kept whole, because the program may continue to write.
 //!
-//! No item in the store is older than a content that needs it, so removing the oldest items first never breaks a newer version.
+//! Each item in the store is at least as new as every version that needs it. Removing the oldest items first therefore never breaks a newer
+//! version.
 //!
-//! If two files with the same content are replaced or deleted, programs may still have both open. The second file therefore does not
-//! overwrite the first. The first file becomes a duplicate, which has a number after its name and stays until no program has it open.
+//! Two replaced or deleted files can have the same content, and programs may still have both open. The second file must therefore not
+//! overwrite the first in the store. Instead, the first file gets a number after its name. This duplicate stays until no program has it
+//! open.
 //!
 //! All data that is read from the store is verified against its id. Damaged data counts as missing.
 
@@ -39,7 +41,6 @@ const MTIME_TOLERANCE: i64 = 2_000_000_000;
 /// The maximum number of duplicates that one call checks, so that other work is not delayed.
 const DUPLICATES_PER_CALL: usize = 100;
 
-/// The old versions of the files in a synchronised directory.
 #[derive(Debug, Default)]
 pub struct Store {
     /// Files in the store that have the same content as another file in the store.
@@ -72,9 +73,6 @@ fn path_for_name(kind: &str, name: &str) -> RelPath {
 
 impl Store {
     /// Opens the store, and creates its directories if they are missing.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn open<F: FileSystem>(disk: &F) -> io::Result<Self> {
         Self::make(disk)?;
         let mut store = Self::default();
@@ -108,9 +106,6 @@ impl Store {
     }
 
     /// Creates the missing directories of the store.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn make<F: FileSystem>(disk: &F) -> io::Result<()> {
         for kind in [CHUNKS, FILES, MANIFESTS] {
             for directory in [RelPath::private(kind)].into_iter().chain(directories(kind)) {
@@ -128,9 +123,6 @@ impl Store {
     }
 
     /// Returns the manifest of a content of more than 64 KiB, or `None` if the manifest is missing or damaged.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn manifest<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<Option<Manifest>> {
         // The content id does not cover the chunk lengths, so a checksum detects lengths that a power failure has damaged.
         let whole = |mut bytes: Vec<u8>| {
@@ -143,9 +135,6 @@ impl Store {
     }
 
     /// Stores a manifest, if its content has more than 64 KiB.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn put_manifest<F: FileSystem>(&self, disk: &F, manifest: &Manifest) -> io::Result<()> {
         let content = manifest.content();
         if manifest.size() <= WHOLE || self.manifest(disk, content)?.is_some() {
@@ -158,9 +147,6 @@ impl Store {
     }
 
     /// Returns the verified bytes of a chunk, or `None` if the chunk is missing or damaged.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn read_chunk<F: FileSystem>(&self, disk: &F, chunk: ChunkId) -> io::Result<Option<Vec<u8>>> {
         if let Some(bytes) = self.read_content(disk, content_of(chunk))? {
             return Ok(Some(bytes));
@@ -177,9 +163,6 @@ impl Store {
     }
 
     /// Returns the verified bytes of a content that has a single chunk. This includes all contents of up to 64 KiB.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn read_content<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<Option<Vec<u8>>> {
         let bytes = read(disk, &item_path(CHUNKS, content))?;
         Ok(bytes.filter(|bytes| match bytes.as_slice() {
@@ -189,17 +172,11 @@ impl Store {
     }
 
     /// Returns true if the store has the chunk. Does not verify its hash.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn has_chunk<F: FileSystem>(&self, disk: &F, chunk: ChunkId) -> io::Result<bool> {
         Ok(self.files_with(chunk).next().is_some() || disk.find(&item_path(CHUNKS, content_of(chunk)))?.is_some())
     }
 
     /// Returns true if the store has all chunks of the content. Does not verify their hashes.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn has_content<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<bool> {
         if disk.find(&item_path(CHUNKS, content))?.is_some() {
             return Ok(true);
@@ -213,14 +190,12 @@ impl Store {
         Ok(true)
     }
 
-    /// Moves the replaced or deleted file at `path` into the store. `content`, `size` and `mtime` describe the file as it was last seen,
-    /// and `newer` is the content that replaced it. Returns true if a program has written to the file since then. The caller must then call
-    /// [`Self::rename_written`].
+    /// Moves the replaced or deleted file at `path` into the store. `content`, `size` and `mtime` describe the file as it was last seen.
+    /// `newer` is the content that replaced the file.
+    ///
+    /// Returns true if a program has written to the file since it was last seen. The caller must then call [`Self::rename_written`].
     ///
     /// The call takes as long as copying the changed chunks. The file stays at `path` until the store has its data.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn keep<F: FileSystem>(
         &mut self,
         disk: &F,
@@ -252,7 +227,7 @@ impl Store {
             manifest.ranges().filter(|(chunk, _)| !newer_chunks.contains(chunk)).collect();
         let file = disk.open(path)?;
         let is_mostly_changed = 2 * dropped_chunks.values().map(|range| range.end - range.start).sum::<u64>() > size;
-        // Check for writers before checking for changes, because a program may write and close the file just before the first check.
+        // Check for writers first, and for changes second. In the opposite order, a write and close between the two checks would be missed.
         if is_mostly_changed || disk.has_writer(&file) || is_written(path)? {
             let kept = self.free_item_path(disk, FILES, content)?;
             move_in(disk, path, &kept, &stat)?;
@@ -267,9 +242,6 @@ impl Store {
 
     /// Resets the age of an old file, so that the store keeps it for the full retention time. Returns false if the store does not have the
     /// whole file.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn renew<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<bool> {
         let mut has_it = false;
         for path in [CHUNKS, FILES].map(|kind| item_path(kind, content)) {
@@ -285,8 +257,8 @@ impl Store {
         Ok(has_it)
     }
 
-    /// Returns the path for a content, and frees this path first. An existing file becomes a duplicate instead of being overwritten,
-    /// because a program may have it open, or it may be damaged.
+    /// Returns the store path for a content, and makes sure that the path is unused. An existing file is renamed to a duplicate, not
+    /// overwritten, because a program may have it open or it may be damaged.
     fn free_item_path<F: FileSystem>(&mut self, disk: &F, kind: &str, content: ContentId) -> io::Result<RelPath> {
         let first = item_path(kind, content);
         if disk.find(&first)?.is_some() {
@@ -300,9 +272,6 @@ impl Store {
 
     /// Returns the contents of old files whose modification time matches none of the known `times`. A program may have written to these
     /// files after they were replaced (see [`Self::rename_written`]).
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn perhaps_written<F: FileSystem>(
         &self,
         disk: &F,
@@ -315,7 +284,7 @@ impl Store {
                 let has_time_in =
                     |from, to| times.range((content, WallTime(from))..=(content, WallTime(to))).next().is_some();
                 let time = stat.mtime.0;
-                // A chunk of a large file has no entry in `times`, and no program has it open.
+                // Skip single chunks of large files. They have no entry in `times`, and no program can have them open.
                 let is_whole = has_time_in(i64::MIN, i64::MAX);
                 if is_whole && !has_time_in(time.saturating_sub(MTIME_TOLERANCE), time.saturating_add(MTIME_TOLERANCE))
                 {
@@ -333,9 +302,6 @@ impl Store {
 
     /// Checks the next duplicates (twins), and removes those that are closed and redundant. Returns the contents of the duplicates that a
     /// program has modified (see [`Self::rename_written`]), and whether more duplicates remain to be checked.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn remove_twins<F: FileSystem>(&mut self, disk: &F) -> io::Result<(Vec<ContentId>, bool)> {
         let after = self.duplicate_cursor.take().map_or(Bound::Unbounded, Bound::Excluded);
         let some: Vec<_> =
@@ -386,9 +352,6 @@ impl Store {
     ///
     /// Adds each renamed file to `written`, even if a later step fails. Skips files that are still open, because the watcher reports them
     /// when they are closed.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn rename_written<F: FileSystem>(
         &mut self,
         disk: &F,
@@ -445,9 +408,6 @@ impl Store {
     }
 
     /// Removes contents permanently, except for the chunks that other contents share.
-    ///
-    /// # Errors
-    /// When the disk fails.
     pub fn forget<F: FileSystem>(&mut self, disk: &F, contents: &BTreeSet<ContentId>) -> io::Result<()> {
         let (mut lost, mut others) = (contents.clone(), BTreeSet::new());
         for directory in directories(MANIFESTS) {
@@ -512,7 +472,7 @@ fn move_in<F: FileSystem>(disk: &F, from: &RelPath, to: &RelPath, stat: &Stat) -
     }
     let copied = disk.copy(&disk.open(from)?, 0..stat.size, &create(disk, to)?, 0);
     if let Err(error) = copied.and_then(|()| sync(disk, std::slice::from_ref(to))) {
-        disk.remove_file(to)?; // otherwise, the partial copy would look like a write by a program
+        disk.remove_file(to)?; // otherwise, the partial copy would be mistaken for an old file that a program has modified
         return Err(error);
     }
     disk.remove_file(from)
@@ -563,7 +523,6 @@ fn read<F: FileSystem>(disk: &F, path: &RelPath) -> io::Result<Option<Vec<u8>>> 
     Ok(Some(bytes))
 }
 
-/// Hashes a file, and returns its manifest.
 fn hash<F: FileSystem>(disk: &F, path: &RelPath, size: u64) -> io::Result<Manifest> {
     let (file, mut buffer) = (disk.open(path)?, vec![0; MAX_CHUNK as usize]);
     let mut hasher = FileHasher::new(size, &Manifest::default());

@@ -25,7 +25,6 @@ fn old() -> RelPath {
     RelPath::private("tmp/old")
 }
 
-/// Returns the size and modification time of the old version.
 fn old_size_and_mtime(disk: &impl FileSystem) -> (u64, WallTime) {
     let stat = disk.stat(&old()).unwrap();
     (stat.size, stat.mtime)
