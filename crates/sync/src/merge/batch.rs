@@ -33,7 +33,6 @@ pub struct Batch {
     signature: [u8; 64],
 }
 
-/// The error for a batch with an invalid format or signature.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("line {line} of a batch: {why}")]
 pub struct BadBatch {
@@ -98,9 +97,6 @@ impl Batch {
     }
 
     /// Parses exactly one batch, and checks that each event follows the previous one. Does not verify the signature.
-    ///
-    /// # Errors
-    /// The error names the first invalid line.
     pub fn read(text: &[u8]) -> Result<Self, BadBatch> {
         let (mut rest, mut events) = (text, Vec::<Event>::new());
         loop {
@@ -165,7 +161,8 @@ fn write_events(
 /// The prefix of every seal line. No event line has this prefix.
 const SEAL_PREFIX: &[u8] = b"{\"seal\"";
 
-/// Returns the message that a seal signs. The message starts with its purpose, because the same key also signs other data.
+/// Returns the bytes that the author signs for a batch. They start with a fixed prefix, because the same key also signs other kinds of
+/// data.
 fn seal_message(head: EventId) -> Vec<u8> {
     [b"netbelt: events up to ", &head.0[..]].concat()
 }

@@ -8,7 +8,6 @@ use super::path::RelPath;
 pub enum Entry {
     File {
         content: ContentId,
-        /// Length in bytes.
         size: u64,
         /// Permission bits, 0 to 0o777. The setuid and setgid bits are never synchronised.
         mode: u32,
@@ -23,7 +22,6 @@ pub enum Entry {
     Symlink { target: Box<[u8]> },
 }
 
-/// The entry that the tree has at a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
     pub entry: Entry,

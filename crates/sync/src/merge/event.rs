@@ -36,9 +36,10 @@ pub struct Change {
     /// The new entry, or `None` for a deletion (a tombstone).
     pub entry: Option<Entry>,
     /// The events that produced the author's previous version of the path ([`OnDisk::base`](super::OnDisk::base)). These events are all in
-    /// earlier batches. If neither the author's disk nor the tree had an entry at the path, the list contains the
-    /// [heads](super::Tree::heads) of the path, which are tombstones. If only the tree had an entry, the list is empty, because the author
-    /// has not seen that entry.
+    /// earlier batches. If the author's disk had no entry at the path, the list depends on the tree:
+    ///
+    /// - If the tree had no entry either, the list contains the tombstones of the path (its [heads](super::Tree::heads)).
+    /// - If the tree had an entry, the list is empty, because the author has not seen that entry.
     ///
     /// The list contains hashes instead of counters, because a copied or restored directory would reuse its counters.
     pub replaces: Vec<EventId>,
@@ -183,9 +184,6 @@ impl Event {
     }
 
     /// Parses one line of the log, without its newline.
-    ///
-    /// # Errors
-    /// Returns a message that describes why the line is invalid.
     pub(super) fn read(line: &[u8]) -> Result<Self, String> {
         let id = EventId(blake3::hash(line).into());
         let line: Line<'_> = serde_json::from_slice(line).map_err(|error| {

@@ -10,9 +10,9 @@ use super::tree::{Occupant, Tree};
 pub enum Why {
     /// The path has no current events.
     Unknown,
-    /// All heads of the path describe the same state.
+    /// All heads (the events that no other event replaces) describe the same state.
     Agreed(Vec<EventId>),
-    /// The heads of the path are in conflict.
+    /// The current events of the path are in conflict.
     Won {
         /// The event whose entry is at the path.
         winner: EventId,
@@ -25,7 +25,6 @@ pub enum Why {
     HoldsSomething(Vec<EventId>),
     /// The path is a conflict copy of another path.
     Copy {
-        /// The path of the original file.
         of: RelPath,
         /// The events that produced the content of the copy.
         events: Vec<EventId>,

@@ -22,7 +22,6 @@ const MAX_BRANCHES: usize = 1000;
 #[derive(Clone, Debug, Default)]
 pub struct History {
     tree: Tree,
-    /// The origin of each event, indexed by event number.
     origins: Vec<Origin>,
     /// Maps the first eight bytes of each event id to the event number. Full ids would need three times as much memory.
     ids: BTreeSet<(u64, u32)>,
@@ -46,8 +45,8 @@ struct Position {
     index: u32,
 }
 
-/// Consecutive events of one author. An author has several branches only if a copied or restored directory continued to write events with
-/// its old incarnation.
+/// Consecutive events of one author. An author normally has one branch. A second branch appears if a copied or restored directory continues
+/// to write events as the same author.
 #[derive(Clone, Debug)]
 struct Branch {
     author: Author,
@@ -58,7 +57,6 @@ struct Branch {
     events: Vec<u32>,
 }
 
-/// The result of adding a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Added {
     /// Number of events that were not yet known. A batch without new events gets no batch number, and the caller need not store it.
@@ -73,17 +71,13 @@ pub enum NotAdded {
     /// An event depends on an unknown event. The caller should send its summary of known events to the peer again.
     #[error("event {event} builds on event {missing}, which is missing here")]
     Gap {
-        /// The rejected event.
         event: EventId,
         /// The unknown event, which `event` names in `prev` or in `replaces`.
         missing: EventId,
     },
     /// The author or sequence number of an event does not match its `prev` event. Requesting the batch again does not help.
     #[error("event {event} does not follow the last event of its author")]
-    NotNext {
-        /// The rejected event.
-        event: EventId,
-    },
+    NotNext { event: EventId },
 }
 
 impl History {
@@ -102,9 +96,6 @@ impl History {
     }
 
     /// Adds a batch without updating the tree. The caller must call [`Self::settle`] after the last batch, before it reads the tree.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`Self::add`].
     pub fn add_more(&mut self, mut batch: Batch) -> Result<Added, NotAdded> {
         batch.events.drain(..self.count_known(&batch));
         let (last, replaces) = self.dependencies(&batch.events)?;
@@ -124,9 +115,6 @@ impl History {
     }
 
     /// Checks that [`Self::add`] would accept the batch.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`Self::add`].
     pub fn check(&self, batch: &Batch) -> Result<(), NotAdded> {
         self.dependencies(&batch.events[self.count_known(batch)..]).map(drop)
     }
@@ -136,8 +124,8 @@ impl History {
         batch.events.iter().take_while(|event| self.number(&event.id).is_some()).count()
     }
 
-    /// Looks up the dependencies of new events. Returns the number of the event before the first one, and for each event the numbers of the
-    /// events that it replaces.
+    /// Looks up the events on which the new `events` depend. Returns the event number of the predecessor of the first event, and one list
+    /// of replaced events for each new event.
     fn dependencies(&self, events: &[Event]) -> Result<(Option<u32>, Vec<EventNumbers>), NotAdded> {
         let number =
             |event: &Event, id: &EventId| self.number(id).ok_or(NotAdded::Gap { event: event.id, missing: *id });
@@ -270,7 +258,8 @@ impl History {
         let past = |path| {
             let (mut open, mut seen, mut events) = (vec![(path, u32::MAX)], BTreeMap::new(), Vec::new());
             while let Some((path, end)) = open.pop() {
-                // Several renames can lead to one name. Each visit continues after the events that earlier visits have seen.
+                // Several renames can lead to the same path, so the loop may visit it again. Skip the events that earlier visits have
+                // handled.
                 let seen = seen.entry(path).or_insert(0);
                 let unseen = all.get(path).map_or(&[][..], |numbers| &numbers[*seen..]);
                 for number in unseen.iter().copied().take_while(|number| *number < end) {
@@ -288,8 +277,8 @@ impl History {
 
     /// Returns the contents that all peers must remove from their old versions because of a `forget` event.
     ///
-    /// A content is kept if another path still had it at the time of the `forget` event, or got it later. Earlier uses of the content do
-    /// not keep it. An example is the temporary file that an editor creates while it saves.
+    /// A content is kept if another path had it at the time of the `forget` event or later. A path that had the content only earlier, such
+    /// as the temporary file of an editor, does not count.
     pub fn forgotten(&self) -> BTreeSet<ContentId> {
         let records = &self.tree.records;
         let (mut named, mut contents) = (BTreeSet::new(), BTreeMap::new());

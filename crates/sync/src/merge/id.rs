@@ -7,7 +7,6 @@ use thiserror::Error;
 
 use netbelt_machines::wire::hex;
 
-/// The error for a text that cannot be parsed as an id.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("'{0}' is not an id: an id has {1} digits from 0 to 9 and a to f")]
 pub struct InvalidId(String, usize);

@@ -39,13 +39,12 @@ impl History {
         self.events_from(0)
     }
 
-    /// Returns the events in the order of their arrival, without the `first` oldest ones.
+    /// Returns the events in the order of their arrival, starting at index `first`.
     pub fn events_from(&self, first: usize) -> impl Iterator<Item = Event> {
         let ids: Vec<_> = self.tree().records.iter().skip(first).map(|record| record.id).collect();
         ids.into_iter().filter_map(|id| self.get(&id))
     }
 
-    /// Returns all events that changed `path`.
     pub fn events_of(&self, path: &RelPath) -> impl Iterator<Item = Event> {
         self.tree().records.iter().filter(move |record| record.path == *path).filter_map(|record| self.get(&record.id))
     }

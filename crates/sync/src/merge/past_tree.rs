@@ -12,7 +12,7 @@ use super::tree::Tree;
 pub enum Moment {
     /// Includes the events up to this time, by the clocks of their authors.
     At(WallTime),
-    /// Includes the events that arrived here up to this event, and up to the last event with the same author and time.
+    /// Includes this event and all events that arrived before it. The range extends to the last event with the same author and time.
     After(EventId),
     /// Includes the events that arrived here before this event.
     Before(EventId),

@@ -26,7 +26,6 @@ const MAX_DEPTH: usize = 256;
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct RelPath(Bytes);
 
-/// The reason why a path is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum BadPath {
     /// Examples: `/a`, `a//b`, `a/`.
@@ -110,16 +109,12 @@ impl RelPath {
         self.0.rsplit(|byte| *byte == b'/').next().unwrap_or_default()
     }
 
-    /// Returns the parent directory, or `None` for the root.
     pub fn parent(&self) -> Option<Self> {
         let end = self.0.len() - self.name().len();
         (!self.is_root()).then(|| Self(self.0.slice(..end.saturating_sub(1))))
     }
 
     /// Returns the path of the entry `name` in this directory.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`RelPath::new`].
     pub fn join(&self, name: &[u8]) -> Result<Self, BadPath> {
         if self.is_root() { Self::new(name.to_vec()) } else { Self::new([&self.0, &b"/"[..], name].concat()) }
     }

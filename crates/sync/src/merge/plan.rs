@@ -16,12 +16,11 @@ use netbelt_machines::mutant;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OnDisk {
     pub entry: Entry,
-    /// The events that produced this entry. The next change of the entry replaces these events. They are the `heads` of the step that
-    /// installed the entry, or the one event that published the user's change.
+    /// The events that produced this entry, and that the next change of the entry will replace. For an installed entry, these are the
+    /// `heads` of the install step. For a local change, this is the event that published it.
     pub base: Vec<EventId>,
 }
 
-/// The state of a disk, as the planner needs it.
 pub trait Disk {
     fn at(&self, path: &RelPath) -> Option<&OnDisk>;
 
@@ -46,17 +45,11 @@ pub enum Step {
     /// The entry on the disk is already correct. Only its base must be updated.
     Know { path: RelPath, heads: Vec<EventId> },
     /// Changes only the permissions and the modification time.
-    Touch {
-        path: RelPath,
-        /// The new state of the path.
-        entry: Entry,
-        heads: Vec<EventId>,
-    },
+    Touch { path: RelPath, entry: Entry, heads: Vec<EventId> },
     /// Renames a file that is not needed at its old path. May also change the permissions and the modification time.
     Move {
         from: RelPath,
         to: RelPath,
-        /// The new state of `to`.
         entry: Entry,
         /// The file or symlink at `to` that this step overwrites.
         instead_of: Option<Entry>,
@@ -65,7 +58,6 @@ pub enum Step {
     /// Creates a directory, symlink or file. The content of a file comes from another local file, an old version or a peer.
     Install {
         path: RelPath,
-        /// The new state of the path.
         entry: Entry,
         /// The file or symlink that this step overwrites.
         instead_of: Option<Entry>,
@@ -185,8 +177,9 @@ impl<D: Disk> Planner<'_, D> {
         }
     }
 
-    /// Pairs each new file with an obsolete file of the same content, so that a rename can create the new file. Prefers deleted files to
-    /// overwritten files. Pairs the files in path order, so that files with equal content keep their names when their directory is renamed.
+    /// Pairs each new file with an obsolete file of the same content, so that a rename can create the new file. A deleted file is preferred
+    /// to an overwritten file as the source. Pairing in path order lets files with equal content keep their names when their directory is
+    /// renamed.
     fn find_moves(&mut self, obsolete: &[usize], files: &[usize]) {
         let mut contents = BTreeMap::<_, VecDeque<_>>::new();
         let (vanishing, replaced): (Vec<usize>, Vec<usize>) =
@@ -235,7 +228,8 @@ impl<D: Disk> Planner<'_, D> {
         let takers = std::iter::successors(Some(first), |nth| self.slots[*nth].target.filter(|taker| *taker != first));
         for to in takers.collect::<Vec<_>>().into_iter().rev() {
             let instead_of = self.slots[to].have().filter(|_| !self.slots[to].is_emptied);
-            // A source that waits for an install keeps its old file until then, so that file is copied instead of renamed.
+            // Copy the source file instead of renaming it if the source path is waiting for an install. That path must keep its old file
+            // until then.
             let is_free = |from: &Slot<'_>| !from.is_filled && (from.want.is_none() || from.source.is_some());
             match self.slots[to].source.filter(|from| is_free(&self.slots[*from])) {
                 Some(from) => self.rename(from, to, instead_of),

@@ -22,8 +22,8 @@ pub(super) struct Record {
     pub(super) status: EventStatus,
 }
 
-/// Shows whether later events have replaced an event. The status only moves to a later variant, so the order in which events arrive does
-/// not matter.
+/// Shows whether other events have replaced an event. The status changes only in the order of the variants below, so the order in which
+/// events arrive does not matter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum EventStatus {
     /// No other event replaces this event.

@@ -1,8 +1,8 @@
 //! The tree of files that results from a set of events, regardless of their order.
 //!
-//! The heads of a path are its events that no other event replaces. The head with the highest rank wins the path. A head with another
+//! The heads of a path are its events that no other event replaces. The head with the highest rank wins the path. A head with different
 //! content becomes a conflict copy, which is the *same* event under another name. No peer writes an event for the copy, so all peers have
-//! the same copy at once. An edit or deletion of the copy replaces the losing event, which resolves the conflict permanently on all peers.
+//! the same copy at once. Editing or deleting the copy replaces the losing event. This resolves the conflict permanently on all peers.
 //!
 //! A change of a path replaces all heads of the path, because the user has seen them all. Only the version that the user had *at this path*
 //! disappears. The other heads stay as conflict copies until a user deletes the copies.
@@ -59,9 +59,10 @@ pub(super) enum Occupant {
 /// The additional state of a path that has conflict copies, or that is the path of a conflict copy.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ConflictState {
-    /// Events of other paths whose conflict copies are named like this path.
+    /// Events that lost a conflict at another path, and whose conflict copy would have this path.
     pub(super) incoming_copies: BTreeSet<u32>,
-    /// Events that lost this path, each with the path of its conflict copy. Includes incoming copies that need a longer name.
+    /// Events that lost a conflict at this path, each with the path of its conflict copy. Includes the `incoming_copies` that must move to
+    /// a longer name.
     pub(super) outgoing_copies: BTreeSet<(u32, RelPath)>,
     /// Events of this path whose conflict copies a user has edited or deleted.
     pub(super) resolved_events: BTreeSet<u32>,
@@ -75,7 +76,8 @@ impl Tree {
     /// Returns the events that the next change of `path` replaces, sorted by id. The result includes tombstones.
     pub fn heads(&self, path: &RelPath) -> Vec<EventId> {
         let Some(place) = self.path_states.get(path) else { return Vec::new() };
-        // If an implicit directory has displaced a file, a change of the directory must not replace the event of that file.
+        // A file becomes a conflict copy if its path has children. A change of that implicit directory must not replace the event of the
+        // file.
         let is_own = |number: &u32| {
             let record = &self.records[*number];
             record.status == EventStatus::Head

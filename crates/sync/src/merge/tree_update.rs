@@ -1,8 +1,8 @@
 //! Updates the tree after new events.
 //!
-//! The entry at a path depends on three inputs: the events of the path, whether the path has children, and the conflict copies that are
-//! named like the path. After a change, the update recomputes the path and all paths that depend on it. These are the parent, and the paths
-//! of conflict copies that appear or disappear.
+//! The entry at a path depends on three inputs: the events of the path, whether the path has children, and any conflict copies that would
+//! get this path. After a change, the update recomputes the path and all paths that depend on it. These are the parent, and the paths of
+//! conflict copies that appear or disappear.
 //!
 //! The update terminates, because the names of copies only get longer and parents only get closer to the root. The result does not depend
 //! on the order of the events.

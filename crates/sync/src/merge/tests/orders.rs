@@ -23,7 +23,8 @@ enum Action {
     Swap,
 }
 
-/// The state of the search. `histories` has the history for each subset of the edits. Its keys are bit masks, and bit 0 is the first edit.
+/// The state of the search. `histories` holds one history for each subset of the edits. The key is the subset as a bit mask, in which bit 0
+/// is the first edit.
 struct Scope {
     paths: [RelPath; 2],
     batches: Vec<(Batch, u32)>,

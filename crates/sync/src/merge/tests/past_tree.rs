@@ -62,7 +62,7 @@ fn slow_directory_deletion_counts_as_one_change() {
 }
 
 #[test]
-fn old_versions_are_found_behind_repeated_renames() {
+fn old_versions_are_found_across_repeated_renames() {
     let mut peer = Peer::new(author(1));
     let mut versions = Vec::new();
     // The file starts as "draft", and is then saved twice through the same temporary name.

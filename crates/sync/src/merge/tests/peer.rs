@@ -16,7 +16,6 @@ pub(super) struct Peer {
     pub(super) disk: Files,
     /// Paths at which the disk may still differ from the tree.
     pub(super) dirty: BTreeSet<RelPath>,
-    /// The first error from the disk.
     pub(super) first_error: Option<String>,
 }
 
