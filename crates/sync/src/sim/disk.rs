@@ -93,7 +93,7 @@ impl SimDisk {
         !self.state.borrow().errors.is_empty()
     }
 
-    /// Returns true if the free space may be too small for a start of the engine.
+    /// Returns true if the disk is so full that the engine may fail to start.
     pub fn is_full(&self) -> bool {
         self.state.borrow().space < 1 << 20
     }
@@ -125,8 +125,8 @@ impl SimDisk {
         self.state.borrow_mut().calls_left = None;
     }
 
-    /// Schedules a user to save a file between two disk calls of the peer, after `calls` more calls. If the file does not exist at that
-    /// point, the save is retried before each later call.
+    /// Schedules a save by a user, which happens after the peer has made `calls` more disk calls. If the file does not exist at that point,
+    /// the save is retried before each later call.
     pub fn save_after(&self, calls: u64, path: RelPath, bytes: Vec<u8>, is_in_place: bool) {
         self.state.borrow_mut().scheduled_save =
             Some(ScheduledSave { calls_before: calls, path, bytes, is_in_place, old_content: None });
@@ -142,12 +142,12 @@ impl SimDisk {
         self.state.borrow().spelled(path)
     }
 
-    /// Returns true if an entry with another spelling of the same name blocks `path`.
+    /// Returns true if `path` cannot be created because an entry has the same name in another spelling.
     pub fn is_taken(&self, path: &RelPath) -> bool {
         self.spelled(path) != *path
     }
 
-    /// Returns true if this disk would store the last name of the path in another form.
+    /// Returns true if this disk would alter the last component of `path`, for example by Unicode normalisation.
     pub(super) fn changes_name(&self, path: &RelPath) -> bool {
         *self.state.borrow().key_and_spelling(path.name()).1 != *path.name()
     }
@@ -177,7 +177,6 @@ impl SimDisk {
         self.state.borrow_mut().open_for_writing.remove(&file.inode);
     }
 
-    /// Returns a copy of all files.
     pub fn backup(&self) -> Backup {
         let state = self.state.borrow();
         Backup(state.inodes.copied(state.now))

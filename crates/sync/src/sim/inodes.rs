@@ -203,8 +203,8 @@ impl Inodes {
         self.all.retain(|inode, _| reached.contains(inode));
     }
 
-    /// Discards some unsynced transactions. Like most file systems, one mode keeps all transactions up to a random point. The other mode
-    /// keeps a random subset, in which no transaction depends on a lost one.
+    /// Discards some unsynced transactions, in one of two modes. The first mode keeps all transactions up to a random point, as most file
+    /// systems do. The second mode keeps a random subset in which no transaction depends on a lost one.
     fn lose_names(&mut self, rng: &mut ChaCha8Rng) {
         let steps = std::mem::take(&mut self.unsynced);
         let until = rng.next_u64().is_multiple_of(2).then(|| rng.next_u64() as usize % (steps.len() + 1));

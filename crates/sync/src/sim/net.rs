@@ -18,22 +18,19 @@ use netbelt_machines::sim::trace::{Flight, Keep, Loss, Trace, What};
 
 /// The wall-clock time at virtual time 0, before each peer's clock offset is added.
 const WALL_EPOCH: i64 = 1_800_000_000_000_000_000;
-/// More steps than this without any virtual time passing count as a livelock.
+/// The maximum number of steps at the same virtual time. More steps count as a livelock.
 const LIVELOCK_STEPS: u64 = 20_000;
 /// The log size at which an engine compresses its log, in bytes. This is about ten events.
 const PACK_THRESHOLD: u64 = 4 << 10;
 /// The maximum number of messages that a peer sends to another peer in one step.
 const MAX_MESSAGES_PER_STEP: usize = 20;
 
-/// Peers, and the connections between them.
 pub struct Net {
     /// The peers, indexed from 0. Traces number them from 1.
     pub peers: Vec<Peer>,
-    /// The current virtual time.
     pub now: Duration,
     /// Total bytes of file contents that peers have sent.
     pub bytes: usize,
-    /// Number of simulation steps so far.
     pub steps: u64,
     pub(super) trace: Trace,
     /// The messages in flight on each connection, by sender and receiver.
@@ -56,16 +53,12 @@ pub struct Peer {
     pub is_ahead: i64,
     /// The peer is paused until this time.
     pub sleeps_until: Duration,
-    /// The current incarnation of the peer's directory.
     pub incarnation: u64,
     /// Time at which the engine next has work.
     next_at: Option<Duration>,
 }
 
-/// Parses the path of a user file.
-///
-/// # Panics
-/// Panics if the path is invalid.
+/// Parses the path of a user file, and panics if the path is invalid.
 pub fn path(text: &str) -> RelPath {
     RelPath::new(text.as_bytes().to_vec()).expect("it is a path")
 }
@@ -133,7 +126,6 @@ impl Net {
         self.links.keys().copied()
     }
 
-    /// Returns the current time on the peer's clock.
     fn clock(&self, peer: usize) -> Clock {
         let wall = WALL_EPOCH + self.now.as_nanos() as i64 + self.peers[peer].is_ahead;
         Clock { now: Time::after_epoch(self.now), wall: WallTime(wall) }
@@ -192,7 +184,6 @@ impl Net {
         }
     }
 
-    /// Connects all running peers.
     pub fn connect_all(&mut self) {
         for a in 0..self.peers.len() {
             (0..a).for_each(|b| self.connect(a, b));

@@ -56,7 +56,6 @@ const QUIET_PERIOD: Duration = Duration::from_secs(20);
 const MAX_RECOVERY_STEPS: u64 = 50_000;
 const DAY: i64 = 86_400_000_000_000;
 
-/// The statistics of a storm.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
     /// Number of contents that users saved.
@@ -190,7 +189,8 @@ impl Storm {
         }
     }
 
-    /// Returns the total weight of all actions: 12 for user changes, 3 for starting or connecting a peer, and the fault weights.
+    /// Returns the sum of the weights of all actions. User changes have weight 12, and starting or connecting a peer has weight 3. The rest
+    /// are faults.
     fn all_weights(&self) -> usize {
         15 + self.weights.iter().map(|(_, weight)| weight).sum::<usize>()
     }
@@ -314,8 +314,8 @@ impl Storm {
         true
     }
 
-    /// Kills a peer repeatedly, so soon after it publishes a change that its index may not yet have the change. The user edits files
-    /// between the kills.
+    /// Kills a peer repeatedly, each time just after it has published a change. The index may then not contain the change yet. The user
+    /// edits files between the kills.
     fn crash_loop(&mut self, peer: usize) {
         for _ in 0..2 + self.random_below(3) {
             self.collect_notices_and_saves(); // record the completed saves first, because the next edits may delete their files
@@ -354,7 +354,7 @@ impl Storm {
             .flat_map(|other| self.net.tree(other).into_values())
             .collect();
         let here: BTreeSet<_> = self.net.tree(peer).into_values().collect();
-        // A content on this disk need not survive either, because another peer may have replaced its own copy of the content.
+        // A content that is on both this disk and another disk may be lost too, because the other peer may already have replaced its copy.
         self.must_survive.retain(|text, _| others.contains(text) && !here.contains(text));
         // Make the other disks durable, or else a later power failure could destroy the only remaining copy of a content.
         self.net.peers.iter().for_each(|peer| peer.disk.settle());
@@ -558,15 +558,16 @@ impl Storm {
             }
         }
         let trees: Vec<_> = self.net.peers.iter().map(|peer| peer.tree(&RelPath::root())).collect();
-        // A peer may wait for a content forever if a user deleted the only copy, and a power failure lost the event for this deletion.
+        // A peer may legitimately wait forever for a content. This happens if a user deleted the only copy and a power failure lost the
+        // delete event.
         let waits = |peer: &Peer| peer.engine.iter().flat_map(Engine::waiting).map(ToString::to_string).collect();
         let waiting: Vec<BTreeSet<String>> = self.net.peers.iter().map(waits).collect();
         let has_been = |kind| self.tally.of(kind) > 0;
         // A peer installs no remote changes on its mounted file system. Such changes exist only after a restore.
         let is_mounted = |path: &str| has_been(RESTORE) && path.starts_with("m/");
         let may_wait = has_been(POWER) || has_been(RESTORE);
-        // A disk that ignores case can hold only one of two colliding names. A disk also lacks each directory whose name it would
-        // normalise.
+        // A peer may legitimately lack a path for two reasons. Its disk ignores case and has a colliding name, or its disk would normalise
+        // the name of a directory in the path.
         let is_taken = |number: usize, at: &str| {
             let (Peer { disk, engine, .. }, at) = (&self.net.peers[number - 1], path(at));
             let is_directory = |at: &RelPath| {

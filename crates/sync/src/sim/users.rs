@@ -101,9 +101,6 @@ impl Net {
     }
 
     /// Changes the spelling of a name, with two renames through a temporary name.
-    ///
-    /// # Errors
-    /// Returns the error of the disk.
     pub(crate) fn respell(&mut self, peer: usize, from: &RelPath, to: &RelPath) -> io::Result<()> {
         let beside = from.parent().unwrap_or_default().join(SAVING).map_err(io::Error::other)?;
         let disk = self.peers[peer].disk.editor();
@@ -141,26 +138,17 @@ impl Net {
         Ok(())
     }
 
-    /// A shorthand for [`Self::save_bytes`].
-    ///
-    /// # Panics
-    /// Panics if the file cannot be saved.
+    /// Like [`Self::save_bytes`], but panics on an error.
     pub fn save(&mut self, peer: usize, at: &str, text: &str) {
         self.save_bytes(peer, &path(at), text.as_bytes()).expect("nothing is in the way");
     }
 
-    /// A shorthand for [`Self::remove_all`].
-    ///
-    /// # Panics
-    /// Panics if the entry cannot be removed.
+    /// Like [`Self::remove_all`], but panics on an error.
     pub fn remove(&mut self, peer: usize, at: &str) {
         self.remove_all(peer, &path(at)).expect("nothing is in the way");
     }
 
-    /// A shorthand for [`Self::rename_over`].
-    ///
-    /// # Panics
-    /// Panics if the entry cannot be renamed.
+    /// Like [`Self::rename_over`], but panics on an error.
     pub fn rename(&mut self, peer: usize, from: &str, to: &str) {
         self.rename_over(peer, &path(from), &path(to)).expect("nothing is in the way");
     }
