@@ -27,7 +27,7 @@ pub(super) struct Assembly<F: FileSystem> {
     pub(super) wanted: BTreeMap<ChunkId, Vec<Range<u64>>>,
     pub(super) manifest: Option<Manifest>,
     pub(super) unsynced: u64,
-    /// Value of `unsynced` when the last background flush started.
+    /// Value of the `unsynced` byte count when the last background flush started.
     pub(super) flush_started_at: u64,
 }
 
@@ -38,7 +38,6 @@ impl<F: FileSystem> Assembly<F> {
         self.manifest = Some(manifest);
     }
 
-    /// Returns the length of a missing chunk.
     pub(super) fn len_of(&self, chunk: ChunkId) -> u64 {
         self.wanted.get(&chunk).map_or(0, |ranges| ranges[0].end - ranges[0].start)
     }

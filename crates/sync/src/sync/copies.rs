@@ -25,14 +25,13 @@ pub enum Copies {
     Always,
 }
 
-/// Tracks the copies of the current files.
 #[derive(Default)]
 pub(super) struct OwnCopies {
     pub(super) policy: Copies,
     pub(super) contents: BTreeSet<ContentId>,
     /// Contents that could not be copied.
     pub(super) skipped: BTreeSet<ContentId>,
-    /// Index version at which no file was left to copy.
+    /// Version of the index at which every file last had a copy or was skipped.
     pub(super) complete_at_version: Option<u64>,
     /// True if this run has made at least one copy.
     pub(super) has_copied: bool,

@@ -32,7 +32,8 @@ pub(super) struct Deletes {
     pub(super) confirmed: BTreeSet<RelPath>,
     /// Number of files that may still be deleted without confirmation.
     ///
-    /// Deletions use up the allowance. An unlimited permission, for example in a service file, would also permit every later mistake.
+    /// The allowance is a count and not a flag, because a permanent flag (in a service file, for example) would also permit every later
+    /// mistake.
     allowance: usize,
 }
 
@@ -46,7 +47,7 @@ impl Deletes {
         self.confirmed.extend(self.held.iter().cloned());
     }
 
-    /// Decides whether deleting the files in `gone` needs confirmation. `files` is the total number of files, including `gone`. If
+    /// Decides whether deleting the files in `deleted` needs confirmation. `files` is the total number of files before the deletion. If
     /// `was_held` is true, the deletion was held before and stays held, even if many files were added since.
     ///
     /// Files that were created and deleted within the window do not count, because editors do that all the time.

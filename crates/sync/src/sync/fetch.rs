@@ -23,7 +23,7 @@ const MAX_ONE_STEP_SIZE: u64 = 8 << 20;
 const BYTES_PER_STEP: u64 = 16 << 20;
 /// Maximum number of requested bytes in flight per peer. The window must keep the peer busy while the next request travels.
 const WINDOW: u64 = 8 << 20;
-/// Maximum number of unrequested small contents that are buffered until their events are processed.
+/// Maximum number of small contents that peers have pushed without a request, and that are buffered until their events are processed.
 const MAX_BUFFERED: usize = 4096;
 /// A download is flushed after this many bytes, so that the final flush does not block other work for long.
 const FLUSH_BYTES: u64 = 64 << 20;
@@ -33,7 +33,6 @@ const BACKGROUND_FLUSH_BYTES: u64 = 8 << 20;
 /// Error message for a path whose content cannot be fetched.
 pub(super) const UNAVAILABLE: &str = "no connected peer has its content";
 
-/// State of all downloads in progress.
 pub(super) struct Fetches<F: FileSystem> {
     /// Small contents that were received and are not installed yet.
     buffered: BTreeMap<ContentId, Bytes>,
@@ -51,12 +50,10 @@ pub(super) struct Fetches<F: FileSystem> {
 }
 
 impl<F: FileSystem> Fetches<F> {
-    /// Returns true if any path is waiting for content.
     pub(super) fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Returns true if any path is waiting for this content.
     pub(super) fn waits_for(&self, content: ContentId) -> bool {
         self.waiting.contains_key(&content)
     }
@@ -218,7 +215,7 @@ impl<F: FileSystem> Fetches<F> {
             None => Some(Manifest::default()),
         };
         let Some(manifest) = like.and_then(|like| like.patched(difference)) else {
-            // The base of the difference was removed in the meantime, so request the full manifest.
+            // The manifest on which the difference is based was removed in the meantime, so request the full manifest.
             if let Some(assembly) = self.large.get_mut(&content) {
                 (assembly.basis, assembly.manifest_from) = (None, None);
             }
@@ -457,7 +454,7 @@ impl<F: FileSystem> Fetches<F> {
                 if matches!(old, Some((_, _, true))) && !self.has_chunk(shared, &assembly.file, chunk, &range)? {
                     assembly.basis_ranges.clear();
                     assembly.unchecked.push((chunk, range)); // the store may have the chunk
-                    assembly.dirty_len = assembly.size; // zero chunks must also overwrite the bad data
+                    assembly.dirty_len = assembly.size; // the range holds bad data, so later chunks of zeros cannot be left as holes
                     continue;
                 }
                 copied.push((chunk, range));
@@ -479,7 +476,7 @@ impl<F: FileSystem> Fetches<F> {
             copied.into_iter().for_each(|(chunk, range)| assembly.want(chunk, range));
             assembly.basis_ranges.clear();
             assembly.basis = None;
-            assembly.dirty_len = assembly.size; // zero chunks must also overwrite the bad data
+            assembly.dirty_len = assembly.size; // the file holds bad data, so chunks of zeros cannot be left as holes
             shared.touch(path);
         }
         self.flush_if_due(shared, assembly)
@@ -596,7 +593,7 @@ impl<F: FileSystem> Fetches<F> {
             return Ok(Some(temp));
         }
         if *size > WHOLE && is_staged {
-            self.wait_for(path, *content); // copy from the other path after its install
+            self.wait_for(path, *content); // wait until the other path is installed, and then copy its file
             return Ok(None);
         }
         let bytes = match self.buffered.get(content) {
@@ -615,7 +612,8 @@ impl<F: FileSystem> Fetches<F> {
             Some(bytes) => shared.disk.write_at(&file, bytes, 0).map(|()| true),
             None => self.copy_from_local_file(shared, *content, &temp, &file),
         };
-        // The owner needs access to reopen and flush the file. The mode exposes nothing, because other users cannot enter the directory.
+        // The owner needs read and write access to reopen and flush the file. Other users cannot enter the temporary directory, so the mode
+        // exposes nothing.
         let ready = if mode & 0o600 == 0o600 { *mode } else { 0o600 };
         let written =
             written.and_then(|is_written| shared.disk.set_attributes(&file, ready, *mtime).map(|()| is_written));
@@ -673,7 +671,6 @@ fn id_of(bytes: &[u8]) -> ChunkId {
     ChunkId(blake3::hash(bytes).into())
 }
 
-/// Returns the manifest of a content that consists of one chunk.
 fn single_chunk_manifest(bytes: &[u8]) -> Manifest {
     Manifest { chunks: vec![(id_of(bytes), bytes.len() as u32)] }
 }

@@ -32,8 +32,8 @@ pub(super) struct Installer {
     pub(super) available: Vec<Available>,
     /// Replaced or deleted files whose move to the store failed, as (temporary path, original path, index entry, successor content).
     unstored: Vec<(RelPath, RelPath, IndexEntry, Option<ContentId>)>,
-    /// Directories whose names this file system would alter. They are not retried, because each attempt would wake the watcher and so
-    /// trigger another attempt.
+    /// Directories whose names this file system would alter. Their creation is not retried, because each attempt would cause a watcher
+    /// event that triggers the next attempt.
     unstorable: BTreeSet<RelPath>,
     /// Time at which the engine renamed each file into place. The watcher reports these renames like local changes.
     pub(super) installed_at: BTreeMap<RelPath, Time>,
@@ -60,7 +60,6 @@ pub(super) enum Available {
 }
 
 impl Installer {
-    /// Returns true if this content is staged for any path.
     pub(super) fn has_staged(&self, content: ContentId) -> bool {
         self.staged_with(content).is_some()
     }
@@ -372,8 +371,8 @@ impl Installer {
         }
     }
 
-    /// Indexes an installed entry and notifies the user. `ready` is the stamp from before the rename, which reveals a write just after the
-    /// install.
+    /// Indexes an installed entry and notifies the user. `ready` is the file's metadata from before the rename. A difference from it shows
+    /// that a program wrote the file just after the install.
     fn record_installed<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,

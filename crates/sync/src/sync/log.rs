@@ -52,12 +52,10 @@ struct Frame {
     len: u32,
 }
 
-/// An error while opening or reading the log.
 #[derive(Debug, Error)]
 pub enum LogError {
     #[error(transparent)]
     Disk(#[from] io::Error),
-    /// A log file is corrupt.
     #[error("{file}: {why}")]
     Damaged {
         file: RelPath,
@@ -127,7 +125,6 @@ impl<F: FileSystem> Log<F> {
         disk.set_len(&self.file, self.len)
     }
 
-    /// Flushes the log to disk.
     pub(super) fn sync(&mut self, disk: &F) -> io::Result<()> {
         if self.durable < self.len {
             disk.sync(&self.file)?;
@@ -140,7 +137,6 @@ impl<F: FileSystem> Log<F> {
         self.batches.len()
     }
 
-    /// Returns the text of the batch with the given number.
     pub(super) fn read(&mut self, disk: &F, batch: usize) -> io::Result<Bytes> {
         let (start, len) = self.batches[batch];
         if batch >= self.packed {
@@ -205,9 +201,6 @@ impl<F: FileSystem> Log<F> {
 }
 
 /// Reads the log without modifying it, even while another process is writing it. If `is_strict` is true, verifies every signature.
-///
-/// # Errors
-/// Fails if the log is damaged or cannot be read.
 pub fn read_log<F: FileSystem>(disk: &F, is_strict: bool) -> Result<History, LogError> {
     let (mut history, mut places, path) = (History::new(), Vec::new(), active_path());
     // Read the active file first. If it is compressed concurrently, its batches are then read twice instead of being missed.
@@ -222,9 +215,6 @@ pub fn read_log<F: FileSystem>(disk: &F, is_strict: bool) -> Result<History, Log
 }
 
 /// Returns the total size of the log files in bytes.
-///
-/// # Errors
-/// Returns disk errors.
 pub fn log_bytes<F: FileSystem>(disk: &F) -> io::Result<u64> {
     let packed = (1..).map_while(|number| disk.find(&packed_path(number)).transpose());
     let live = disk.find(&active_path()).transpose();

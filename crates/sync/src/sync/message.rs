@@ -51,7 +51,6 @@ pub enum Message {
         chunk: ChunkId,
         len: u32,
     },
-    /// The bytes of a requested chunk.
     Chunk(Bytes),
     /// Error response: the sender does not have the requested content.
     Lacking(ContentId),

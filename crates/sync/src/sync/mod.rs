@@ -128,9 +128,6 @@ const REPLACED_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 impl<F: FileSystem> Engine<F> {
     /// Opens the directory and schedules a full scan.
-    ///
-    /// # Errors
-    /// Fails if the log is damaged or cannot be read.
     pub fn open(disk: F, key: SigningKey, life: Life, clock: Clock) -> Result<Self, LogError> {
         let author = Author { device: DeviceId(key.verifying_key().to_bytes()), incarnation: life.incarnation };
         match disk.make_directory(&RelPath::private("tmp"), 0o700) {
@@ -150,8 +147,8 @@ impl<F: FileSystem> Engine<F> {
         let (rules, bad_rules) = IgnoreRules::read(&disk)?;
         let mut wanted = InstallQueue::default();
         wanted.extend(history.take_changed());
-        // Also queue indexed paths that are not in the tree, because an obsolete conflict copy has no event that would queue it. The index
-        // and the tree are both sorted by path.
+        // Also queue the indexed paths that are not in the tree. An obsolete conflict copy has no event of its own, so nothing else would
+        // queue it. The index and the tree are both sorted by path.
         let mut tree = history.tree().iter().map(|(path, _)| path).peekable();
         wanted.extend(index.range(&RelPath::root()).filter_map(|(path, known)| {
             while tree.next_if(|at| *at < path).is_some() {}
@@ -426,7 +423,7 @@ impl<F: FileSystem> Engine<F> {
         if self.is_idle && keep_copies::copy_some(&mut self.shared)? {
             return Ok(true);
         }
-        // Combine permissions only while a peer is in sync, because that peer cannot have a later change of these files.
+        // Merge permission changes only while some peer is in sync. That peer then has no later change of these files that is unknown here.
         if self.shared.peers.keys().any(|peer| self.is_in_step(*peer)) {
             let combined = permissions::combine(&self.shared);
             return Ok(!combined.is_empty() && self.shared.publish_before_install(combined)?.is_ok());
@@ -434,8 +431,8 @@ impl<F: FileSystem> Engine<F> {
         Ok(false)
     }
 
-    /// Removes paths from the index that have been unreadable since a power failure, because they may have lost data. When such a path
-    /// becomes readable, a missing file does not count as deleted, and a local file does not overwrite the version of the peers.
+    /// Removes the paths from the index that have been unreadable since a power failure, because they may have lost data. When such a path
+    /// becomes readable again, a missing file is not treated as deleted, and an existing file does not overwrite the version of the peers.
     fn unindex_unreadable_paths(&mut self) {
         let unread: Vec<_> = self
             .shared
@@ -512,7 +509,6 @@ impl<F: FileSystem> Engine<F> {
         self.shared.index.save(&self.shared.disk, self.shared.indexed_events(), !self.shared.is_recovering) // the next run redoes an unfinished recovery
     }
 
-    /// Returns the next notice for the user.
     pub fn next_notice(&mut self) -> Option<Notice> {
         self.shared.notices.pop_front()
     }

@@ -8,10 +8,7 @@ use netbelt_machines::protocol::Time;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// The log ended with an incomplete batch, which was truncated. No peer had received that batch.
-    Cut {
-        /// Number of bytes removed.
-        bytes: u64,
-    },
+    Cut { bytes: u64 },
     /// A local change was published to the peers.
     Sent {
         path: RelPath,
@@ -50,11 +47,7 @@ pub enum Notice {
     /// A peer treats this directory as read-only and ignores its changes.
     ReadOnly { peer: DeviceId },
     /// A peer violated the protocol and is disconnected.
-    Offence {
-        peer: DeviceId,
-        /// Description of the violation.
-        what: String,
-    },
+    Offence { peer: DeviceId, what: String },
     /// Changes from a read-only device were rejected.
     Refused { device: DeviceId },
     /// An ignore file contains an invalid rule.
@@ -66,11 +59,8 @@ pub enum Notice {
     Reborn { incarnation: u64 },
     /// The full scan after a power failure is complete. If the engine stops before this notice, the next run must repeat the recovery.
     Recovered,
-    /// A file was recovered that the user saved just as the previous run was killed. Its original name is lost.
-    Rescued {
-        /// New path of the file.
-        path: RelPath,
-    },
+    /// The engine rescued a file that the user saved just as the previous run was killed. The original name of the file is lost.
+    Rescued { path: RelPath },
     /// An old version was restored.
     Restored { path: RelPath },
     /// An old version could not be restored.
@@ -83,7 +73,6 @@ pub enum Notice {
     },
     /// A clean-up of old versions has finished.
     Cleaned {
-        /// Number of old versions removed.
         contents: usize,
         /// Total size of the removed versions.
         bytes: u64,
@@ -93,10 +82,7 @@ pub enum Notice {
         is_dry: bool,
     },
     /// Contents were erased from the store because a user ran `forget`.
-    Forgotten {
-        /// Number of contents erased.
-        contents: usize,
-    },
+    Forgotten { contents: usize },
     /// An author wrote two different successors of one event, because its directory was copied or restored. Both branches are valid.
     Forked { device: DeviceId },
     /// The engine has no work left.

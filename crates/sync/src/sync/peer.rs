@@ -8,7 +8,6 @@ use super::message::Message;
 use crate::merge::{ChunkId, ContentId, EventId};
 use netbelt_machines::protocol::Time;
 
-/// The access rights of a peer to this directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// The peer receives all changes, and its own changes are accepted.
@@ -17,10 +16,10 @@ pub enum Access {
     ReadOnly,
 }
 
-/// Maximum number of rejected event chains per peer. An honest device has one chain, plus one for each restart from a copy or backup.
+/// Maximum number of rejected event chains per peer. A well-behaved device has one chain, plus one for each restart from a copy or backup.
 const MAX_REJECTED_CHAINS: usize = 1000;
 
-/// If a peer with open requests sends nothing for this time, it may be suspended, so the requests go to other peers.
+/// A peer that has open requests and sends nothing for this time may be suspended. Its requests then go to other peers.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Default)]

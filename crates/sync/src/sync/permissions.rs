@@ -48,8 +48,8 @@ fn with_permissions<F: FileSystem>(shared: &Shared<F>, edit: &Event, other: &Eve
         let before = &event.change.entry;
         matches!(before, Some(before @ Entry::File { mode: old, .. }) if before.is_alike(after) && old == mode && old != new_mode)
     };
-    // Walk back through the history, because the editing peer may have saved several times. Stop at an event that replaces different
-    // contents, because it is based on only one of them, and the others must stay as conflict copies.
+    // Walk back through the history, because the editing peer may have saved several times. Give no result if an event replaces versions
+    // with different contents. Such an event is based on only one of them, and the others must stay as conflict copies.
     let mut replaced = edit.change.replaces.clone();
     loop {
         let versions: Vec<_> = replaced.iter().filter_map(|id| shared.history.get(id)).collect();

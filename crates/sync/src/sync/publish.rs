@@ -30,9 +30,11 @@ fn pair_renames(found: &BTreeMap<RelPath, LocalChange>) -> Vec<(&RelPath, &Local
     rest.flat_map(|(path, found)| [Some((path, found)), first(found)]).flatten().collect()
 }
 
-/// Flushes the changed files and directories before their events are published. Otherwise, a new file that is lost in a power failure would
-/// appear deleted. A reverted rename would also lose the file, because the new name would appear deleted and the peers have already deleted
-/// the old name.
+/// Flushes the changed files and directories before their events are published. Without the flush, a power failure could delete files on
+/// all peers in two ways:
+///
+/// - A new file is lost, and the next scan reports it as deleted.
+/// - A rename is reverted. The next scan reports the new name as deleted, and the peers have already deleted the old name.
 fn flush_changes<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, LocalChange>) -> io::Result<()> {
     let is_new = |found: &LocalChange| matches!(found.entry, Some(Entry::File { .. })) && found.from.is_none();
     let files: Vec<_> = found.iter().filter(|(_, found)| is_new(found)).map(|(path, _)| path).collect();

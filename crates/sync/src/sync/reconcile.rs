@@ -122,7 +122,7 @@ impl<F: FileSystem> Engine<F> {
         match done {
             Ok(StepOutcome::Applied) => {
                 self.shared.troubles.remove(path);
-                self.shared.todo.wanted.wake(path); // another path may have needed the content earlier
+                self.shared.todo.wanted.wake(path); // the step is done, so the path must not stay blocked on its content
             }
             Ok(StepOutcome::NeedsContent) => {
                 if !self.plan.changed.contains(path) {
@@ -290,7 +290,8 @@ impl<F: FileSystem> Engine<F> {
             self.unstage(path);
             let other = if *size > WHOLE { self.installer.staged_with(*content).cloned() } else { None };
             let is_staged = other.as_ref().is_some_and(|other| steps.iter().any(|step| path_of(step) == other));
-            // Take over the staged file of the other path, because that path may never be installed, for example after a case conflict.
+            // Take the staged file from the other path instead of waiting for it. That path may never be installed, for example after a
+            // case conflict.
             if let Some(other) = other.filter(|_| !is_staged) {
                 self.fetches.wait_for(path, *content);
                 self.unstage(&other);
@@ -366,7 +367,6 @@ fn must_skip<F: FileSystem>(shared: &Shared<F>, step: &Step) -> bool {
     shared.deletes.held.contains(path) || shared.rules.is_ignored(path, entry.is_directory())
 }
 
-/// Returns the paths that a step changes.
 fn paths_of(step: &Step) -> impl Iterator<Item = &RelPath> {
     let from = if let Step::Move { from, .. } = step { Some(from) } else { None };
     [path_of(step)].into_iter().chain(from)

@@ -145,7 +145,7 @@ fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexE
     gone.try_fold(true, |is_kept, (chunk, _)| Ok(is_kept && shared.store.has_chunk(&shared.disk, *chunk)?))
 }
 
-/// Returns true if the engine moved the indexed file to another path in `begun`.
+/// Returns true if the engine moved the indexed file to another path in `unfinished`.
 fn is_moved<F: FileSystem>(
     shared: &mut Shared<F>,
     path: &RelPath,

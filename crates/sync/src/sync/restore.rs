@@ -52,9 +52,6 @@ impl Restorer {
 
 impl<F: FileSystem> Engine<F> {
     /// Starts restoring `path` to the old version `entry`. The result is reported as [`Notice::Restored`] or [`Notice::NotRestored`].
-    ///
-    /// # Errors
-    /// Returns disk errors.
     pub fn restore(&mut self, path: RelPath, entry: Entry) -> io::Result<()> {
         if self.is_held_back(&path) {
             // The deletion was a mistake, so cancel it without publishing a tombstone.
@@ -74,9 +71,6 @@ impl<F: FileSystem> Engine<F> {
 
     /// Checks a file for silent corruption, where the metadata is unchanged but the hash differs. Returns the correct entry if the file is
     /// corrupt. Corruption is not published as a change.
-    ///
-    /// # Errors
-    /// Fails if the store cannot be written.
     pub fn find_damage(&mut self, path: &RelPath) -> io::Result<Option<Entry>> {
         let Some(known) = self.shared.entry_if_unchanged(path).ok().flatten() else { return Ok(None) };
         let Entry::File { content, size, mode, mtime } = known.on_disk.entry else { return Ok(None) };
@@ -105,9 +99,6 @@ impl<F: FileSystem> Engine<F> {
     }
 
     /// Starts fetching an old content from a peer into the store. The result is reported as [`Notice::Brought`].
-    ///
-    /// # Errors
-    /// Returns disk errors.
     pub fn bring(&mut self, content: ContentId, size: u64) -> io::Result<()> {
         let entry = Entry::File { content, size, mode: 0o600, mtime: self.shared.clock.wall };
         let path = RelPath::private(&format!("brought/{content}")); // a placeholder that never exists on the disk

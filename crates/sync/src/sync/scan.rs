@@ -25,7 +25,7 @@ const NO_DISK: &str = "it is on another file system than before, and its files a
                                  back. To delete them everywhere, remove the directory";
 /// Maximum time to wait for more files to disappear, so that related deletions are evaluated together.
 const DELETE_WINDOW: Duration = Duration::from_secs(2);
-/// Replaces `DELETE_WINDOW` once `MANY_MISSING` files are missing, because a mass deletion may be in progress.
+/// The longer delete window that applies once `MANY_MISSING` files are missing, because a mass deletion may be in progress.
 const MASS_DELETE_WINDOW: Duration = Duration::from_secs(60);
 const MANY_MISSING: usize = 10;
 /// Maximum time to wait for a program to finish writing a file, because some programs never stop.
@@ -40,7 +40,6 @@ const BYTES_PER_STEP: usize = 4 << 20;
 /// Maximum number of paths that are checked before other work can run.
 const PATHS_PER_STEP: usize = 256;
 
-/// A large file that is being hashed.
 pub(super) struct Hashing<F: FileSystem> {
     path: RelPath,
     file: F::File,
@@ -440,9 +439,9 @@ impl<F: FileSystem> Scanner<F> {
         if shared.rules.is_ignored(path, known.on_disk.entry.is_directory()) {
             return;
         }
-        // Fetch the file again if it may be missing because of an incomplete backup, or because it was not flushed before a power failure.
-        // Also publish no tombstone if peers have already deleted the path, unless the local version is still in the tree as a conflict
-        // copy.
+        // Publish no tombstone in two cases:
+        // - The file may be missing because of an incomplete backup or a power failure. It is then fetched again.
+        // - Peers have already deleted the path, and the local version is not in the tree as a conflict copy.
         let is_lost = shared.is_copy || shared.may_have_lost_writes() && known.is_unflushed;
         if is_lost || tree.at(path).is_none() && !shared.is_live_version(known) {
             // Check the children separately, because the user may have deleted them.
@@ -552,8 +551,7 @@ impl<F: FileSystem> Scanner<F> {
                 }
             }
         }
-        // Unflushed files in a deleted or renamed directory may have been lost in the power failure before the user's change. Fetch them
-        // again.
+        // A power failure may have lost unflushed files before the user deleted or renamed their directory. Fetch these files again.
         let is_lost = |path: &RelPath| {
             shared.may_have_lost_writes()
                 && shared.index.get(path).is_some_and(|known| known.is_unflushed)

@@ -19,13 +19,13 @@ pub(super) struct Rights {
     access: BTreeMap<DeviceId, Access>,
     /// Rejected events of read-only devices, with their authors and sequence numbers.
     rejected: BTreeMap<EventId, (Author, u64)>,
-    /// For each read-only author, the sequence number up to which its events are accepted, because a device with write access built on
-    /// them.
+    /// For each read-only author, the sequence number up to which its events are accepted. An event is accepted if a device with write
+    /// access has made a change that depends on it.
     adopted: BTreeMap<Author, u64>,
 }
 
 impl Rights {
-    /// Returns the read-only device because of which the batch is rejected, or `None` if the batch is allowed.
+    /// Returns `None` if the batch is allowed. Otherwise, returns the read-only device that wrote or relayed the batch.
     fn read_only_source<F: FileSystem>(&self, shared: &Shared<F>, from: DeviceId, batch: &Batch) -> Option<DeviceId> {
         let Event { author, seq, .. } = &batch.events[0];
         let may_only_read = |device| self.access.get(&device) == Some(&Access::ReadOnly);
@@ -51,7 +51,7 @@ impl Rights {
             let access = of(&self.access, id);
             if access != of(&before, id) {
                 peer.send(Message::Settled(access_mark(access)));
-                peer.last_sent_digest = None; // resend the state: first-release peers mistake the mark for it
+                peer.last_sent_digest = None; // resend the real digest, because first-release peers mistake `access_mark` for it
             }
         }
         if !self.rejected.is_empty() {
@@ -92,7 +92,7 @@ impl Rights {
             shared.notices.push_back(Notice::Refused { device: of });
             return Ok(Ok(()));
         }
-        // If a device with write access built on rejected events, accept those events and their predecessors.
+        // If a change by a device with write access depends on rejected events, accept those events and their predecessors.
         let replaced = batch.events.iter().flat_map(|event| &event.change.replaces);
         let adopted: Vec<_> =
             batch.events[0].prev.iter().chain(replaced).filter_map(|id| self.rejected.get(id)).collect();
@@ -160,9 +160,6 @@ impl Rights {
 
 impl<F: FileSystem> Engine<F> {
     /// Returns the next message for a peer, short messages first. Call this only when the connection is ready to send.
-    ///
-    /// # Errors
-    /// Fails if the log cannot be read.
     pub fn next_message(&mut self, to: DeviceId) -> io::Result<Option<Message>> {
         next_message(&mut self.shared, to)
     }
@@ -325,9 +322,6 @@ const MAX_REJECTED_EVENTS: usize = 1 << 20;
 const MAX_CHUNK_REQUESTS: usize = 4096;
 
 /// Returns the next message for a peer, in this order of priority: short messages, responses, batches, chunks.
-///
-/// # Errors
-/// Fails if the log cannot be read.
 fn next_message<F: FileSystem>(shared: &mut Shared<F>, to: DeviceId) -> io::Result<Option<Message>> {
     loop {
         let Some(peer) = shared.peers.get_mut(&to) else { return Ok(None) };
@@ -460,8 +454,8 @@ pub(super) fn is_fully_installed<F: FileSystem>(shared: &Shared<F>) -> bool {
     shared.todo.wanted.is_empty() && shared.deletes.held.is_empty()
 }
 
-/// Sends `Settled` to each peer if the state has changed since the last `Settled`. The receiver retries its failed requests, so repeating
-/// an unchanged state would make two peers that lack the same content loop forever.
+/// Sends `Settled` to each peer if the state has changed since the last `Settled`. An unchanged state must not be repeated, because each
+/// `Settled` makes the receiver retry its failed requests. Two peers that lack the same content would loop forever.
 pub(super) fn send_settled<F: FileSystem>(shared: &mut Shared<F>) {
     let (has_all, version) = (is_fully_installed(shared), shared.index.version());
     for peer in shared.peers.values_mut() {

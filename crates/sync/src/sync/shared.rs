@@ -70,7 +70,6 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) log: Log<F>,
     /// The last scanned state of the disk.
     pub(super) index: Index<F>,
-    /// Old versions.
     pub(super) store: Store,
     pub(super) rules: IgnoreRules,
     pub(super) buffer: Vec<u8>,
@@ -110,8 +109,8 @@ pub(super) struct Shared<F: FileSystem> {
 impl<F: FileSystem> Shared<F> {
     /// Records an error at a path and schedules a retry. The user is notified once per distinct error.
     pub(super) fn trouble(&mut self, path: RelPath, why: &io::Error) {
-        // Free space only if the OS reported a full disk, or if copies use space. Removing old versions does not help a file that is too
-        // large for the disk.
+        // Free space only if the OS reported a full disk, or if copies use space. If the engine itself found a file too large for the disk,
+        // removing old versions would not help.
         let is_full = matches!(why.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         self.needs_space |= is_full && (why.raw_os_error().is_some() || self.copies.uses_space());
         match why.kind() {
@@ -122,7 +121,7 @@ impl<F: FileSystem> Shared<F> {
         }
     }
 
-    /// Like [`Self::trouble`], but takes a message instead of an I/O error.
+    /// Like `record_error`, but takes a message instead of an I/O error.
     pub(super) fn trouble_because(&mut self, path: RelPath, why: impl Into<String>) {
         let (now, why) = (self.clock.now, why.into());
         let before = self.troubles.get(&path);
@@ -262,8 +261,8 @@ impl<F: FileSystem> Shared<F> {
         self.todo.recheck(self.clock.now, path);
     }
 
-    /// Schedules a check of a path that a program may be writing. An existing check is left alone, because otherwise each attempt to copy
-    /// the file would restart the check, and it would never finish.
+    /// Schedules a check of a path that a program may be writing. Keeps any existing check. Otherwise, each attempt to copy the file would
+    /// restart the check, and the check would never finish.
     pub(super) fn touch(&mut self, path: RelPath) {
         if !self.todo.checks.contains_key(&path) {
             self.todo.schedule_check(self.clock.now, path, Writer::MayWrite);
@@ -319,7 +318,7 @@ impl<F: FileSystem> Shared<F> {
     /// Publishes changes that are not on the disk yet and will be installed later. The inner error means that the disk is full and nothing
     /// was published.
     pub(super) fn publish_before_install(&mut self, changes: Vec<Change>) -> io::Result<io::Result<()>> {
-        // Mark the index first. Otherwise, recovery after a crash would assume that these events had already been applied to the disk.
+        // Mark the index first, or crash recovery would assume that these events had already been applied to the disk.
         if let Err(error) = self.index.save(&self.disk, self.indexed_events().and(Some(usize::MAX)), false) {
             return Ok(Err(error));
         }
@@ -370,7 +369,8 @@ impl<F: FileSystem> Shared<F> {
         true
     }
 
-    /// Decides whether deleting the files in `gone` needs confirmation. If so, marks the files as held in the index and notifies the user.
+    /// Decides whether deleting the files in `deleted` needs confirmation. If so, marks the files as held in the index and notifies the
+    /// user.
     pub(super) fn judge_deletion(&mut self, gone: &BTreeSet<RelPath>, files: usize) -> Verdict {
         let was_held = gone.iter().any(|path| self.index.get(path).is_some_and(|known| known.is_held));
         let verdict = self.deletes.judge(self.clock.now, gone, files, was_held);

@@ -21,7 +21,6 @@ pub(super) const INSTALL_RETRY_DELAY: Duration = Duration::from_millis(200);
 pub(super) struct Todo {
     /// Paths to compare with the index.
     pub(super) checks: BTreeMap<RelPath, Check>,
-    /// Directories to list.
     pub(super) listings: BTreeSet<RelPath>,
     /// Local changes that are not published yet.
     pub(super) unpublished: BTreeMap<RelPath, LocalChange>,

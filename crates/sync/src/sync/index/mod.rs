@@ -25,7 +25,7 @@ use record::{Origin, Record, next_frame, put_frame, put_origin, put_placement, p
 const FRAME_BYTES: usize = 1 << 20;
 /// The index file is rewritten when it exceeds its estimated minimum size by this factor.
 const COMPACTION_FACTOR: u64 = 3;
-/// Maximum number of `Origin` records. For older replaced files, the engine finds the event by content instead.
+/// Maximum number of `Origin` records, which map a replaced file to its event. Without a record, the engine finds the event by content.
 const MAX_ORIGINS: usize = 10_000;
 /// First bytes of the index file, which identify its format.
 const MAGIC: &[u8; 8] = b"nbindex1";
@@ -82,9 +82,6 @@ impl<F: FileSystem> Disk for Index<F> {
 
 impl<F: FileSystem> Index<F> {
     /// Loads the index file. Damaged records are dropped, so their paths are scanned again.
-    ///
-    /// # Errors
-    /// Returns disk errors.
     pub(super) fn open(disk: &F) -> io::Result<Self> {
         let path = file();
         let (file, bytes) = match disk.find(&path)? {
@@ -125,7 +122,7 @@ impl<F: FileSystem> Index<F> {
             if placement.is_done(disk)? {
                 index.unindexed_installs.insert(path, placement.entry);
             } else if index.placement_at == last_frame {
-                index.len = last_frame; // drop the record, or the next run would treat it as completed
+                index.len = last_frame; // drop the unfinished placement record, or the next run would treat it as completed
             }
         }
         if index.len == 0 {
@@ -237,13 +234,11 @@ impl<F: FileSystem> Index<F> {
         self.paths.len()
     }
 
-    /// Returns the paths of the files that have this content.
     pub(super) fn with_content(&self, content: ContentId) -> impl Iterator<Item = &RelPath> {
         let from = (content, RelPath::root());
         self.contents.range(from..).take_while(move |(other, _)| *other == content).map(|(_, path)| path)
     }
 
-    /// Returns all indexed paths that have this inode.
     pub(super) fn with_inode(&self, inode: u64) -> impl Iterator<Item = &RelPath> {
         let from = (inode, RelPath::root());
         self.inodes.range(from..).take_while(move |(other, _)| *other == inode).map(|(_, path)| path)
@@ -251,7 +246,7 @@ impl<F: FileSystem> Index<F> {
 
     /// Records that the engine has replaced or deleted the file `was` at this path.
     pub(super) fn record_origin(&mut self, history: &History, path: &RelPath, was: &IndexEntry) {
-        // The base may also contain a deletion that lost a conflict.
+        // Find the event that produced the file. `base` may also contain a deletion that lost a conflict.
         let has_content = |event: &&EventId| {
             history
                 .get(event)
@@ -291,7 +286,6 @@ impl<F: FileSystem> Index<F> {
         self.replaced.extend(replaced);
     }
 
-    /// Returns a counter that increases with every change of the index.
     pub(super) const fn version(&self) -> u64 {
         self.version
     }
@@ -373,7 +367,7 @@ impl<F: FileSystem> Index<F> {
     }
 
     /// Records in the index file that an entry is about to be renamed into place. After a crash, this record shows which version the user
-    /// could have seen. Unsaved records are not written here, because they would cancel the markers from `begin_install`.
+    /// could have seen. This function writes no other pending records, because they would cancel the markers from `begin_install`.
     ///
     /// # Errors
     /// Returns disk errors. The caller must then leave the path unchanged.
@@ -389,9 +383,6 @@ impl<F: FileSystem> Index<F> {
 
     /// Removes the last placement record after a failed rename. Call this before removing the temporary file, or recovery would treat the
     /// placement as completed.
-    ///
-    /// # Errors
-    /// Returns disk errors.
     pub(super) fn cancel_placement(&mut self, disk: &F) -> io::Result<()> {
         disk.set_len(&self.file, self.placement_at)?;
         self.len = self.placement_at;
@@ -413,8 +404,8 @@ impl<F: FileSystem> Index<F> {
         self.is_count_stale = true;
     }
 
-    /// Writes the unsaved changes to the index file. `noted` is the number of log events that the index reflects, if known. If `ends` is
-    /// true, also writes the marker for a clean shutdown.
+    /// Writes the unsaved changes to the index file. `indexed_events` is the number of log events that the index reflects, if known. If
+    /// `is_shutdown` is true, also writes the marker for a clean shutdown.
     ///
     /// # Errors
     /// Returns disk errors. The next call then retries the write.

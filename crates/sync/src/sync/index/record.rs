@@ -98,9 +98,10 @@ impl Placement {
     }
 }
 
-/// The version and the path of a file that the engine replaced or deleted, and that a program may still write to. The content id is not
-/// enough to identify the file, because several files can have the same content. The path is needed because a conflict copy has a different
-/// path from its event.
+/// Identifies the event and the path of a replaced or deleted file, to which a program may still write.
+///
+/// The content id cannot identify the file, because several files can have the same content. The path is stored because a conflict copy is
+/// not at the path of its event.
 pub(in crate::sync) struct Origin {
     pub(in crate::sync) inode: u64,
     pub(in crate::sync) event: EventId,

@@ -25,7 +25,8 @@ fn lost_a_conflict() -> Net {
     net
 }
 
-/// Regression: a batch was logged before the gap in front of it was detected. A peer that was killed at that moment could never restart.
+/// Regression: a peer appended a batch to its log before it noticed that an earlier batch was missing. If it was killed at that moment, it
+/// could never restart.
 #[test]
 fn peer_killed_while_a_batch_is_missing_can_restart() {
     for calls in 0..20 {
@@ -100,8 +101,8 @@ fn edit_after_kill_during_conflict_keeps_the_losing_version() {
     assert!(["zero", "two"].iter().all(|text| all.values().any(|other| other == text)), "{all:?}");
 }
 
-/// Regression: a conflict copy moved to the original path when the winner was deleted, and became a conflict copy again after a local edit.
-/// The index had not recorded the move, so the next run published a tombstone for the copy.
+/// Regression: the winning version was deleted, so the conflict copy moved to the original path. A local edit then made that version a
+/// conflict copy again. The index had not recorded the move, and the next run published a tombstone for the copy.
 #[test]
 fn conflict_copy_moved_just_before_a_kill_is_not_deleted() {
     for heard_after in (0..30).map(|number| 20 * number) {
@@ -277,8 +278,8 @@ fn offline_deletion_of_conflicting_large_file_is_published() {
     assert_eq!(net.agreed().into_keys().collect::<Vec<_>>(), ["a"]);
 }
 
-/// A peer's directory displaces a local file to a conflict copy. The engine is killed before saving its index, and the user then saves the
-/// copy again.
+/// A directory from another peer turns a local file into a conflict copy. The engine is killed before it saves its index, and the user then
+/// saves the copy again.
 #[test]
 fn file_displaced_by_directory_survives_kill_and_resave() {
     let mut net = Net::new(2);

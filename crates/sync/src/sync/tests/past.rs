@@ -321,7 +321,7 @@ fn three_files_with_one_text() -> (Net, [String; 3]) {
     ["a", "one", "two"].iter().for_each(|name| net.save(0, name, "template"));
     net.run(SHORT);
     net.save(1, "a", "winner");
-    // Give `one` a second head: a tombstone that loses against the file of peer 0.
+    // Give the path `one` a second current event: a tombstone that loses against the file of peer 0.
     net.save(1, "one", "brief");
     net.run(SHORT);
     net.remove(1, "one");

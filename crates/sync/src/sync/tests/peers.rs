@@ -76,7 +76,7 @@ fn too_many_rejected_event_chains_are_a_protocol_error() {
     assert_eq!(taken.count(), 1000);
 }
 
-/// Regression: after a writer edited a file from a read-only peer, all later changes of that writer were silently rejected.
+/// Regression: after a peer with write access edited a file from a read-only peer, all its later changes were silently rejected.
 #[test]
 fn writer_can_build_on_changes_of_a_read_only_peer() {
     let mut net = Net::new(3);

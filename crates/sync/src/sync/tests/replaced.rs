@@ -71,8 +71,8 @@ struct Outcome {
     has_replaced: bool,
 }
 
-/// Kills peer 1 after `calls` disk operations, and then overwrites the file as its user. If `again` is set, repeats both after that many
-/// operations of the restart.
+/// Kills peer 1 after `calls` disk operations, and then overwrites the file as the user of peer 1. If `again` is set, kills the restarted
+/// peer after `again` disk operations and overwrites the file a second time.
 fn replace_after_kill(deed: Edit, quirks: Quirks, calls: u64, again: Option<u64>) -> Outcome {
     let mut net = edit_while_disconnected(deed, quirks);
     let new = net.tree(0)["a"].clone();

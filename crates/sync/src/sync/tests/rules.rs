@@ -387,7 +387,8 @@ pub(super) fn net_with_held_deletion() -> Net {
     net
 }
 
-/// Regression: each directory alone was below the threshold for a mass deletion, so restoring the first deleted the second on all peers.
+/// Regression: two directories were held together, but each was below the threshold for a mass deletion. Restoring the first therefore
+/// deleted the second on all peers.
 #[test]
 fn restoring_part_of_a_held_deletion_keeps_the_rest_held() {
     let mut net = net_with_held_deletion();
