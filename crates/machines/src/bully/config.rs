@@ -68,9 +68,6 @@ impl Config {
     }
 
     /// Checks that the settings are consistent. [`Config::lease`] explains why `heartbeat + grace < timeout` is required.
-    ///
-    /// # Errors
-    /// The error names the wrong setting and how to correct it.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let Self { heartbeat, grace, timeout, .. } = *self;
         if self.peers.contains(&self.id) {
@@ -94,9 +91,8 @@ impl Config {
         if mutant!("bully_lease_without_grace") { self.timeout } else { self.timeout - self.grace }
     }
 
-    /// Returns the range of the election timeout, which is how long a follower waits for its leader. The minimum is a tenth above
-    /// `timeout`, to allow for clock drift and for the time to kill a process. The random spread keeps followers from starting elections at
-    /// the same time.
+    /// Returns the range of the election timeout, which is how long a follower waits for its leader. The minimum is `timeout` plus 10 %, to
+    /// allow for clock drift and for the time to kill a process. The random spread keeps followers from starting elections simultaneously.
     pub fn silence(&self) -> RangeInclusive<Duration> {
         self.timeout + self.margin()..=self.timeout + self.timeout / 4
     }

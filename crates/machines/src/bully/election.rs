@@ -9,7 +9,7 @@ use super::types::{Id, Term};
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
-/// Maximum backoff between a bully-elect leader's attempts to step down in favour of a better node that keeps failing to take over.
+/// Maximum backoff before a leader steps down again for a node with a better id that keeps failing to take over.
 const MAX_LEADERSHIP_PAUSE: Duration = Duration::from_mins(5);
 
 impl Bully {
@@ -133,8 +133,8 @@ impl Bully {
         }
     }
 
-    /// Returns true if this leader should step down for a node with a better id. In quorum mode, that node may never win, and each attempt
-    /// stops the leader's command. Therefore the backoff between attempts doubles until another node has become the leader.
+    /// Returns true if this leader should step down for a node with a better id. In quorum mode, the leader doubles a backoff each time,
+    /// because the other node may never win and stepping down always stops the leader's command.
     fn decide_to_yield(&mut self, now: Time) -> bool {
         let pause = match self.yield_backoff {
             _ if !self.config.quorum => return true, // in classic mode, the better node becomes the leader anyway
@@ -161,8 +161,8 @@ impl Bully {
         }
     }
 
-    /// Continues the election once no response from a better peer is pending. In classic mode, this node becomes the leader. In quorum
-    /// mode, it requests votes if a majority has granted the pre-vote.
+    /// Continues the election once no response from a peer with a better id is pending. In classic mode, this node becomes the leader. In
+    /// quorum mode, it requests votes if a majority has granted the pre-vote.
     fn advance_election(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Candidate { reason, pending, grants } = &self.role else { return };
         let reason = *reason;
@@ -201,7 +201,6 @@ impl Bully {
         self.send(from, Body::Promise { sent }, out);
     }
 
-    /// Counts a vote if it is for this candidate's current term.
     pub(super) fn on_vote(&mut self, now: Time, from: Id, term: Term, sent: Time, out: &mut Effects<Self>) {
         let is_current_term = term == self.term();
         if let Role::AwaitingVotes { votes, .. } = &mut self.role

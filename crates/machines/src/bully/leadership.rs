@@ -50,7 +50,6 @@ impl Bully {
         }
     }
 
-    /// Returns the heartbeat message for the current role.
     pub(super) const fn heartbeat_body(&self, now: Time) -> Body {
         match self.role {
             Role::Leader { reason, .. } => Body::Coordinator { sent: now, reason },
@@ -129,8 +128,8 @@ impl Bully {
         }
     }
 
-    /// Handles a leader's heartbeat in quorum mode. Follows the leader and extends its lease, unless this node has voted in a later term.
-    /// If this node has a better id and reaches a majority, it also asks the leader to step down.
+    /// Handles a leader's heartbeat in quorum mode. This node follows the leader and extends its lease, unless this node has voted in a
+    /// later term. A node that has a better id and reaches a majority also asks the leader to step down.
     pub(super) fn on_coordinator(
         &mut self,
         now: Time,
@@ -185,7 +184,8 @@ impl Bully {
         }
     }
 
-    /// Steps down at the application's request. The node starts no election for `rest`, and at least until its peers can elect a leader.
+    /// Steps down at the application's request. The node then starts no election for the duration `rest`, or for the time that its peers
+    /// need to elect a leader if that is longer.
     pub(super) fn resign(&mut self, now: Time, reason: Reason, rest: Duration, out: &mut Effects<Self>) {
         if matches!(self.role, Role::Leader { .. }) {
             let others_need = self.config.grace + self.config.timeout + self.config.margin();

@@ -5,7 +5,6 @@ use std::time::Duration;
 use super::types::{Id, Rule, Term};
 use crate::protocol::Time;
 
-/// A message between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Message {
     /// The sender's current term.
@@ -14,25 +13,22 @@ pub struct Message {
 }
 
 /// Content of a message. The names ELECTION, ANSWER and COORDINATOR come from the textbooks (Coulouris et al., *Distributed Systems*,
-/// §15.3). The paper has a probe, its response and NewCoordinator instead. In quorum mode, the vote request (CLAIM) and the vote (PROMISE)
-/// replace the paper's Halt, and ensure one leader per term.
+/// §15.3). Garcia-Molina's paper has a probe, its response and NewCoordinator instead. In quorum mode, `Claim` (vote request) and `Promise`
+/// (vote) replace the paper's Halt message, and ensure one leader per term.
 ///
 /// Each `sent` field is a time on the clock of the candidate or leader. Responses return it unchanged, and no other node interprets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
-    /// Asks if a node with a better id is alive. In quorum mode, it goes to all peers as a pre-vote, and asks a leader with a worse id to
-    /// step down.
+    /// Asks if a node with a better id is alive. In quorum mode, this message also serves as a pre-vote, and goes to all peers. It then
+    /// also asks a leader with a worse id to step down.
     Election,
     /// Response to `Election` from a node with a better id, which continues the election itself.
     Answer,
-    /// Pre-vote grant: a non-binding response to `Election`. It comes from a node with a better id that cannot be a candidate at the
-    /// moment. In quorum mode, it also comes from every node that would vote for the candidate.
+    /// Pre-vote grant: a non-binding response to `Election`. A node with a better id sends it if that node cannot be a candidate at the
+    /// moment. In quorum mode, every node that would vote for the candidate also sends it.
     Willing,
     /// Vote request for the term of the message (quorum mode only).
-    Claim {
-        /// Send time, by the candidate's clock.
-        sent: Time,
-    },
+    Claim { sent: Time },
     /// Vote: the sender votes for the receiver (quorum mode only). For one timeout after the request, the sender votes for no other node.
     Promise {
         /// Send time of the vote request.
@@ -40,7 +36,6 @@ pub enum Body {
     },
     /// Announces that the sender is the leader of the term. The leader repeats this message as its heartbeat.
     Coordinator {
-        /// Send time, by the leader's clock.
         sent: Time,
         /// Reason why the leader started its election.
         reason: Reason,
@@ -76,7 +71,7 @@ pub enum Reason {
     LostQuorum,
     /// A peer has a higher term than the leader.
     HigherTerm,
-    /// The leader's command was stopped by its guard, or could not be started.
+    /// The leader's command could not be started, or the guard process stopped it.
     CommandLost,
 }
 
@@ -111,7 +106,7 @@ impl Reason {
     }
 }
 
-/// Vote: the only record that a node stores on disk (quorum mode only). Recovery keeps the vote with the highest term.
+/// A vote. This is the only record that a node stores on disk (quorum mode only). Recovery keeps the vote with the highest term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Promise {
     pub term: Term,
@@ -119,7 +114,6 @@ pub struct Promise {
     pub to: Id,
 }
 
-/// Input from the local application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Command {
     /// Makes the leader step down and start no election for at least one timeout. Other nodes ignore this command.
@@ -133,7 +127,6 @@ pub enum Command {
     Ended,
 }
 
-/// Report of the node to the local application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     /// This node has started an election. Retries of a failed election are not reported.
@@ -147,11 +140,7 @@ pub enum Event {
         reason: Reason,
     },
     /// This node has stepped down. The application must stop the leader's command within the grace period.
-    StepDown {
-        /// The term in which this node was the leader.
-        term: Term,
-        reason: Reason,
-    },
+    StepDown { term: Term, reason: Reason },
     /// No message has arrived from the peer within the timeout.
     PeerDown { peer: Id },
     /// A message has arrived from a peer that was down or not yet contacted.
@@ -160,10 +149,12 @@ pub enum Event {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// Sends a heartbeat to all peers.
     Heartbeat,
-    /// Timeout of the current role. A follower waits for the leader's heartbeat, and a candidate for responses. For a leader, the timer
-    /// ends the lease. After a leader steps down, it ends the grace period.
+    /// Timeout of the current role. The role decides what expires:
+    /// - follower: the wait for the leader's heartbeat
+    /// - candidate: the wait for responses
+    /// - leader: the lease
+    /// - former leader: the grace period
     Silence,
 }
 
@@ -172,7 +163,6 @@ pub enum Timer {
 pub enum RoleName {
     /// The node follows a leader or waits for a leader.
     Follower,
-    /// The node has started an election.
     Candidate,
     Leader,
     /// The node has stepped down as the leader, and waits for its command to exit.

@@ -11,7 +11,6 @@ use crate::mutant;
 use crate::protocol::Time;
 use crate::quorum::{majority, reached_by_majority};
 
-/// State machine of one node in the bully election.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Bully {
     pub(super) config: Config,
@@ -34,7 +33,6 @@ pub struct Bully {
     pub(super) counters: Counters,
 }
 
-/// Liveness of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Peer {
     /// Arrival time of the peer's last message. Initially the start time of this node.
@@ -42,7 +40,6 @@ pub(super) struct Peer {
     pub(super) is_alive: bool,
 }
 
-/// The role of a node, with the data of that role.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Role {
     /// Follows `leader`, or waits for a leader. If the timeout expires, the node starts an election and reports `reason`.
@@ -73,9 +70,6 @@ impl Hash for Counters {
 
 impl Bully {
     /// Restores a node from its durable `records`. The record with the highest term becomes the current vote.
-    ///
-    /// # Errors
-    /// Fails if [`Config::validate`] fails.
     pub fn recover(config: Config, records: impl IntoIterator<Item = Promise>) -> Result<Self, ConfigError> {
         config.validate()?;
         let vote = records.into_iter().max_by_key(|vote| vote.term);
@@ -96,8 +90,8 @@ impl Bully {
         })
     }
 
-    /// Marks a node whose data directory is empty and may have been lost. Each lost vote went to a peer that still knows its term.
-    /// Therefore the node does not vote until it has received a message from every peer. Afterwards it votes only in higher terms.
+    /// Marks a node whose data directory is empty, so that it may have lost earlier votes. The node does not vote until it has received a
+    /// message from every peer, because the peers still know the terms of those votes. Afterwards it votes only in higher terms.
     #[must_use]
     pub fn without_memory(mut self) -> Self {
         if self.config.quorum && self.vote.is_none() {
@@ -139,7 +133,6 @@ impl Bully {
         self.vote
     }
 
-    /// Returns the current leader, if known.
     pub fn leader(&self) -> Option<Id> {
         match self.role {
             Role::Follower { leader, .. } => leader.map(|(leader, _)| leader),

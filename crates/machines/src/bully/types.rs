@@ -10,7 +10,6 @@ use thiserror::Error;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id(pub u64);
 
-/// Error for text that is not a valid id.
 #[derive(Debug, Error)]
 #[error("'{0}' is not an ID: write a number from 0 to 18446744073709551615, such as 3")]
 pub struct InvalidId(String);
@@ -64,7 +63,6 @@ impl Rule {
     }
 }
 
-/// Error for text that is not the name of a rule.
 #[derive(Debug, Error)]
 #[error("there is no rule '{0}': the rules are highest and lowest")]
 pub struct UnknownRule(String);

@@ -66,7 +66,8 @@ proptest! {
     }
 }
 
-/// With this seed, the guard stops the command of a paused leader. When the leader resumes, queued acknowledgements renew its lease.
+/// With this seed, the guard process stops the command of a paused leader. When the leader resumes, queued acknowledgements renew its
+/// lease.
 #[test]
 fn leader_steps_down_if_command_was_stopped_during_pause() {
     storm(11191521022525922757, 5, false, Rule::Highest).unwrap();

@@ -43,7 +43,7 @@ pub(crate) struct TestNode {
     command: Option<RunningCommand>,
     /// True if the command has exited and the state machine has not been notified yet. A paused node delays the notification.
     has_unreported_exit: bool,
-    /// Term for which this leader starts a command once its previous command has exited.
+    /// Term for which this leader will start a new command, as soon as its previous command has exited.
     pending_term: Option<Term>,
     /// Tick at which the guard stops the command, unless the lease is renewed.
     guard_deadline: Option<u64>,
@@ -93,7 +93,6 @@ impl Network {
         }
     }
 
-    /// Creates a network and starts all nodes.
     pub(crate) fn started(count: u64, seed: u64, configure: impl Fn(&mut Config)) -> Self {
         let mut network = Self::new(count, seed, configure);
         (1..=count).for_each(|id| network.start(id));
@@ -112,7 +111,6 @@ impl Network {
         self.nodes[&Id(id)].host.as_ref().map(Host::machine)
     }
 
-    /// Returns all nodes that have the leader role.
     pub(crate) fn leaders(&self) -> Vec<u64> {
         let leads = |node: &TestNode| node.host.as_ref().is_some_and(|host| host.machine().role() == RoleName::Leader);
         self.nodes.iter().filter(|(_, node)| leads(node)).map(|(id, _)| id.0).collect()
@@ -261,7 +259,7 @@ impl Network {
             (node.command, node.has_unreported_exit) = (None, true);
         }
         if node.paused_until <= tick && std::mem::take(&mut node.has_unreported_exit) {
-            // The guard may stop the command of a paused leader that still has a majority when it resumes. That leader must step down.
+            // A paused leader may still have a majority when it resumes, although the guard has stopped its command. It must step down.
             let leads = node.host.as_ref().is_some_and(|host| host.machine().role() == RoleName::Leader);
             if leads && node.pending_term.is_none() {
                 self.step(id, Input::Requested(Command::Lose { rest: Duration::ZERO }));

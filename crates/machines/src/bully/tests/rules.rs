@@ -13,7 +13,7 @@ const fn at(ms: u64) -> Time {
     Time::after_epoch(Duration::from_millis(ms))
 }
 
-/// Returns node `id` of a cluster with `of` nodes, started at time 0.
+/// Returns node `id` of a cluster with `size` nodes, started at time 0.
 fn node(id: u64, of: u64, configure: impl Fn(&mut Config)) -> Bully {
     let mut config = Config::new(Id(id), (1..=of).filter(|peer| *peer != id).map(Id));
     configure(&mut config);
