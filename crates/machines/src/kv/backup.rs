@@ -31,7 +31,6 @@ use thiserror::Error;
 
 use crate::defaults::{CHUNK_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
-/// The first bytes of every backup.
 pub const MAGIC: [u8; 8] = *b"netbelt\x1a";
 
 /// The backup format that this version of netbelt writes.
@@ -42,7 +41,6 @@ const HEADER_BYTES: usize = 30;
 /// Maximum length of a chunk. A chunk can exceed `CHUNK_BYTES` by one record, because records are never split.
 const MAX_CHUNK: usize = CHUNK_BYTES + MAX_KEY_BYTES + MAX_VALUE_BYTES + 1024;
 
-/// Identifies the state that a backup contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
     /// The cluster id, or `None` if the cluster was not initialised.
@@ -51,10 +49,8 @@ pub struct Header {
     pub version: u64,
 }
 
-/// The reason why a file is not a valid backup.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum BackupError {
-    /// The file does not start with the magic bytes.
     #[error("it is not a backup of netbelt")]
     Magic,
     /// The file was written by another version of netbelt.
@@ -73,7 +69,7 @@ pub enum BackupError {
     TooLong(u64),
 }
 
-/// Encodes a backup. The caller must write the returned bytes in the order of the calls.
+/// Encodes a backup. The caller must write the returned bytes to the file in the order in which they were returned.
 #[derive(Debug)]
 pub struct Writer {
     chunks: u64,
@@ -114,7 +110,6 @@ impl Writer {
     }
 }
 
-/// A part of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
     /// Always the first part.
@@ -144,15 +139,11 @@ enum Section {
 }
 
 impl Reader {
-    /// Appends the next bytes of the file to the buffer.
     pub fn push(&mut self, bytes: &[u8]) {
         self.buffer.put_slice(bytes);
     }
 
-    /// Returns the next part, or `None` if the buffer does not hold a complete part.
-    ///
-    /// # Errors
-    /// Fails if the bytes are not a valid backup. The reader must not be used after an error.
+    /// Returns the next part, or `None` if the buffer does not hold a complete part. The reader must not be used after an error.
     pub fn next_part(&mut self) -> Result<Option<Part>, BackupError> {
         match self.section {
             Section::Header => self.header(),
@@ -162,10 +153,7 @@ impl Reader {
         }
     }
 
-    /// Checks at the end of the input that the backup was complete.
-    ///
-    /// # Errors
-    /// Fails if the trailer has not been read.
+    /// Checks at the end of the input that the trailer has been read.
     pub fn finish(&self) -> Result<(), BackupError> {
         match self.section {
             Section::Header | Section::Chunks => Err(BackupError::Truncated(self.offset + self.buffer.len() as u64)),

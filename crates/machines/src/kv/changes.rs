@@ -10,7 +10,6 @@ const MAX_CHANGES: usize = 100_000;
 /// Maximum total size of the keys and values in the changes kept for watchers. The oldest changes are dropped first.
 const MAX_CHANGES_BYTES: usize = 32 << 20;
 
-/// A change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     /// Version of the store after this change.
@@ -69,9 +68,6 @@ impl Changes {
     }
 
     /// Returns the changes after version `after`, oldest first. The result is empty if this node has not yet reached `after`.
-    ///
-    /// # Errors
-    /// Fails if some of these changes have been discarded.
     pub fn after(&self, after: u64) -> Result<impl Iterator<Item = &Change>, Gone> {
         let Some(skip) = after.checked_sub(self.base_version) else {
             return Err(Gone { oldest: self.base_version + 1 });

@@ -42,7 +42,7 @@ pub struct SessionRequest {
 }
 
 /// Identifies one request of one client (Raft thesis §6.3). A client numbers its requests in increasing order, and has at most
-/// [`SESSION_WINDOW`](crate::defaults::SESSION_WINDOW) requests in flight.
+/// `SESSION_WINDOW` (8) requests in flight.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId {
     /// Unique name of the client, 1 to [`MAX_CLIENT_BYTES`] bytes long.
@@ -50,7 +50,6 @@ pub struct SessionId {
     pub sequence: u64,
 }
 
-/// A change of the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
     Set {
@@ -70,13 +69,12 @@ pub enum Operation {
     InitCluster {
         /// Random id chosen by the first leader.
         cluster: u64,
-        /// If true, nodes start to record the names of [evicted clients](super::forgotten). A netbelt version without this feature stops at
-        /// this entry.
+        /// If true, nodes start to record the names of [evicted clients](super::forgotten). An older netbelt cannot decode this entry, and
+        /// stops when it applies it.
         keep_forgotten: bool,
     },
 }
 
-/// A precondition of a set or a delete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
     /// The key does not exist.
@@ -96,14 +94,10 @@ pub struct Versioned {
     pub version: u64,
 }
 
-/// The result of applying a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The key was set.
-    Set {
-        /// New version of the key.
-        version: u64,
-    },
+    Set { version: u64 },
     /// The key was deleted, or did not exist.
     Deleted { existed: bool },
     /// The condition did not hold; nothing changed.
@@ -114,7 +108,7 @@ pub enum Outcome {
     /// The request is a retry, and its condition failed on the first attempt. Neither attempt changed anything. The value that the key had
     /// at the first attempt is not stored.
     FailedEarlier,
-    /// The sequence number is too old for its outcome to be still stored. The request is rejected because it may already have been applied.
+    /// The outcome for this sequence number has been discarded. The request is rejected because it may already have been applied.
     Forgotten,
     /// The client's session may have been evicted. The request is rejected because it may already have been applied.
     NameForgotten,
@@ -142,7 +136,6 @@ impl Outcome {
     }
 }
 
-/// The reason why bytes could not be decoded as a request.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum DecodeError {
     /// The request was encoded by another version of netbelt.
@@ -179,7 +172,6 @@ impl SessionRequest {
         Self { session: None, operation }
     }
 
-    /// Encodes the request for a log entry.
     pub fn encode(&self) -> EncodedRequest {
         let client = self.session.as_ref().map_or(0, |session| session.client.len());
         let mut out = BytesMut::with_capacity(10 + client + self.operation.size());
@@ -199,9 +191,6 @@ impl SessionRequest {
     }
 
     /// Decodes the bytes of a log entry without copying them.
-    ///
-    /// # Errors
-    /// Fails if the bytes are malformed, have another format, or exceed a size limit.
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         let format = bytes.try_get_u8()?;
         if format != FORMAT {
@@ -251,7 +240,6 @@ impl TryFrom<Bytes> for EncodedRequest {
 }
 
 impl Operation {
-    /// Returns the key that the operation changes, if any.
     pub const fn key(&self) -> Option<&Bytes> {
         match self {
             Self::Set { key, .. } | Self::Delete { key, .. } => Some(key),

@@ -1,10 +1,10 @@
 //! Forgotten names: the names of clients whose sessions were evicted. A write from such a client must be rejected, because it may be a
 //! retry of a write that was already applied.
 //!
-//! A name of the form `NAME;since=VERSION` states the store version at which the client started to use it. Such names need no memory,
-//! because only the highest evicted `since` version is stored. Every unknown name with this version or a lower one counts as forgotten for
-//! ever. A client that is rejected wrongly chooses a new name with the current version. If `since` is not below the current version, the
-//! client cannot choose a later one, so the name is handled like a plain name.
+//! A client can use a name of the form `NAME;since=VERSION`, where `VERSION` is the store version at which it started to use the name. Such
+//! names need no memory, because only the highest `since` version of any evicted client is stored. From then on, every name without a
+//! session is rejected if its `since` is at most that version. A client that is rejected wrongly chooses a new name with the current
+//! version. If `since` is not below the current version, the client cannot choose a later one, so the name is handled like a plain name.
 //!
 //! A plain name is stored as a fingerprint: 64 bits of its SHA-256. A collision (one pair in 2^64) only causes a wrong rejection. The
 //! latest [`FORGOTTEN_GENERATION`] times [`FORGOTTEN_GENERATIONS`] names are stored, plus up to one more generation. Older names are
@@ -16,7 +16,7 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::{BufMut, Bytes, BytesMut};
 use sha2::{Digest, Sha256};
 
-/// Number of evicted client names in one generation. A full generation is sorted once, and later dropped as a whole.
+/// Number of evicted client names in one generation (a batch of names). A full generation is sorted once, and later dropped as a whole.
 pub(super) const FORGOTTEN_GENERATION: usize = 1 << 18;
 /// Number of full generations of evicted client names that are kept in addition to the current one. They hold the latest million names,
 /// which lasts eleven days at one name per second.
@@ -35,7 +35,7 @@ pub(super) struct Forgotten {
 }
 
 impl Forgotten {
-    /// Rebuilds the set from a snapshot's [`Forgotten::since`] and its fingerprints, which are in the order of [`Forgotten::fingerprints`].
+    /// Rebuilds the set from a snapshot. `fingerprints` must be in the order that [`Forgotten::fingerprints`] returns.
     pub(super) fn restore(since: Option<u64>, fingerprints: &[u64]) -> Self {
         let generations = fingerprints.chunks_exact(FORGOTTEN_GENERATION);
         let young = generations.remainder().iter().copied().collect();
@@ -68,7 +68,6 @@ impl Forgotten {
         self.young.contains(&fingerprint) || self.sealed.iter().any(|generation| contains(generation, fingerprint))
     }
 
-    /// Returns the highest `since` version among the evicted names.
     pub(super) const fn since(&self) -> Option<u64> {
         self.since
     }
@@ -78,7 +77,6 @@ impl Forgotten {
         (self.sealed.iter(), self.young.iter().copied())
     }
 
-    /// Returns the number of stored fingerprints.
     pub(super) fn len(&self) -> usize {
         self.sealed.len() * FORGOTTEN_GENERATION + self.young.len()
     }
@@ -90,7 +88,6 @@ fn seal(generation: impl IntoIterator<Item = u64>) -> Bytes {
     bytes.freeze()
 }
 
-/// Returns true if the sealed `generation` contains `fingerprint`.
 fn contains(generation: &Bytes, fingerprint: u64) -> bool {
     let (fingerprints, _) = generation.as_chunks::<8>();
     fingerprints.binary_search_by_key(&fingerprint, |bytes| u64::from_be_bytes(*bytes)).is_ok()

@@ -8,7 +8,6 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-/// Length of the prefix that a key stores inline.
 const HEAD_BYTES: usize = 16;
 
 /// A map key that sorts in the order of its bytes.

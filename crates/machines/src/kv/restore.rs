@@ -17,18 +17,12 @@ pub struct Restorer {
 }
 
 impl Restorer {
-    /// Decodes the next chunk.
-    ///
-    /// # Errors
-    /// Fails if the chunk is malformed or out of order. The restorer must not be used after an error.
+    /// Decodes the next chunk. The restorer must not be used after an error.
     pub fn push(&mut self, chunk: Bytes) -> Result<(), SnapshotError> {
         self.reader.read(chunk, |key, versioned| self.items.push((key, versioned)))
     }
 
-    /// Returns the restored state.
-    ///
-    /// # Errors
-    /// Fails if chunks are missing, or if two clients have the same name.
+    /// Returns the restored state. Fails if chunks are missing, or if two clients have the same name.
     pub fn finish(self) -> Result<State, SnapshotError> {
         let header = self.reader.check_complete()?;
         let forgotten = header.forgotten.map(|header| Forgotten::restore(header.since, &self.reader.forgotten));

@@ -5,9 +5,10 @@
 //! entries, so all nodes evict the same clients. The names of evicted clients are [recorded](super::forgotten), and their requests are
 //! rejected.
 //!
-//! Older versions of netbelt apply such requests again, so old and new nodes would diverge. A cluster that an older version initialised
-//! therefore records names only after an [`Operation::InitCluster`](super::command::Operation::InitCluster) with `keep_forgotten` set.
-//! Older nodes stop at this entry. Before a cluster is initialised, it accepts fewer than [`MAX_CLIENTS`] writes, so it evicts no client.
+//! Older versions of netbelt apply the requests of evicted clients again, so old and new nodes would diverge. In a cluster that an older
+//! version initialised, names are therefore recorded only after an [`Operation::InitCluster`](super::command::Operation::InitCluster) with
+//! `keep_forgotten` set. An older node stops when it applies this entry. No client is evicted before a cluster is initialised, because
+//! fewer than [`MAX_CLIENTS`] writes are accepted until then.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +38,6 @@ pub struct Sessions {
     forgotten: Option<Forgotten>,
 }
 
-/// The session of one client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Client {
     /// Value of the logical clock at the client's last recorded request.
@@ -56,8 +56,8 @@ pub(super) struct AppliedRequest {
     pub(super) outcome: StoredOutcome,
 }
 
-/// An outcome without the key's value, which may be large. Failed conditions must be stored too, because a delayed duplicate may arrive
-/// when the condition holds, after the client has already received the failure.
+/// An outcome without the key's value, which may be large. Failed conditions are stored too. Otherwise a delayed duplicate could succeed
+/// after the client has already received the failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StoredOutcome {
     Set { version: u64 },
@@ -65,7 +65,6 @@ pub(super) enum StoredOutcome {
     ConditionFailed,
 }
 
-/// The result of looking up a request id in the sessions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Known {
     /// The request is new and must be applied.
@@ -74,7 +73,7 @@ pub enum Known {
     Answered(Outcome),
     /// The request's condition failed on the first attempt, so the request must not be applied.
     Failed,
-    /// The sequence number is too old for its outcome to be still stored.
+    /// The outcome for this sequence number has been discarded.
     Forgotten,
     /// The client's session may have been evicted.
     NameForgotten,
@@ -170,7 +169,6 @@ impl Sessions {
         self.forgotten = None;
     }
 
-    /// Returns the names of evicted clients, or `None` if they are not recorded.
     pub(super) const fn forgotten(&self) -> Option<&Forgotten> {
         self.forgotten.as_ref()
     }
@@ -185,7 +183,6 @@ impl Sessions {
         self.forgotten.as_ref().map_or(0, Forgotten::len)
     }
 
-    /// Rebuilds the sessions from the contents of a snapshot.
     pub(super) fn restore(clock: u64, clients: Vec<(Bytes, Client)>, forgotten: Option<Forgotten>) -> Self {
         let by_age = clients.iter().map(|(name, client)| (client.last_used, name.clone())).collect();
         Self { max_clients: MAX_CLIENTS, clients: clients.into_iter().collect(), by_age, clock, forgotten }
@@ -196,12 +193,10 @@ impl Sessions {
         self.by_age.values().map(|name| (name, &self.clients[name]))
     }
 
-    /// Returns the number of outcomes recorded so far.
     pub(super) const fn clock(&self) -> u64 {
         self.clock
     }
 
-    /// Returns the number of clients that have a session.
     pub fn len(&self) -> usize {
         self.clients.len()
     }

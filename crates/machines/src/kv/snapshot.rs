@@ -53,7 +53,7 @@ pub const FORMAT: u8 = 2;
 /// The older snapshot format, which has no forgotten names.
 const WITHOUT_FORGOTTEN: u8 = 1;
 
-/// Maximum number of forgotten names. The youngest generation is always at least one name short of full, because a full one is sealed.
+/// Maximum number of forgotten names: all full generations, plus the youngest generation, which is never full.
 const MAX_FORGOTTEN: usize = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1) - 1;
 
 /// Size of the header, without the fields of format 2.
@@ -65,7 +65,6 @@ pub(super) const CLIENT_BYTES: usize = 1 + MAX_CLIENT_BYTES + 8 + 9 + 1 + 21 * S
 /// Encoded size of one item, excluding the bytes of its key and value.
 pub(super) const ITEM_BYTES: usize = 2 + 8 + 4;
 
-/// The reason why chunks are not a valid snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum SnapshotError {
     /// The snapshot was written by another version of netbelt.
@@ -79,7 +78,6 @@ pub enum SnapshotError {
     /// Data follows the last record that the header declares.
     #[error("{0} bytes follow the snapshot's last key")]
     TooLong(usize),
-    /// A field has an invalid value.
     #[error("bad {0} in the snapshot")]
     Bad(&'static str),
     /// Some records that the header declares are missing.
@@ -131,10 +129,7 @@ impl Header {
 }
 
 impl Reader {
-    /// Decodes the next chunk, and calls `take` with each key and its value.
-    ///
-    /// # Errors
-    /// Fails if the chunk is malformed or out of order. The reader must not be used after an error.
+    /// Decodes the next chunk, and calls `take` with each key and its value. The reader must not be used after an error.
     pub fn read(&mut self, mut chunk: Bytes, mut take: impl FnMut(Bytes, Versioned)) -> Result<(), SnapshotError> {
         let header = match self.header {
             Some(header) => header,
@@ -171,9 +166,6 @@ impl Reader {
     }
 
     /// Checks that the snapshot is complete, and returns the number of keys.
-    ///
-    /// # Errors
-    /// Fails if chunks are missing.
     pub fn finish(&self) -> Result<u64, SnapshotError> {
         self.check_complete().map(|header| header.keys)
     }
@@ -278,7 +270,6 @@ fn take_client(from: &mut Bytes, clock: u64) -> Result<(Bytes, Client), Snapshot
     Ok((name, Client { last_used, highest_discarded, outcomes }))
 }
 
-/// Appends a key with its value.
 pub(super) fn put_item(out: &mut BytesMut, key: &[u8], versioned: &Versioned) {
     out.put_u16(u16::try_from(key.len()).expect("keys have at most 1024 bytes"));
     out.put_slice(key);

@@ -24,7 +24,6 @@ pub struct State {
 }
 
 impl State {
-    /// Builds a state from the contents of a snapshot.
     pub(super) const fn restore(store: Store, sessions: Sessions, cluster: Option<u64>) -> Self {
         Self { store, sessions, cluster, views: BTreeMap::new(), next_view: 0 }
     }
@@ -69,8 +68,8 @@ impl State {
         }
     }
 
-    /// Returns the outcome for a retry of an operation whose condition failed on the first attempt. If the condition still fails, the
-    /// outcome includes the key's current value, because this value explains the failure equally well.
+    /// Returns the outcome for a retry of an operation whose condition failed on the first attempt. The key's value at that attempt is not
+    /// stored, so the outcome includes the current value if the condition still fails.
     fn fail_again(&self, operation: &Operation) -> Outcome {
         let (Operation::Set { key, condition, .. } | Operation::Delete { key, condition }) = operation else {
             return Outcome::FailedEarlier;
@@ -125,7 +124,6 @@ impl State {
         self.views.get_mut(&id)?.next_chunk(&self.store)
     }
 
-    /// Sets the maximum number of client sessions.
     pub(crate) const fn limit_clients(&mut self, most: usize) {
         self.sessions.set_max_clients(most);
     }
@@ -141,7 +139,6 @@ impl State {
         self.views.remove(&id);
     }
 
-    /// Returns the number of open views.
     pub fn open_views(&self) -> usize {
         self.views.len()
     }

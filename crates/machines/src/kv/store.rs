@@ -10,11 +10,10 @@ use super::command::{Condition, Outcome, Versioned};
 use super::key::{Key, Keyed, Probe};
 use crate::defaults::MAX_LIST_BYTES;
 
-/// Number of versions to skip when the data moves to a new cluster. It exceeds the number of writes that the old cluster can have accepted
-/// since this data: ten thousand per second for more than a day.
+/// Number of versions to skip when the data moves to a new cluster, so that no version of the old cluster is reused. At ten thousand writes
+/// per second, the old cluster would need more than a day to use this many versions.
 const VERSION_GAP: u64 = 1_000_000_000;
 
-/// Keys in order, each with its value and version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store {
     map: BTreeMap<Key, Versioned>,
@@ -24,7 +23,6 @@ pub struct Store {
     bytes: usize,
 }
 
-/// One page of a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
     /// Keys in order.
@@ -145,12 +143,10 @@ impl Store {
         self.map.range::<dyn Keyed, _>((from, Bound::Unbounded)).map(|(key, versioned)| (key.get(), versioned))
     }
 
-    /// Returns the first keys in order, up to a count of `most`.
     pub fn first_keys(&self, most: usize) -> impl Iterator<Item = &Bytes> {
         self.range_from(Bound::Unbounded).map(|(key, _)| key).take(most)
     }
 
-    /// Returns the number of keys.
     pub fn len(&self) -> usize {
         self.map.len()
     }
@@ -159,12 +155,10 @@ impl Store {
         self.map.is_empty()
     }
 
-    /// Returns the total length of all keys and values.
     pub const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Returns the version of the latest change.
     pub const fn version(&self) -> u64 {
         self.version
     }
@@ -199,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_condition_changes_nothing() {
+    fn failed_condition_changes_nothing() {
         let mut store = Store::default();
         let absent = Outcome::ConditionFailed { current: None };
         assert_eq!(set(&mut store, "a", "1", Some(&Condition::Value(Bytes::from("0")))), absent);

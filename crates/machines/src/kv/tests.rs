@@ -274,7 +274,7 @@ fn id_reused_for_different_operation_is_rejected() {
     assert_eq!(state.store().get(b"k").unwrap().value, "1");
 }
 
-/// Returns a delete operation whose checksum is `wanted`. CRC-32 is linear, so Gaussian elimination finds four suitable key bytes.
+/// Returns a delete operation whose checksum is `target`. CRC-32 is linear, so Gaussian elimination finds four suitable key bytes.
 fn deletion_with(wanted: u32) -> Operation {
     let deletion = |end: u32| {
         let key = [b"k".as_slice(), &end.to_be_bytes()].concat();
@@ -301,7 +301,7 @@ fn deletion_with(wanted: u32) -> Operation {
     deletion(end)
 }
 
-/// Otherwise the delete would get the stored outcome of the set, and a caller could panic on this impossible outcome.
+/// The delete must not get the stored outcome of the set, because a caller could panic on this impossible outcome.
 #[test]
 fn id_reused_for_delete_is_rejected_despite_equal_checksum() {
     let mut state = State::default();

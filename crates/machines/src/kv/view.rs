@@ -37,7 +37,6 @@ enum Cursor {
 }
 
 impl View {
-    /// Opens a view of the current `store`, `sessions` and `cluster`.
     pub(super) fn open(store: &Store, sessions: &Sessions, cluster: Option<u64>) -> Self {
         let none = Sessions::default();
         let sessions = if mutant!("snapshot_forgets_sessions") { &none } else { sessions };
@@ -79,7 +78,6 @@ impl View {
         }
     }
 
-    /// Returns the next chunk, or `None` at the end.
     pub(super) fn next_chunk(&mut self, store: &Store) -> Option<Bytes> {
         if let Some(chunk) = self.head.pop_front() {
             return Some(chunk);
