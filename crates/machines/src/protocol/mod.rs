@@ -85,7 +85,6 @@ pub(crate) mod testing;
 pub struct Time(Duration);
 
 impl Time {
-    /// The driver's epoch.
     pub const ZERO: Self = Self(Duration::ZERO);
 
     pub const fn after_epoch(since_epoch: Duration) -> Self {
@@ -116,9 +115,7 @@ impl Debug for Time {
     }
 }
 
-/// A protocol as a plain state machine.
 pub trait Protocol: Sized {
-    /// Identifier of another node.
     type Peer: Copy + Ord + Debug;
     /// A message between nodes, as a typed value and not as bytes.
     type Message: Clone + Debug;
@@ -148,7 +145,6 @@ pub enum NoRecord {}
 pub enum Input<P: Protocol> {
     /// The first input after construction or recovery.
     Started,
-    /// A peer's message arrived.
     Received {
         /// The sender, as identified by the driver and not by the content of the message.
         from: P::Peer,
@@ -156,7 +152,6 @@ pub enum Input<P: Protocol> {
     },
     /// A timer expired. Timers do not repeat.
     Elapsed(P::Timer),
-    /// The local application submitted a command.
     Requested(P::Command),
     /// A batch of records has become durable. The driver releases waiting effects by itself, so a machine needs this input only to adapt
     /// its timeouts to the speed of the disk.
@@ -181,14 +176,13 @@ pub enum Effect<P: Protocol> {
     CancelTimer(P::Timer),
     /// Report an event to the local application.
     Emit(P::Event),
-    /// If later effects have to wait for the disk, send this message immediately. Otherwise drop this message, because the message that
-    /// follows it makes it redundant.
+    /// Send this message immediately if the later effects have to wait for the disk. If they need not wait, drop this message, because the
+    /// next message makes it redundant.
     Meanwhile { to: P::Peer, message: P::Message },
     /// Report an event to the local application immediately, ahead of any effects that wait for the disk.
     EmitAtOnce(P::Event),
 }
 
-/// An ordered list of effects.
 pub struct Effects<P: Protocol>(Vec<Effect<P>>);
 
 impl<P: Protocol> Effects<P> {

@@ -54,7 +54,6 @@ impl<P: Protocol> Bench<P> {
 }
 
 impl<P: Protocol> StepEffects<P> {
-    /// Steps `machine` with `input` and collects the effects.
     pub(crate) fn from_step(machine: &mut P, now: Time, input: Input<P>) -> Self {
         let mut effects = Effects::new();
         machine.step(now, input, &mut effects);
