@@ -28,10 +28,8 @@ const APPLY_BATCH: u64 = 4096;
 /// The settings of a node, fixed at start-up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// The id of this node.
     pub id: NodeId,
-    /// A random number that the driver draws at each boot. It keeps the node from confusing a late response to a request of an earlier boot
-    /// with the response to a new request.
+    /// A random number that the driver draws at each boot. It lets the node recognise late responses to requests from an earlier boot.
     pub boot_nonce: u64,
     /// The founding members of the cluster. Must be the same on all founding nodes, and empty on a node that joins later.
     pub initial: Configuration,
@@ -46,7 +44,6 @@ pub struct Config {
     pub check_quorum: bool,
     /// Size at which an append message or a record of entries counts as full. One entry always fits.
     pub max_append_bytes: usize,
-    /// Limits on the unacknowledged appends per follower.
     pub window: Window,
     /// Bytes of entries that stay in memory after a snapshot has replaced them, for followers that lag slightly.
     pub retained_bytes: usize,
@@ -64,7 +61,6 @@ pub struct Config {
     pub disk_patience: Duration,
 }
 
-/// The reason why a node cannot start.
 #[derive(Debug, Error)]
 pub enum ConfigError {
     /// This node is not one of the founding members.
@@ -121,10 +117,6 @@ impl Config {
         }
     }
 
-    /// Checks that the settings are consistent.
-    ///
-    /// # Errors
-    /// Returns an error that names the invalid setting and how to correct it.
     pub fn validate(&self) -> Result<(), ConfigError> {
         if !self.initial.members().is_empty() && !self.initial.contains(self.id) {
             return Err(ConfigError::NotAMember(self.id));

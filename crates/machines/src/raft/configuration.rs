@@ -25,7 +25,6 @@ pub struct Member {
     pub addr: String,
 }
 
-/// A membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Change {
     /// Adds a node as a learner. If the node is already a member, updates its address.
@@ -97,7 +96,6 @@ impl Configuration {
         reached_by_majority(self.voters().map(reached))
     }
 
-    /// Returns a copy with the change applied.
     pub(super) fn with_change(&self, change: Change) -> Result<Self, Refusal> {
         let mut changed = self.clone();
         match change {

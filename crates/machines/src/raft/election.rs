@@ -67,7 +67,7 @@ impl Raft {
     }
 
     /// Grants at most one vote per term, and only if the candidate's log is at least as up to date as this node's log (Raft, Figure 2,
-    /// RequestVote RPC 2; §5.4.1). The caller has already checked the term and vote stickiness.
+    /// RequestVote RPC 2; §5.4.1). The caller has already checked the term, and that this node has no active leader.
     pub(super) fn on_request_vote(
         &mut self,
         from: NodeId,

@@ -34,9 +34,6 @@ pub(super) fn check_local(raft: &Raft) {
 }
 
 /// Checks election safety: each term has at most one leader (Raft §5.2).
-///
-/// # Errors
-/// Returns a message that names the two leaders.
 pub fn election_safety<'a>(nodes: impl IntoIterator<Item = &'a Raft>) -> Result<(), String> {
     let mut leaders: Vec<(u64, NodeId)> = nodes
         .into_iter()
@@ -51,9 +48,6 @@ pub fn election_safety<'a>(nodes: impl IntoIterator<Item = &'a Raft>) -> Result<
 }
 
 /// Checks log matching: if two logs have an entry with the same index and term, the logs are equal up to that entry (Raft §5.3).
-///
-/// # Errors
-/// Returns a message that names the first differing entry.
 pub fn log_matching(a: &Raft, b: &Raft) -> Result<(), String> {
     let both = kept_by_both(a, b, a.log.last().index.min(b.log.last().index));
     let entry = |raft: &Raft, index: u64| -> Entry { raft.log.get(Index(index)).expect("within the log").clone() };
@@ -73,9 +67,6 @@ pub fn log_matching(a: &Raft, b: &Raft) -> Result<(), String> {
 }
 
 /// Checks state-machine safety: if both nodes have committed an index, they have the same entry at that index (Raft §5.4.3).
-///
-/// # Errors
-/// Returns a message that names the first differing entry.
 pub fn committed_agree(a: &Raft, b: &Raft) -> Result<(), String> {
     let mut both = kept_by_both(a, b, a.commit_index.min(b.commit_index));
     match both.find(|&i| a.log.get(Index(i)) != b.log.get(Index(i))) {
@@ -92,9 +83,6 @@ fn kept_by_both(a: &Raft, b: &Raft, last: Index) -> RangeInclusive<u64> {
 }
 
 /// Checks leader completeness: `leader` has every entry that `other` has committed, unless `other` has a newer term (Raft §5.4.3).
-///
-/// # Errors
-/// Returns a message that names the entry that the leader lacks.
 pub fn leader_completeness(leader: &Raft, other: &Raft) -> Result<(), String> {
     if leader.role() != RoleName::Leader || leader.term() < other.term() {
         return Ok(());

@@ -41,12 +41,10 @@ impl Log {
         self.entries.back().map_or(self.base, |entry| entry.position)
     }
 
-    /// Returns the number of entries in memory.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Returns the sum of [`Entry::size`] over the entries in memory.
     pub const fn bytes(&self) -> usize {
         self.bytes
     }

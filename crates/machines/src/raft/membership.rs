@@ -16,8 +16,8 @@ impl Raft {
         self.log.configuration()
     }
 
-    /// Returns true if this node may start an election: it is a voter, or its removal is not committed yet. A node that is being removed
-    /// may have the longest log, so it may be the only node that can win. Its own vote does not count (thesis §4.2.2).
+    /// Returns true if this node is a voter, or if its removal is not committed yet. A node that is being removed must still campaign,
+    /// because it may have the longest log and be the only node that can win. Its own vote does not count (thesis §4.2.2).
     pub(super) fn may_campaign(&self) -> bool {
         let id = self.config.id;
         let is_open = self.log.configuration_position().index > self.commit_index;

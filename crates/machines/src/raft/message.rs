@@ -6,7 +6,6 @@ use super::configuration::{Change, Configuration, Refusal};
 use super::types::{Entry, Index, Position, Term};
 use crate::node_id::NodeId;
 
-/// A message between Raft nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Message {
     /// The sender's term. In a pre-vote request or grant, the term of the proposed election instead.
@@ -14,12 +13,10 @@ pub struct Message {
     pub body: Body,
 }
 
-/// The content of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
     /// Requests a vote (Raft, Figure 2, RequestVote RPC).
     RequestVote {
-        /// Whether this is a pre-vote or a real vote.
         ballot: Ballot,
         /// The candidate's last entry.
         last: Position,
@@ -75,7 +72,6 @@ pub enum Body {
     TimeoutNow,
 }
 
-/// One chunk of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct InstallSnapshot {
     /// The last entry that the snapshot replaces.
@@ -86,16 +82,13 @@ pub struct InstallSnapshot {
     pub number: u64,
     /// The content of the chunk, opaque to Raft.
     pub data: Bytes,
-    /// True for the final chunk.
     pub done: bool,
 }
 
-/// The kind of a vote request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Ballot {
     /// Checks whether the candidate could win an election, without changing any term or vote (thesis §9.6).
     PreVote,
-    /// A real vote.
     Vote,
 }
 
@@ -137,7 +130,6 @@ pub enum AppendOutcome {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// A request from the application to Raft.
 #[derive(Clone, Debug)]
 pub enum Command {
     /// Replicate a command. The result is [`Event::Proposed`] or [`Event::Dropped`].
@@ -166,12 +158,10 @@ pub enum Command {
         to: NodeId,
         number: u64,
         data: Bytes,
-        /// True for the final chunk.
         done: bool,
     },
 }
 
-/// A report from Raft to the application.
 #[derive(Clone, Debug)]
 pub enum Event {
     /// These entries are committed, and the application must apply them in order. Each entry is reported once per boot.
@@ -186,10 +176,7 @@ pub enum Event {
     /// The request was rejected and had no effect.
     Refused { ticket: Ticket, why: Refusal },
     /// The leader stepped down during a leadership transfer, either because of the transfer or for another reason.
-    SteppedDown {
-        /// The ticket of the transfer request.
-        ticket: Ticket,
-    },
+    SteppedDown { ticket: Ticket },
     /// The latest configuration in the log changed.
     ConfigurationChanged(Configuration),
     /// A follower needs this snapshot chunk. The application must provide it with [`Command::OfferChunk`].
@@ -215,7 +202,6 @@ pub enum Event {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RoleName {
     Follower,
-    /// Collects pre-votes.
     PreCandidate,
     Candidate,
     Leader,

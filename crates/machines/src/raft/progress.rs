@@ -7,14 +7,12 @@ use super::types::{Index, Position};
 use crate::mutant;
 use crate::protocol::Time;
 
-/// The leader's replication state for one follower (Raft, Figure 2, "Volatile state on leaders").
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Progress {
     /// The next entry to send: `match_index < next_index <= last log index + 1`.
     pub next_index: Index,
     /// The follower's log is known to match the leader's log up to this index: `0 <= match_index < next_index`.
     pub match_index: Index,
-    /// The replication mode: probe, replicate or snapshot.
     pub flow: Flow,
     /// The latest read round that the follower has acknowledged.
     pub round: Round,
@@ -33,7 +31,6 @@ pub struct Progress {
 pub struct CatchingUp {
     /// The leader's last entry when the round began.
     pub target: Index,
-    /// When the round began.
     pub since: Time,
 }
 
@@ -80,7 +77,6 @@ pub struct Unanswered {
 /// Limits on the appends in flight to one follower (thesis §10.2.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Window {
-    /// Maximum number of appends.
     pub appends: usize,
     /// Maximum total size. The last append may exceed this limit.
     pub bytes: usize,
@@ -89,9 +85,7 @@ pub struct Window {
 /// A free slot for one more append to a follower.
 #[derive(Debug)]
 pub enum Room<'a> {
-    /// A slot in the mode [`Flow::Probe`].
     Probe { awaiting: &'a mut bool },
-    /// A slot in the mode [`Flow::Replicate`].
     Replicate { in_flight: &'a mut VecDeque<(Index, usize)>, bytes: &'a mut usize, next_index: &'a mut Index },
 }
 

@@ -101,7 +101,6 @@ impl Raft {
         self.send(leader, Body::ReadIndex { question }, out);
     }
 
-    /// Handles the leader's response to a read index request.
     pub(super) fn on_read_index_response(&mut self, question: u64, index: Index, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let reads = &mut follower.reads;

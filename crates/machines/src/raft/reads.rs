@@ -7,7 +7,6 @@ use super::types::Index;
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 
-/// The pending reads of a leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct LeaderReads {
     /// The round that was started last.
@@ -38,7 +37,6 @@ impl LeaderReads {
     }
 }
 
-/// The pending reads of a follower.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct FollowerReads {
     /// Reads for which no read index has been requested yet.
@@ -55,7 +53,6 @@ pub(super) struct ReadIndexRequest {
 }
 
 impl FollowerReads {
-    /// Removes all reads and returns their tickets.
     pub(super) fn take_all(&mut self) -> Vec<Ticket> {
         let asked = self.in_flight.drain(..).flat_map(|asked| asked.tickets);
         self.pending.drain(..).chain(asked).collect()

@@ -17,11 +17,9 @@ use crate::node_id::NodeId;
 /// One change of the persistent state. Recovery replays the records, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Record {
-    /// The term or the vote changed.
     HardState(HardState),
     /// Appends consecutive entries. Any existing entries from the first one's index onwards are removed first.
     Append(Vec<Entry>),
-    /// A snapshot begins.
     SnapshotBegin(Checkpoint),
     /// A copy of the existing entries after the snapshot's last entry, written directly after `SnapshotBegin`. Unlike `Append`, this record
     /// does not truncate the current log, so a crash in the middle of the copy loses no entries.
@@ -44,7 +42,6 @@ impl Record {
         }
     }
 
-    /// Returns the number of log entries in the record.
     pub const fn entries(&self) -> usize {
         match self {
             Self::Append(entries) | Self::SnapshotTail(entries) => entries.len(),
@@ -57,7 +54,6 @@ impl Record {
     }
 }
 
-/// The current term and vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub struct HardState {
     /// Latest term this node has seen.
@@ -124,7 +120,6 @@ impl Recovery {
         }
     }
 
-    /// Replays the next record.
     pub fn push(&mut self, record: Record) -> Recovered {
         match record {
             Record::HardState(newer) => {
@@ -161,7 +156,6 @@ impl Recovery {
         Recovered::Nothing
     }
 
-    /// Returns the recovered state and its commit index.
     pub(super) fn finish(self) -> Result<(Stored, Index), Incomplete> {
         let state = self.state.ok_or(Incomplete)?;
         let committed = self.committed.clamp(state.log.base().index, state.log.last().index);

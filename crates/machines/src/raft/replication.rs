@@ -148,11 +148,11 @@ impl Raft {
     pub(super) fn send_empty_append(&self, peer: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &self.role else { return };
         let Some(progress) = leader.progress.get(&peer) else { return };
-        // If the previous entry is compacted, use the origin. The origin matches every log, so the follower simply acknowledges.
+        // If the previous entry is compacted, use `Position::ORIGIN`. It matches every log, so the follower simply acknowledges.
         let prev = self.log.position(progress.next_index.prev()).unwrap_or(Position::ORIGIN);
         let round = leader.reads.round;
-        // The append must wait for the disk, because its commit index may depend on entries that are not durable yet. A plain heartbeat
-        // need not wait. The exception is a sole voter: it elects itself instantly, so its term may not be durable on any node yet.
+        // The append must wait for the disk, because its commit index may depend on entries that are not durable yet. A plain heartbeat can
+        // be sent in the meantime. A sole voter sends none, because it elects itself instantly and its term may not be durable yet.
         if self.configuration().voters().nth(1).is_some() {
             out.meanwhile(peer, Message { term: self.term(), body: Body::Heartbeat { round } });
         }
@@ -171,8 +171,8 @@ impl Raft {
             progress.reachable &= is_heard && now.since(progress.answered) < self.config.disk_patience;
             heard.extend(is_heard.then_some(*peer));
         }
-        // Step down if this disk has stalled and the other nodes can form a majority. The state of their disks is unknown, because this
-        // leader cannot send them anything to persist.
+        // Step down if this node's disk has stalled and the other nodes can form a majority. Their disks cannot be checked first, because
+        // this leader cannot send them anything to persist.
         let others: BTreeSet<_> = heard.iter().copied().filter(|id| *id != self.config.id).collect();
         if self.configuration().is_majority(&others)
             && self.disk_stands_still(now)
@@ -195,7 +195,6 @@ impl Raft {
         }
     }
 
-    /// Records that the follower responded.
     pub(super) fn record_response(&mut self, now: Time, follower: NodeId) {
         let Role::Leader(leader) = &mut self.role else { return };
         if let Some(progress) = leader.progress.get_mut(&follower) {

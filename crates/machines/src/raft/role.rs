@@ -36,11 +36,9 @@ pub(super) struct Leader {
     /// When `proposals` started to wait for earlier entries to be committed.
     pub(super) batch_since: Option<Time>,
     pub(super) reads: LeaderReads,
-    /// The leadership transfer in progress, if any.
     pub(super) transfer: Option<Transfer>,
 }
 
-/// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Transfer {
     pub(super) ticket: Ticket,

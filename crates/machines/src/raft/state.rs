@@ -16,7 +16,6 @@ use super::types::{Index, Position, Term};
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
-/// One Raft node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Raft {
     pub(super) config: Config,
@@ -49,7 +48,6 @@ pub(super) struct PersistedCommit {
     pub(super) is_timer_set: bool,
 }
 
-/// A snapshot that is being written to this node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PendingSnapshot {
     pub(super) last: Position,
@@ -81,9 +79,6 @@ impl Hash for Counters {
 impl Raft {
     /// Recovers a node by replaying `records`, oldest first. Use [`Recovery`] instead if the application needs the snapshot chunks in the
     /// records.
-    ///
-    /// # Errors
-    /// Fails if [`Config::validate`] fails, or if the records do not form a complete log.
     pub fn recover(config: Config, records: impl IntoIterator<Item = Record>) -> Result<Self, ConfigError> {
         let mut recovery = Recovery::new(config.initial.clone());
         for record in records {
@@ -93,9 +88,6 @@ impl Raft {
     }
 
     /// Creates a node from a `Recovery` into which the caller has pushed all records.
-    ///
-    /// # Errors
-    /// Fails for the same reasons as [`Raft::recover`].
     pub fn recovered(config: Config, recovery: Recovery) -> Result<Self, ConfigError> {
         config.validate()?;
         let (Stored { hard_state, log }, commit_index) = recovery.finish()?;
@@ -123,7 +115,6 @@ impl Raft {
         &self.config
     }
 
-    /// Returns the current term and vote.
     pub const fn hard_state(&self) -> HardState {
         self.hard_state
     }
@@ -132,7 +123,6 @@ impl Raft {
         &self.log
     }
 
-    /// Returns the index of the last entry known to be committed.
     pub const fn commit_index(&self) -> Index {
         self.commit_index
     }
@@ -142,7 +132,6 @@ impl Raft {
         self.last_applied
     }
 
-    /// Returns the position of the last entry that the latest complete snapshot replaces.
     pub const fn snapshot(&self) -> Position {
         self.snapshot
     }
@@ -156,7 +145,6 @@ impl Raft {
         }
     }
 
-    /// Returns the leader of the current term, if known.
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
             Role::Follower(follower) => follower.leader.map(|(leader, _)| leader),

@@ -20,7 +20,6 @@ pub(super) struct AdaptiveTimeouts {
     busy_since: Option<Time>,
     /// How long the last two syncs took.
     sync_times: [Duration; 2],
-    /// Number of consecutive failed elections.
     failed_elections: u32,
 }
 
@@ -30,7 +29,6 @@ impl Hash for AdaptiveTimeouts {
 }
 
 impl AdaptiveTimeouts {
-    /// Marks the disk as busy, unless it is busy already.
     pub(super) fn on_persist(&mut self, now: Time) {
         self.busy_since.get_or_insert(now);
     }

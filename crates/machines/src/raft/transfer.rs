@@ -69,7 +69,6 @@ impl Raft {
         }
     }
 
-    /// Aborts the transfer if the successor has not taken over by the deadline.
     pub(super) fn abort_expired_transfer(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         if let Some(transfer) = leader.transfer.take_if(|transfer| now >= transfer.deadline) {

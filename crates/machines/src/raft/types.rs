@@ -57,7 +57,6 @@ impl fmt::Debug for Position {
     }
 }
 
-/// One entry of the log.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Entry {
     pub position: Position,
@@ -77,7 +76,6 @@ impl fmt::Debug for Entry {
     }
 }
 
-/// The content of an entry.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Payload {
     /// The empty first entry of a new leader. By committing this entry, the leader learns the current commit index (Raft §8).

@@ -25,7 +25,7 @@ fn vote_is_persisted_before_it_is_sent() {
     assert_eq!(did.order[..3], ["persist", "persist", "send"], "the term, the vote, the answer");
 }
 
-/// Otherwise a restarted node could vote twice in the same term.
+/// A node that forgot its vote could vote twice in the same term.
 #[test]
 fn vote_survives_restart() {
     let mut node = TestNode::with(3, vec![hard_state_record(2, None), hard_state_record(2, Some(2))]);
@@ -33,7 +33,7 @@ fn vote_survives_restart() {
     assert_eq!(node.receive(2, 2, vote_request(Ballot::Vote, (9, 9))).votes(), [(n(2), true)]);
 }
 
-/// Raft §5.4.1: the log with the later last term is more up to date. If the last terms are equal, the longer log is.
+/// Raft §5.4.1: the log with the later last term is more up to date. If the last terms are equal, the longer log is more up to date.
 #[test]
 fn candidate_with_outdated_log_gets_no_vote() {
     for (last, granted) in [((1, 9), false), ((2, 2), false), ((2, 3), true), ((2, 4), true), ((3, 1), true)] {

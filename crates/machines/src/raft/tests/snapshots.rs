@@ -264,7 +264,7 @@ fn log_over_memory_limit_is_trimmed_unless_follower_needs_it() {
     assert_eq!(node.machine.log().first_index(), Index(3));
 }
 
-/// Based on the etcd-io/raft transcript `slow_follower_after_compaction`. Heartbeat responses do not free the window in this case.
+/// Based on the etcd-io/raft test `slow_follower_after_compaction`. Heartbeat responses do not free the follower's window in this case.
 #[test]
 fn follower_with_full_window_gets_snapshot_after_compaction() {
     let mut node = without_retained_entries(TestNode::leader(2, &[1]));

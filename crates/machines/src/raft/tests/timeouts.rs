@@ -69,7 +69,7 @@ fn heartbeat_replies_maintain_quorum_and_confirm_reads() {
     assert_eq!(node.machine.counters().bad_messages, 1, "there was no such round");
 }
 
-/// Otherwise the leader would keep an unlimited number of entries in memory for that follower.
+/// If the follower counted as reachable, the leader would keep an unlimited number of entries in memory for it.
 #[test]
 fn follower_with_stalled_disk_counts_as_unreachable() {
     let mut node = TestNode::leader(2, &[1]);

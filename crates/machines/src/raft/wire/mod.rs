@@ -337,15 +337,10 @@ fn take_ballot(from: &mut Bytes) -> Result<Ballot, WireError> {
     Ok(if take_bool(from)? { Ballot::Vote } else { Ballot::PreVote })
 }
 
-/// Decodes a node id.
-///
-/// # Errors
-/// Fails if the bytes are not a valid node id.
 pub fn node_id(bytes: &[u8]) -> Result<NodeId, WireError> {
     std::str::from_utf8(bytes).ok().and_then(|name| name.parse().ok()).ok_or(WireError::Bad("node id"))
 }
 
-/// Encodes a `Refusal` as one byte.
 pub const fn refusal_byte(why: Refusal) -> u8 {
     match why {
         Refusal::NotLeader => 0,
@@ -359,10 +354,6 @@ pub const fn refusal_byte(why: Refusal) -> u8 {
     }
 }
 
-/// Decodes a `Refusal` from the next byte.
-///
-/// # Errors
-/// Fails if the byte is missing or is not a known code.
 pub fn take_refusal(from: &mut Bytes) -> Result<Refusal, WireError> {
     Ok(match from.try_get_u8()? {
         0 => Refusal::NotLeader,
