@@ -1,8 +1,8 @@
 //! Initialises the cluster, and upgrades old clusters so that they keep the names of clients whose sessions were evicted.
 //!
-//! A new cluster keeps these names from its first command on. A cluster that an older netbelt initialised needs an upgrade command, which
-//! would crash any member that still runs the older version. So the leader proposes the command only after every member has reported that
-//! it is ready. Until then, all nodes behave like the older version.
+//! A new cluster keeps these names from the start. A cluster that an older netbelt initialised needs an upgrade command. This command would
+//! crash any member that still runs the older version, so the leader proposes it only after every member has reported that it is ready.
+//! Until then, all nodes behave like the older version.
 //!
 //! A follower reports that it is ready by forwarding the upgrade command itself. An old leader cannot decode the command and ignores it.
 

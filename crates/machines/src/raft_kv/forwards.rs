@@ -7,11 +7,11 @@ use crate::defaults::MAX_REQUESTS;
 use crate::node_id::NodeId;
 use crate::raft::Term;
 
-/// The forwarded requests that this node received in its latest term as the leader, so that a duplicated message is not proposed twice.
-/// Holds the latest [`MAX_REQUESTS`] ids of each follower.
+/// The ids of the forwarded requests that this node received in its latest term as the leader. They prevent a duplicated message from being
+/// proposed twice. Holds the latest [`MAX_REQUESTS`] ids of each follower.
 #[derive(Debug)]
 pub(super) struct ForwardsSeen {
-    /// The ids of this term and all earlier terms are unknown, because the node discarded them or restarted.
+    /// Requests of this term and earlier terms all count as possibly seen, because the node discarded their ids or restarted.
     forgotten_term: Term,
     term: Term,
     by_node: BTreeMap<NodeId, (Option<RequestId>, BTreeSet<RequestId>)>,

@@ -17,7 +17,6 @@ use crate::raft::{self, Change, Configuration, Index, Refusal, RoleName, Term};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// A request from the application.
 #[derive(Debug)]
 pub struct Command {
     /// Returned in [`Event::Answered`].
@@ -26,7 +25,6 @@ pub struct Command {
     pub timeout: Duration,
 }
 
-/// The action that a request asks for.
 #[derive(Clone, Debug)]
 pub enum Ask {
     Write(EncodedRequest),
@@ -57,7 +55,6 @@ pub enum Administration {
     Transfer(Option<NodeId>),
 }
 
-/// A read request.
 #[derive(Clone, Debug)]
 pub enum Query {
     /// Get the value of one key.
@@ -80,21 +77,17 @@ pub enum Query {
 pub enum Answer {
     /// The write is committed and applied.
     Written(Outcome),
-    /// The key's value.
     Value(Option<Versioned>),
-    /// A page of keys.
     Page(Page),
-    /// The version of the latest change.
     Version(u64),
     /// The request succeeded and has no result value.
     Done,
-    /// The view is open. The node closes the view if no chunk is requested for [`BACKUP_IDLE_TIMEOUT`](crate::defaults::BACKUP_IDLE_TIMEOUT).
+    /// The view is open. The node closes the view if no chunk is requested for `BACKUP_IDLE_TIMEOUT` (30 s).
     View(OpenedView),
     /// The next chunk of a view. `None` means that all chunks have been read and the view is closed.
     Chunk(Option<Bytes>),
 }
 
-/// A view that was opened for a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenedView {
     pub id: ViewId,
@@ -145,7 +138,6 @@ pub enum RequestError {
     /// This node or the leader is overloaded.
     #[error("overloaded")]
     Overloaded,
-    /// The leader rejected the request.
     #[error(transparent)]
     Refused(Refusal),
     /// The view does not exist or has been closed.
@@ -154,8 +146,8 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// Returns true if the error depends on no record. Such an error is reported without waiting for the disk, because a slow disk may be
-    /// its cause.
+    /// Returns true if the error depends on no record. Such an error is reported without waiting for the disk, because a slow disk may have
+    /// caused the error.
     pub(super) const fn is_independent_of_disk(self) -> bool {
         match self {
             Self::NoLeader | Self::TooLate | Self::OutcomeUnknown | Self::Overloaded => true,
@@ -164,7 +156,6 @@ impl RequestError {
     }
 }
 
-/// A report from the node to the application.
 pub enum Event {
     /// The response to a request. Each request gets exactly one response.
     Answered { id: RequestId, answer: Result<Answer, RequestError> },
@@ -172,12 +163,7 @@ pub enum Event {
     MembersChanged(Configuration),
     /// The leader's snapshot is damaged or has an unknown format. This node keeps its state, and ignores all further snapshot chunks in
     /// this term.
-    SnapshotRefused {
-        /// The leader that sent the snapshot.
-        from: NodeId,
-        why: SnapshotError,
-    },
-    /// The store has changed.
+    SnapshotRefused { from: NodeId, why: SnapshotError },
     Changed {
         /// Version of the latest change. The application may publish [`RaftKv::changes`](super::RaftKv::changes) up to this version.
         through: u64,
@@ -210,7 +196,6 @@ impl Debug for Event {
     }
 }
 
-/// A message between key-value nodes.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Message {
     Raft(raft::Message),
@@ -259,7 +244,6 @@ impl Debug for Message {
     }
 }
 
-/// The result of a forwarded request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Forwarding {
     /// The write is committed and applied.
@@ -270,7 +254,6 @@ pub enum Forwarding {
     Overloaded,
     /// The membership change is committed.
     Done,
-    /// The leader rejected the request.
     Refused(Refusal),
 }
 

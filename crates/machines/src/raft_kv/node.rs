@@ -75,7 +75,6 @@ pub(super) enum Work {
     OpenView,
 }
 
-/// The processing stage of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     /// Waiting for a leader. If `after` is set, the leader must have a later term than `after`.
@@ -130,8 +129,8 @@ impl RaftKv {
         }
     }
 
-    /// Limits the number of client sessions that the node remembers, for simulations with few clients. All nodes of a cluster must use the
-    /// same limit at every start.
+    /// Limits the number of client sessions, for simulations with few clients. All nodes of a cluster must use the same limit at every
+    /// start.
     #[must_use]
     pub fn remembering(mut self, clients: usize) -> Self {
         self.state.limit_clients(clients);

@@ -72,8 +72,8 @@ impl RaftKv {
         {
             request.stage = Stage::Proposed;
         }
-        // If an older proposal had this index, it was truncated from this log. Another node may still have that proposal and commit it, so
-        // its outcome is unknown.
+        // An older proposal with this index was truncated from this log. Its outcome is unknown, because another node may still have it and
+        // commit it.
         if let Some((_, Origin::Local(id))) = self.proposed.insert(position.index, (position, origin)) {
             self.outcome_unknown(id, out);
         }
@@ -104,8 +104,8 @@ impl RaftKv {
                 Payload::Configuration(_) => None,
                 Payload::Command(bytes) => {
                     let size = bytes.len();
-                    // Leaders validate commands before they propose them, so an undecodable command must come from a newer netbelt. Panic,
-                    // because skipping the command would make this node's state diverge.
+                    // Panic if the command cannot be decoded, because skipping it would make this node's state diverge. Leaders validate
+                    // commands before they propose them, so such a command can only come from a newer netbelt.
                     let request = SessionRequest::decode(bytes);
                     let request = request.unwrap_or_else(|e| panic!("cannot apply {:?}: {e}", entry.position));
                     let (outcome, change) = self.state.apply(request);

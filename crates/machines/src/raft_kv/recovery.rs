@@ -29,13 +29,11 @@ pub struct Recovery {
     latest_complete: Option<usize>,
 }
 
-/// The reason why a node cannot be recovered from its records.
 #[derive(Debug, Error)]
 pub enum RecoverError {
     /// Raft rejected the records or the settings.
     #[error("{0}")]
     Raft(#[from] ConfigError),
-    /// A snapshot in the records cannot be decoded.
     #[error("the snapshot in the log: {0}")]
     Snapshot(#[from] SnapshotError),
 }
@@ -60,10 +58,8 @@ impl Recovery {
         Self { snapshot_to_restore: snapshot, ..Self::new(initial) }
     }
 
-    /// Replays the next record.
-    ///
-    /// # Errors
-    /// Fails if the record completes a snapshot that is damaged or has an unknown format. The recovery cannot continue after an error.
+    /// Replays the next record. Fails if the record completes a snapshot that is damaged or has an unknown format. The recovery cannot
+    /// continue after an error.
     pub fn push(&mut self, record: Record) -> Result<(), SnapshotError> {
         match self.raft.push(record) {
             Recovered::Nothing => {}
@@ -95,13 +91,10 @@ impl Recovery {
         self.latest_complete.filter(|whole| *whole != self.snapshot_to_restore)
     }
 
-    /// Returns the recovered node, which writes a snapshot after at least `snapshot_every` applied bytes.
+    /// Returns the recovered node. `snapshot_every` is the minimum number of bytes that the node applies between two snapshots.
     ///
     /// # Panics
     /// Panics if [`Recovery::lacks`] returns a snapshot number.
-    ///
-    /// # Errors
-    /// Fails if the records do not form a complete log, or if `config` is invalid.
     pub fn finish(self, config: Config, snapshot_every: u64) -> Result<RaftKv, RecoverError> {
         assert_eq!(self.lacks(), None, "the state is another snapshot");
         let raft = Raft::recovered(config, self.raft)?;
@@ -112,10 +105,7 @@ impl Recovery {
 
 impl RaftKv {
     /// Applies all entries up to `through`, even uncommitted ones, and returns the resulting state. This rescues the data of a cluster that
-    /// has lost its majority and so cannot determine which entries are committed.
-    ///
-    /// # Errors
-    /// Fails if an entry cannot be decoded.
+    /// has lost its majority and cannot determine which entries are committed.
     pub fn into_state(self, through: raft::Index) -> Result<State, DecodeError> {
         let Self { raft, mut state, .. } = self;
         for entry in raft.log().between(raft.last_applied(), through.max(raft.last_applied())) {
@@ -127,9 +117,6 @@ impl RaftKv {
     }
 
     /// Recovers a node from all its records, with a second pass if necessary.
-    ///
-    /// # Errors
-    /// Fails for the same reasons as the methods of [`Recovery`].
     pub fn recover(
         config: Config,
         snapshot_every: u64,

@@ -139,20 +139,19 @@ impl RaftKv {
         self.deadlines.rearm(now, requests.chain(self.snapshots.backups.values().copied()), out);
     }
 
-    /// Fails a request whose deadline has passed.
     pub(super) fn time_out_request(&mut self, id: RequestId, out: &mut Effects<Self>) {
         let Some(request) = self.requests.get(&id) else { return };
         let error = match request.stage {
             Stage::Waiting { .. } => RequestError::NoLeader,
-            // Only a read fails with `TooLate`, because Raft may still append a queued write to the log.
+            // Only a read fails with `TooLate`. The outcome of a queued write is unknown, because Raft may still append it to the log.
             Stage::InRaft if !request.is_write() => RequestError::TooLate,
             Stage::InRaft | Stage::Proposed | Stage::Forwarded(_) => RequestError::OutcomeUnknown,
         };
         self.fail_request(id, error, out);
     }
 
-    /// Resolves or retries the requests that were given to an earlier leader, whose outcome this node cannot know. Writes without a session
-    /// that this node proposed itself stay pending, because the new leader's commits will reveal their outcome.
+    /// Resolves or retries the requests that were passed to an earlier leader, because this node cannot learn their outcome. Writes without
+    /// a session stay pending if this node proposed them itself. The new leader's commits will reveal their outcome.
     pub(super) fn on_leader_change(&mut self, term: Term, leader: Option<NodeId>, out: &mut Effects<Self>) {
         if leader.is_none() {
             return; // The old leader may still come back and respond.
@@ -204,7 +203,7 @@ impl RaftKv {
     pub(super) fn answer(&mut self, id: RequestId, answer: Result<Answer, RequestError>, out: &mut Effects<Self>) {
         let Some(request) = self.requests.remove(&id) else { return };
         let is_forgotten = matches!(&answer, Ok(Answer::Written(Outcome::Forgotten | Outcome::NameForgotten)));
-        // The cluster has forgotten this session request, so it cannot determine whether an earlier attempt succeeded.
+        // The cluster has discarded the request's outcome or session, so it cannot determine whether an earlier attempt succeeded.
         let answer = if is_forgotten && request.may_be_done { Err(RequestError::OutcomeUnknown) } else { answer };
         if answer.as_ref().is_err_and(|error| error.is_independent_of_disk()) {
             out.emit_at_once(Event::Answered { id, answer });

@@ -24,7 +24,6 @@ pub(super) struct Snapshots {
     /// Minimum number of bytes to apply between two local snapshots.
     pub(super) interval_bytes: u64,
     pub(super) applied_bytes: u64,
-    /// Size of the latest snapshot.
     pub(super) latest_bytes: u64,
     pub(super) own: Option<OwnSnapshot>,
     /// Snapshots that are being sent to followers.
