@@ -13,12 +13,12 @@ use crate::defaults::{
 use crate::node_id::NodeId;
 use crate::quorum::majority;
 
-/// Maximum bytes in flight to one follower of replica-node. This is 100 ms at 40 MB/s.
+/// Maximum bytes in flight to one follower. This is 100 ms at 40 MB/s.
 const REPLICA_WINDOW: usize = 4 << 20;
-/// A replica-node leader resends data that a follower has not acknowledged within this time. It is longer than a disk write, and much
-/// shorter than the election timeout.
+/// A leader resends data that a follower has not acknowledged within this time. It is longer than a disk write, and much shorter than the
+/// election timeout.
 const REPLICA_RESEND: Duration = Duration::from_millis(250);
-/// Delay after which a replica-node leader notifies its followers of a commit, unless a later write has already done so.
+/// Delay after which a leader notifies its followers of a commit, unless a later append has already done so.
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(2);
 
 /// Configuration of a node. The rule, the replication mode and the timeouts must be the same on all nodes.
@@ -46,7 +46,7 @@ pub struct Config {
     pub heartbeat: Duration,
     /// How long a follower waits for a message from its leader. Each timeout is chosen at random from this range.
     pub election_timeout: RangeInclusive<Duration>,
-    /// Bytes of the log that are kept so that returning followers can catch up. Also the amount of log between two snapshots.
+    /// Bytes of the log that are kept so that returning followers can catch up. A snapshot is written each time the log grows by this size.
     pub backlog: u64,
     /// Number of writes after which the leader makes all nodes hash their state. Zero disables these hashes.
     pub hash_every: u64,
@@ -91,11 +91,7 @@ pub enum ConfigError {
             followers => format!("there are only {followers}"),
         }
     )]
-    TooFewPeers {
-        /// The configured `min_replicas`.
-        needed: usize,
-        followers: usize,
-    },
+    TooFewPeers { needed: usize, followers: usize },
     /// `semi-sync` with zero replicas would give no more safety than `async`.
     #[error(
         "--replication semi-sync does not wait for any follower with --min-replicas 0: raise it, or use --replication async"
@@ -127,10 +123,6 @@ impl Config {
         }
     }
 
-    /// Checks that the settings are consistent.
-    ///
-    /// # Errors
-    /// The error names the wrong setting and how to correct it.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let (heartbeat, start, end) = (self.heartbeat, *self.election_timeout.start(), *self.election_timeout.end());
         let followers = self.peers.len() + self.unnamed;
@@ -166,9 +158,9 @@ impl Config {
         *self.election_timeout.start()
     }
 
-    /// Returns how long a candidate waits for votes before it retries: one to two times the width of the election timeout range. The random
-    /// delay separates two simultaneous candidates, and a split vote costs less than a full election timeout. If the range has zero width,
-    /// the candidate waits for the full election timeout.
+    /// Returns how long a candidate waits for votes before it retries. The wait is one to two times the width of the election timeout
+    /// range, or the full election timeout if that width is zero. The random wait separates simultaneous candidates, and resolves a split
+    /// vote in less than a full election timeout.
     pub fn retry(&self) -> RangeInclusive<Duration> {
         let (start, end) = (*self.election_timeout.start(), *self.election_timeout.end());
         match end.saturating_sub(start) {

@@ -22,8 +22,9 @@ impl Replica {
         self.elect_if_all_peers_are_up(now, out);
     }
 
-    /// Returns the position by which nodes are ranked in an election. With votes, this is the last entry, as in Raft. Without votes, it is
-    /// the last client write. Each new leader appends an entry, so an isolated leader would otherwise outrank nodes that accepted writes.
+    /// Returns the position by which nodes are ranked in an election. With `Rule::Vote`, this is the last entry, as in Raft. With the other
+    /// rules, it is the last client write. Otherwise an isolated leader could outrank nodes that accepted writes, because each new leader
+    /// appends a `Begin` entry.
     pub(super) fn election_position(&self) -> Position {
         if self.config.rule == Rule::Vote { self.log.last() } else { self.log.last_write() }
     }
@@ -64,8 +65,8 @@ impl Replica {
         self.peers.get(&peer).is_some_and(|peer| peer.last.reach() > own)
     }
 
-    /// Steps down because a peer has a higher term. Without votes, this node at once becomes the leader of an even higher term, unless the
-    /// peer follows the leader `other`.
+    /// Steps down because a peer has a higher term. `other` is the leader that the peer follows. If there is none and the rule has no
+    /// votes, this node at once becomes the leader again, in an even higher term.
     pub(super) fn on_newer_term(&mut self, now: Time, other: Option<NodeId>, out: &mut Effects<Self>) {
         if self.config.rule == Rule::Vote || other.is_some() {
             self.step_down(now, Reason::OtherLeader, out);
@@ -128,8 +129,8 @@ impl Replica {
 
     /// Returns true if this node is eligible to become the leader.
     ///
-    /// In `sync` mode without votes, the node must reach enough peers to overlap with every possible in-sync set. `is_best_candidate` then
-    /// ensures that no write is lost. This check is skipped with votes, because the voters compare logs, and if `min_replicas` is 0.
+    /// In `sync` mode without votes, the reachable nodes must overlap with every possible in-sync set. `is_best_candidate` then ensures
+    /// that no write is lost. The overlap is not required if `min_replicas` is 0, or with `Rule::Vote`, where the voters compare logs.
     pub(super) fn may_start_election(&self) -> bool {
         let is_free = self.config.replication != Replication::Sync || self.config.rule == Rule::Vote;
         let reachable = 1 + self.peers.values().filter(|peer| peer.is_alive).count();
@@ -140,7 +141,7 @@ impl Replica {
         is_in_sync && !self.has_hash_mismatch && !self.is_rejoining
     }
 
-    /// Returns true if no live peer is ahead of this node, or is equally up to date and has a preferred id.
+    /// Returns true if no live peer outranks this node. The more up-to-date log wins, and the preferred id breaks a tie.
     pub(super) fn is_best_candidate(&self) -> bool {
         let own = self.election_position().reach();
         self.peers.iter().filter(|(_, peer)| peer.is_alive).all(|(id, peer)| {
@@ -280,7 +281,6 @@ impl Replica {
         }
     }
 
-    /// Reports the current role, term and leader to the application.
     pub(super) fn emit_role(&self, reason: Reason, out: &mut Effects<Self>) {
         out.emit(Event::RoleChanged { role: self.role(), term: self.term(), leader: self.leader(), reason });
     }

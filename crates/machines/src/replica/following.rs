@@ -1,4 +1,5 @@
-//! The follower's side of replication: accepts appends, detects a fork from the leader's log, and rolls back to the fork.
+//! The follower's side of replication: accepts appends, and rolls back entries that the leader lacks. The *fork* is the last entry that
+//! both logs have in common.
 
 use super::message::{Append, Body, Event, Rejected, RejectedWrite};
 use super::node::Replica;
@@ -105,9 +106,9 @@ impl Replica {
         out.emit(Event::Rejected(Rejected { fork, writes, complete }));
     }
 
-    /// Reports this node's last write to the leader before a rollback, because a leader without writes of its own must step down. Returns
-    /// true while the rollback must wait for the response. The wait ends after an election timeout, because leaders of older versions do
-    /// not respond. Always returns false with `Rule::Vote`.
+    /// Reports this node's last write to the leader before a rollback, so that a leader without writes of its own steps down instead.
+    /// Returns true while the rollback must wait for the response. Leaders of older versions do not respond, so the wait ends after an
+    /// election timeout. Always returns false with `Rule::Vote`.
     fn object_to_rollback(&mut self, out: &mut Effects<Self>) -> bool {
         let (timeout, standing) = (self.config.timeout(), self.election_position());
         let Role::Follower(follower) = &mut self.role else { return false };

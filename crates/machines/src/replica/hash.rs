@@ -102,7 +102,6 @@ impl Replica {
         }
     }
 
-    /// Handles the hash that a follower reports.
     pub(super) fn on_hashed(
         &mut self,
         now: Time,

@@ -110,8 +110,8 @@ impl Replica {
         self.send_chunk(now, to, out);
     }
 
-    /// Returns the offset after which the log must be kept for followers that receive a full copy or catch up after one. Otherwise the log
-    /// could be compacted during each copy, and the follower would need another copy.
+    /// Returns the offset after which the log must be kept for followers that receive a full copy or are catching up after one. If these
+    /// entries were compacted, the follower would need yet another copy.
     pub(super) fn needed_by_copies(&self) -> Option<Offset> {
         let Role::Leader(leader) = &self.role else { return None };
         let recovering = leader.followers.values().filter(|progress| progress.is_recovering);
@@ -236,8 +236,8 @@ impl Replica {
         self.send_chunk_taken(from, at, 1, out);
     }
 
-    /// Handles the last chunk. If a snapshot has replaced writes that the leader lacks, the values that are missing from the copy are saved
-    /// in a file before the copy is installed.
+    /// Handles the last chunk. If this node's snapshot includes writes that the leader lacks, the node first saves their values in a file,
+    /// and installs the copy afterwards.
     fn end_copy(&mut self, now: Time, from: NodeId, epoch: Epoch, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let Some(mut incoming) = follower.incoming.take() else { return };
@@ -259,7 +259,7 @@ impl Replica {
     }
 
     /// Returns this node's values that `other` lacks. An equal value with another version counts as missing, because the leader may still
-    /// overwrite it. The original positions are unknown, so all returned writes get the position of the snapshot.
+    /// overwrite it. All returned writes get the position of the snapshot, because their original positions are unknown.
     fn values_without(&self, other: &State) -> Vec<RejectedWrite> {
         let position = self.log.base().at;
         let own = self.store().with_prefix(&[], None);

@@ -5,10 +5,7 @@ use super::role::Role;
 use super::types::Rule;
 use crate::mutant;
 
-/// Checks the invariants of a single node.
-///
-/// # Panics
-/// Panics if an invariant is violated.
+/// Panics if the state of the node is inconsistent.
 pub fn check_local(node: &Replica) {
     let (base, last) = (node.log.base().at.offset, node.log.last().offset);
     assert!(base <= node.applied, "the state ends before the log begins: {:?} < {base:?}", node.applied);
@@ -29,9 +26,6 @@ pub fn check_local(node: &Replica) {
 }
 
 /// Checks that no term has two leaders. Applies only to nodes with `Rule::Vote`.
-///
-/// # Errors
-/// The error names the two leaders.
 pub fn one_leader_a_term<'a>(nodes: impl Iterator<Item = &'a Replica>) -> Result<(), String> {
     let mut leaders = Vec::new();
     for node in nodes {
@@ -46,9 +40,6 @@ pub fn one_leader_a_term<'a>(nodes: impl Iterator<Item = &'a Replica>) -> Result
 }
 
 /// Checks log matching: if two logs contain the same position, all earlier entries that both still store are equal.
-///
-/// # Errors
-/// The error names the offset at which the logs differ.
 pub fn logs_match(a: &Replica, b: &Replica) -> Result<(), String> {
     let first = a.log.base().at.offset.max(b.log.base().at.offset).next();
     let mut offset = a.log.last().offset.min(b.log.last().offset);

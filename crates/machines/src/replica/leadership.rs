@@ -96,8 +96,8 @@ impl Replica {
         }
     }
 
-    /// Follows the leader `from` and returns true. Returns false if its term is stale, or if the current leader has the same term and a
-    /// preferred id.
+    /// Follows the leader `from` and returns true. Returns false instead if the term of `from` is stale, or if the current leader has the
+    /// same term and a preferred id.
     pub(super) fn follow(
         &mut self,
         now: Time,
@@ -191,7 +191,7 @@ impl Replica {
         }
     }
 
-    /// Returns true if this leader had no response from a majority for an election timeout, so another leader may exist (Raft thesis §6.2).
+    /// Returns true if no majority has responded to this leader for an election timeout. Another leader may then exist (Raft thesis §6.2).
     /// Applies only to `Rule::Vote`. The check uses the clock, so it also detects that the leader was paused.
     pub(super) fn has_lost_its_majority(&self, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
@@ -209,7 +209,8 @@ impl Replica {
         self.config.rule != Rule::Vote || self.is_majority(leader.followers.values().filter(follows).count() + 1)
     }
 
-    /// Asks the leader to hand over if this follower has a preferred id and all entries. Does nothing with `Rule::Vote` or `sticky`.
+    /// Asks the leader to transfer its leadership if this follower has a preferred id and all entries. Does nothing with `Rule::Vote` or
+    /// `sticky`.
     fn request_leadership(&self, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let Some(leadership) = follower.leader else { return };
@@ -225,7 +226,6 @@ impl Replica {
         }
     }
 
-    /// Returns the current term if this node is the leader.
     pub(super) fn term_if_leader(&self) -> Option<Term> {
         match &self.role {
             Role::Leader(leader) => Some(leader.epoch.term),

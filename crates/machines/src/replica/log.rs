@@ -6,7 +6,7 @@ use super::message::Base;
 use super::types::{Entry, Epoch, Offset, Payload, Position};
 use crate::node_id::NodeId;
 
-/// Number of past leaderships that a replica-node log records. A follower that has missed more gets a full copy.
+/// Number of past epochs that the log records. A follower that has missed more gets a full copy.
 pub(super) const REPLICA_HISTORIES: usize = 1024;
 
 /// Consecutive log entries. `base` summarises the earlier entries that were compacted.
@@ -23,7 +23,6 @@ pub struct Log {
 }
 
 impl Log {
-    /// Creates an empty log that starts after `base`.
     pub fn new(base: Base) -> Self {
         Self {
             histories: base.histories.clone(),
@@ -34,7 +33,6 @@ impl Log {
         }
     }
 
-    /// Returns the summary of the compacted entries.
     pub const fn base(&self) -> &Base {
         &self.base
     }
@@ -188,13 +186,12 @@ impl Log {
         }
     }
 
-    /// Returns the epochs of the log, each with its first offset, oldest first.
     pub fn histories(&self) -> &[(Epoch, Offset)] {
         &self.histories
     }
 
-    /// Returns the last entry that this log shares with another log, which has the epochs `histories` and ends at `last`. This entry ends
-    /// the common part of the latest shared epoch (Kafka, KIP-101). Returns `None` if no common entry is known.
+    /// Returns the last entry that this log shares with another log, or `None` if no common entry is known. `histories` and `last` are the
+    /// epochs and the last offset of the other log. The result lies in the latest epoch that both logs have (Kafka, KIP-101).
     pub fn common(&self, histories: &[(Epoch, Offset)], last: Offset) -> Option<Position> {
         let end = |histories: &[(Epoch, Offset)], last: Offset, epoch: Epoch| {
             let at = histories.iter().position(|(known, _)| *known == epoch)?;

@@ -11,7 +11,6 @@ use crate::kv::command::{EncodedRequest, Operation, Outcome};
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 
-/// A message between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Message {
     /// The sender's current term. In a vote request, this is the term that the candidate wants to lead.
@@ -21,9 +20,10 @@ pub struct Message {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
-    /// Heartbeat of a node that is not the leader, sent to all peers. Without votes, a leader also sends it to a node that has no leader.
+    /// Heartbeat of a node that is not the leader, sent to all peers. Unless the rule is `Vote`, a leader also sends it to a node that has
+    /// no leader.
     Alive {
-        /// Position of the sender's last entry. Without votes, the position of its last write.
+        /// Position of the sender's last entry with `Rule::Vote`, and of its last write with the other rules.
         last: Position,
         /// The leader that the sender follows.
         leader: Option<NodeId>,
@@ -54,7 +54,8 @@ pub enum Body {
         sent: Time,
         matched: Offset,
     },
-    /// Rejects an append because the follower lacks the previous entry. Describes the follower's log, so that the leader can find the fork.
+    /// Rejects an append because the follower lacks the previous entry. Describes the follower's log, so that the leader can find the last
+    /// common entry.
     Histories {
         /// Epoch of the rejected append.
         epoch: Epoch,
@@ -92,7 +93,6 @@ pub enum Body {
     },
 }
 
-/// Log entries that the leader sends to a follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Append {
     pub epoch: Epoch,
@@ -110,7 +110,6 @@ pub struct Append {
     pub bytes: u64,
 }
 
-/// One chunk of a full copy of the leader's state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Chunk {
     pub epoch: Epoch,
@@ -118,15 +117,14 @@ pub struct Chunk {
     pub sent: Time,
     /// Summary of the log entries that the full copy replaces.
     pub base: Base,
-    /// Epochs that start after `base` in the leader's log, each with its first offset, oldest first. The follower uses them to find its
-    /// entries that the leader lacks.
+    /// Epochs that start after `base` in the leader's log, each with its first offset, oldest first. The follower uses them to detect which
+    /// of its entries the leader lacks.
     pub later: Vec<(Epoch, Offset)>,
     /// Offset of the leader's last entry.
     pub last: Offset,
     /// Index of this chunk, starting at 0.
     pub number: u64,
     pub data: Bytes,
-    /// True for the last chunk.
     pub done: bool,
 }
 
@@ -143,11 +141,9 @@ pub struct Base {
     pub in_sync: BTreeSet<NodeId>,
 }
 
-/// Identifies a request of the local application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// Input from the local application.
 #[derive(Debug)]
 pub enum Command {
     /// Starts a request. The node responds with [`Event::Answered`], at the latest after `timeout`.
@@ -163,7 +159,6 @@ pub enum Command {
     NoPeer,
 }
 
-/// A request of the local application.
 #[derive(Clone, Debug)]
 pub enum Ask {
     /// Changes the store. Only the leader accepts writes.
@@ -206,7 +201,6 @@ pub enum Answer {
         /// Number of nodes, including the leader, that had the write on disk when it was acknowledged.
         acks: usize,
     },
-    /// Result of a read.
     Value {
         value: Option<Bytes>,
         /// The version of the key; 0 if it does not exist.
@@ -223,7 +217,7 @@ pub enum Answer {
     /// This node is the leader.
     Promoted {
         term: Term,
-        /// Number of entries that a peer has and this node lacks. `None` if it is unknown because some peers are unreachable.
+        /// Number of entries that a peer has and this node lacks. `None` if the number is unknown because some peers are unreachable.
         may_lose: Option<u64>,
         /// The unreachable peers, whose logs are unknown.
         unheard: BTreeSet<NodeId>,
@@ -246,18 +240,13 @@ pub enum Answer {
 pub enum RequestError {
     /// The request was rejected because this node is not the leader.
     #[error("Not the leader")]
-    NotLeader {
-        role: RoleName,
-        /// The current leader, if known.
-        leader: Option<NodeId>,
-    },
+    NotLeader { role: RoleName, leader: Option<NodeId> },
     /// The write was rejected because it requires a term other than the current term.
     #[error("{}", other_term(*asked, *current))]
     TermMoved {
         /// The term that the write requires.
         asked: Term,
         current: Term,
-        /// The current leader, if known.
         leader: Option<NodeId>,
     },
     /// The request was rejected because a leadership transfer is in progress.
@@ -327,19 +316,12 @@ fn other_term(asked: Term, current: Term) -> String {
     }
 }
 
-/// Report of the node to the local application.
 #[derive(Clone, Debug)]
 pub enum Event {
     /// Response to a [`Command::Ask`].
     Answered { id: RequestId, answer: Result<Answer, RequestError> },
     /// This node's role or its leader has changed.
-    RoleChanged {
-        role: RoleName,
-        term: Term,
-        /// The current leader, if known.
-        leader: Option<NodeId>,
-        reason: Reason,
-    },
+    RoleChanged { role: RoleName, term: Term, leader: Option<NodeId>, reason: Reason },
     /// This node has writes that its leader lacks. The application must save them in a file and then send [`Command::Saved`]. Only then
     /// does the node truncate its log. If the node restarts before that, the event is emitted again.
     Rejected(Rejected),
@@ -349,7 +331,6 @@ pub enum Event {
         fork: Position,
         /// Last entry after the truncation.
         last: Position,
-        /// Number of removed entries.
         entries: u64,
     },
     /// The in-sync set has changed. Only the leader emits this event, in `sync` mode.
@@ -386,7 +367,6 @@ pub struct Rejected {
     pub complete: bool,
 }
 
-/// A write that is rolled back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RejectedWrite {
     pub position: Position,
@@ -398,7 +378,6 @@ pub struct RejectedWrite {
 /// Reason for a change of role or leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reason {
-    /// The node has just started.
     Start,
     /// No message arrived from the leader for an election timeout.
     HeartbeatTimeout,
@@ -421,7 +400,6 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// Returns the name that is used in events.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Start => "start",
@@ -440,7 +418,6 @@ impl Reason {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// Sends a heartbeat to all peers.
     Heartbeat,
     /// Expires if no message from the leader, or too few votes, arrive in time.
     Election,

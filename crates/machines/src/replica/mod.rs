@@ -10,7 +10,7 @@
 //! | A follower truncates its log at the last common entry, not at its commit offset (Kafka, KIP-101) | [`following`](self) |
 //! | Writes that are rolled back are saved in a file (MongoDB, pg_rewind) | [`Event::Rejected`], `diverge` and `on_saved` in [`following`](self) |
 //! | A smaller in-sync set is durable before a write is acknowledged without the removed nodes (Kafka's ISR, Patroni) | [`commit`](self) |
-//! | An in-sync copy that loses its latest entries in a crash can become the leader again, and the others then lose them, too (Kafka, KIP-966) | A node acknowledges an entry only after fdatasync, and a node that has lost its data directory cannot vote |
+//! | A node that loses its latest entries in a crash can become the leader again and make the others lose them too (Kafka, KIP-966) | A node acknowledges an entry only after fdatasync, and a node that has lost its data directory cannot vote |
 //! | Readers do not see a write that still waits for its copies, because a failover may roll it back (PostgreSQL's cancelled waits) | [`Replica::applied`], [`commit`](self) |
 //! | A leader needs a majority of durable votes. A node votes once per term, and never for an older log (Raft §5.2, §5.4.1) | [`election`](self) |
 //! | A leader steps down if it loses contact with the majority (Raft thesis §6.2) | `has_lost_its_majority` in [`leadership`](self) |

@@ -20,14 +20,13 @@ use crate::kv::store::Store;
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 
-/// State machine of one node in a replicated cluster.
 #[derive(Debug)]
 pub struct Replica {
     pub(super) config: Config,
     /// Current term and vote. They are stored on disk before any message depends on them.
     pub(super) vote: Promise,
-    /// True while the node may lack votes and entries because it has lost its data (`Rule::Vote` only). The node does not vote until its
-    /// log is as up to date as the log of every peer. Until then, its vote record names no node.
+    /// True while the node catches up after it may have lost its data (`Rule::Vote` only). The node does not vote until its log is as up to
+    /// date as the log of every peer. Until then, `vote.to` is `None`.
     pub(super) is_rejoining: bool,
     /// Highest term that this node has seen. Never less than `vote.term`.
     pub(super) highest_term: Term,
@@ -55,7 +54,6 @@ pub struct Replica {
     pub(super) counters: Counters,
 }
 
-/// The latest information about a peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Peer {
     pub(super) last_contact: Option<Time>,
@@ -89,7 +87,6 @@ pub struct Counters {
     pub whole_resyncs: u64,
     /// Full copies that this node has started to send.
     pub whole_sent: u64,
-    /// Hash comparisons.
     pub hashes: u64,
     /// Hash comparisons that showed that this node's state was wrong.
     pub differing: u64,
@@ -113,7 +110,6 @@ pub struct FollowerStatus {
     pub resyncs: bool,
 }
 
-/// Reason why a node cannot start.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum StartError {
     #[error(transparent)]
@@ -124,9 +120,6 @@ pub enum StartError {
 
 impl Replica {
     /// Restores a node from its durable `records`.
-    ///
-    /// # Errors
-    /// Fails if [`Config::validate`] fails, or if the first entries of the log are missing.
     pub fn recover(config: Config, records: impl IntoIterator<Item = Record>) -> Result<Self, StartError> {
         let mut recovery = Recovery::default();
         records.into_iter().for_each(|record| recovery.push(record));
@@ -134,9 +127,6 @@ impl Replica {
     }
 
     /// Restores a node from records that `recovery` has already replayed.
-    ///
-    /// # Errors
-    /// Fails if the configuration is invalid, or if the first entries of the log are missing.
     pub fn recovered(config: Config, recovery: Recovery) -> Result<Self, StartError> {
         config.validate()?;
         let stored = recovery.finish()?;
@@ -173,8 +163,8 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Marks a node whose data directory is empty and may have been lost. The peers still know the terms of the lost votes, and have the
-    /// writes that the node had acknowledged. Therefore the node votes only after it has received a message from every peer and has caught
+    /// Marks a node whose data directory is empty, so that it may have lost votes and acknowledged writes. The peers still know the terms
+    /// of those votes and have those writes. Therefore the node votes only after it has received a message from every peer and has caught
     /// up with their logs.
     #[must_use]
     pub fn without_memory(mut self) -> Self {
@@ -200,7 +190,6 @@ impl Replica {
         self.vote
     }
 
-    /// Returns the current leader, if known.
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
             Role::Follower(follower) => follower.leader.map(|leadership| leadership.leader),
@@ -242,7 +231,6 @@ impl Replica {
         self.peers.iter().map(|(id, peer)| (*id, peer.is_alive))
     }
 
-    /// Returns the number of peers whose names are not known yet.
     pub const fn unnamed(&self) -> usize {
         self.unnamed
     }
@@ -257,7 +245,7 @@ impl Replica {
         matches!(&self.role, Role::Follower(follower) if follower.incoming.is_some())
     }
 
-    /// Returns true while this node waits until its writes that the leader lacks are saved in a file.
+    /// Returns true while a rollback waits for the application to save the affected writes in a file.
     pub const fn is_diverged(&self) -> bool {
         matches!(&self.role, Role::Follower(follower) if follower.diverged.is_some())
     }

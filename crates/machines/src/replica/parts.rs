@@ -13,7 +13,6 @@ use crate::kv::view::ViewId;
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 
-/// A request that waits for its response.
 #[derive(Clone, Debug)]
 pub(super) struct Pending {
     pub(super) work: Work,
@@ -29,8 +28,8 @@ pub(super) enum Work {
     Read { key: Bytes, after: Offset },
     /// Waits until another node is the leader.
     StepDown,
-    /// Waits until this node is the leader. `may_lose` is the number of entries by which a peer is ahead. `is_certain` is true if the old
-    /// leader or a majority must approve the promotion, so that `may_lose` is exact.
+    /// Waits until this node is the leader. `may_lose` is the number of entries by which a peer is ahead. This number is exact
+    /// (`is_certain`) if the old leader or a majority must approve the promotion.
     Promote { may_lose: u64, is_certain: bool },
     /// Waits for the hashes of the state at offset `at`.
     Verify { at: Option<Offset> },
@@ -38,7 +37,6 @@ pub(super) enum Work {
     Snapshot,
 }
 
-/// Data that is needed to roll back one applied entry.
 #[derive(Clone, Debug)]
 pub(super) struct Undo {
     /// The key that the entry changed, and its previous value.
@@ -127,7 +125,6 @@ impl OwnSnapshot {
         Self { at: base.at.offset, bytes: base.bytes, undo_total: 0, in_progress: None }
     }
 
-    /// Records that the latest complete snapshot ends at `base`.
     pub(super) const fn set_latest(&mut self, base: &Base, undo: &UndoList) {
         (self.at, self.bytes, self.undo_total) = (base.at.offset, base.bytes, undo.total());
     }

@@ -18,13 +18,12 @@ use crate::node_id::NodeId;
 /// One change of the durable state. Recovery replays the records, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Record {
-    /// Vote: this node's current term and the node that it voted for. A leader has voted for itself.
+    /// This node's current term and vote. A leader has voted for itself.
     Promise(Promise),
     /// Consecutive entries that were appended. They replace all existing entries from their first offset on.
     Append(Vec<Entry>),
     /// The commit offset. It is not written after every commit, so it can be behind the real commit offset.
     Committed(Offset),
-    /// Start of a snapshot.
     SnapshotBegin {
         /// The node's vote at the start of the snapshot.
         promise: Promise,
@@ -57,7 +56,6 @@ impl Record {
         }
     }
 
-    /// Returns the number of log entries in the record.
     pub const fn entries(&self) -> usize {
         match self {
             Self::Append(entries) | Self::SnapshotTail(entries) => entries.len(),
@@ -74,7 +72,6 @@ impl Record {
         matches!(self, Self::SnapshotBegin { .. })
     }
 
-    /// Returns true if the record completes a snapshot.
     pub const fn completes(&self) -> bool {
         matches!(self, Self::SnapshotEnd)
     }
@@ -129,7 +126,6 @@ impl Default for Recovery {
 }
 
 impl Recovery {
-    /// Replays the next record.
     pub fn push(&mut self, record: Record) {
         match record {
             Record::Promise(promise) => self.vote = promise,

@@ -123,7 +123,7 @@ impl Replica {
     pub(super) fn send_probe(&self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &self.role else { return };
         let next = leader.followers.get(&to).map_or(self.log.last().offset.next(), |progress| progress.next);
-        // If the previous entry is compacted, send the origin instead. The probe then only triggers a response.
+        // If the previous entry is compacted, send `Position::ORIGIN` instead. The probe then only triggers a response.
         let prev = self.log.position(next.prev()).unwrap_or(Position::ORIGIN);
         let append = Append {
             epoch: leader.epoch,
@@ -220,7 +220,7 @@ impl Replica {
             return;
         }
         match common.filter(|at| self.log.contains(*at)) {
-            // Ignore a duplicate rejection: each append in flight causes one, and the probe for this offset is already sent.
+            // Ignore the rejection if the probe for this offset is already sent. Each append in flight causes its own rejection.
             Some(at) if matches!(progress.flow, Flow::Probe { sent: true }) && progress.next == at.offset.next() => {}
             // Move `matched` back at most once per resend interval. Otherwise each stale rejection would resend a whole window.
             Some(at)
@@ -296,7 +296,7 @@ impl Replica {
     }
 }
 
-/// Returns the entries unchanged, unless a test has enabled the mutant that drops deletes.
+/// Returns the entries unchanged, unless a mutation test has enabled the deliberate bug that drops deletes.
 fn as_sent(mut entries: Vec<Entry>) -> Vec<Entry> {
     if mutant!("replica_deletes_not_sent") {
         for entry in &mut entries {

@@ -162,7 +162,6 @@ impl Replica {
         }
     }
 
-    /// Responds to the requests whose deadline has passed.
     pub(super) fn on_deadline(&mut self, now: Time, out: &mut Effects<Self>) {
         let deadlines: Vec<_> = self.requests.iter().map(|(id, pending)| (*id, pending.deadline)).collect();
         for id in self.deadlines.take_due(now, deadlines.into_iter(), out) {
@@ -227,7 +226,6 @@ impl Replica {
         self.continue_transfer(out);
     }
 
-    /// Handles an operator's request to make this node the leader.
     fn promote(&mut self, now: Time, id: RequestId, force: bool, deadline: Time, out: &mut Effects<Self>) {
         if let Some(term) = self.term_if_leader() {
             let answer = Ok(Answer::Promoted { term, may_lose: Some(0), unheard: BTreeSet::new() });

@@ -24,11 +24,11 @@ pub(super) struct Follower {
     pub(super) leader: Option<Leadership>,
     /// Reason to report if the election timeout expires and this node starts an election.
     pub(super) reason: Reason,
-    /// Set while this node waits until its writes that the leader lacks are saved in a file.
+    /// Set while a rollback waits for the application to save the affected writes in a file.
     pub(super) diverged: Option<Diverged>,
-    /// Set when this node has reported to the leader that it has writes that the leader lacks. Only used by rules without votes.
+    /// Set once this node has objected to a rollback of its writes. Never used with `Rule::Vote`.
     pub(super) objection: Option<Objection>,
-    /// Last entry in common with the leader. Set only if the later entries cannot be rolled back, so that a full copy must replace them.
+    /// Last entry in common with the leader. Set only if a full copy must replace the later entries, because they cannot be rolled back.
     pub(super) resync_fork: Option<Position>,
     /// True if the writes after `resync_fork` are not saved in a file yet, because a snapshot has replaced some of them.
     pub(super) has_unsaved_writes: bool,
@@ -52,8 +52,8 @@ pub(super) struct Diverged {
     pub(super) fork: Position,
 }
 
-/// A follower's report to the leader that it has writes that the leader lacks. Without votes, the follower delays the rollback of these
-/// writes until the leader responds that it has also accepted writes.
+/// A follower's report that a rollback would discard some of its writes. Unless the rule is `Vote`, the follower delays the rollback until
+/// the leader responds that it has also accepted writes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Objection {
     pub(super) since: Time,
@@ -75,12 +75,9 @@ pub(super) struct Candidate {
     pub(super) stage: Stage,
 }
 
-/// Phase of a candidate's election.
 #[derive(Debug)]
 pub(super) enum Stage {
-    /// The candidate collects pre-vote grants.
     PreVote { grants: BTreeSet<NodeId> },
-    /// The candidate collects votes for its new term.
     Vote { votes: BTreeSet<NodeId> },
 }
 
@@ -106,7 +103,8 @@ pub(super) struct Leader {
 pub(super) struct Transfer {
     /// Requested new leader. `None` selects the first follower that catches up.
     pub(super) to: Option<NodeId>,
-    /// The node that was sent `TakeOver`. While it is connected, no other node is sent `TakeOver`, because both could become leaders.
+    /// The node that was sent `TakeOver`. While this node is connected, the leader sends `TakeOver` to no other node, because both could
+    /// become leaders.
     pub(super) successor: Option<NodeId>,
     /// Number of times that `TakeOver` was resent to the successor.
     pub(super) repeats: u8,
@@ -135,7 +133,7 @@ pub(super) struct Progress {
     /// Send time of the newest message that the follower has acknowledged. The arrival time of the response is not used, because the
     /// response may have waited in a socket while the leader was paused.
     pub(super) acked_send_time: Option<Time>,
-    /// Start of the resend timeout: the time of the follower's last progress, or of the send that the leader waits on.
+    /// Start of the resend timeout: the time when the follower last made progress, or when the unacknowledged message was sent.
     pub(super) resend_timeout_start: Time,
     /// Number of resends since `matched` last advanced.
     pub(super) resends: u32,
@@ -143,8 +141,8 @@ pub(super) struct Progress {
     pub(super) matched_bytes: u64,
     /// Time since which the follower has been behind the leader. `None` if it has all entries.
     pub(super) behind_since: Option<Time>,
-    /// The leader's last offset at an earlier time, and that time. When the follower reaches the offset, `behind_since` advances to the
-    /// time.
+    /// The leader's last offset at some earlier time, paired with that time. When the follower reaches this offset, `behind_since` is set
+    /// to that time.
     pub(super) lag_checkpoint: (Offset, Time),
     /// True from the start of a full copy until the follower has caught up. Meanwhile the leader keeps the entries that the follower lacks.
     pub(super) is_recovering: bool,
@@ -172,7 +170,6 @@ pub(super) struct Install {
     pub(super) view: ViewId,
     /// The chunk that is in flight.
     pub(super) chunk: Chunk,
-    /// Start time of the full copy.
     pub(super) since: Time,
 }
 

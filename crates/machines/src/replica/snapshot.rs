@@ -90,7 +90,7 @@ impl Replica {
         }
     }
 
-    /// Saves the log size at `matched` for each follower that compaction up to `through` overtakes, so that its lag in bytes stays known.
+    /// Saves `matched_bytes` for each follower whose last matched entry is about to be compacted, so that its lag in bytes stays known.
     fn save_matched_bytes(&mut self, through: Offset) {
         let Role::Leader(leader) = &mut self.role else { return };
         let base = self.log.base();
@@ -126,7 +126,6 @@ impl Replica {
         self.log.compact(through);
     }
 
-    /// Returns the memory that the entries after `offset` use.
     pub(super) fn memory_after(&self, offset: Offset) -> u64 {
         self.log.bytes_after(offset) + self.log.last().offset.since(offset) * ENTRY_MEMORY
     }

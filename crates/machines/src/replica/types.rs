@@ -81,7 +81,6 @@ pub struct Entry {
     pub payload: Payload,
 }
 
-/// Content of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Payload {
     /// First entry of an epoch, which a new leader appends.

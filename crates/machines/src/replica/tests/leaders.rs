@@ -196,7 +196,7 @@ fn transfer_pauses_writes_once_successor_is_almost_caught_up() {
 
 /// If two followers received `TakeOver`, both could become leaders of the same term.
 #[test]
-fn stopping_leader_asks_only_one_successor() {
+fn transfer_sends_take_over_to_one_successor_at_a_time() {
     let mut bench = leader(config(3));
     put(&mut bench, 1, "key", "value");
     let last = bench.machine.log().last().offset.0;
@@ -267,7 +267,8 @@ fn log_is_kept_until_follower_catches_up_after_full_copy() {
     assert!(bench.machine.log().kept_bytes() < 2 * backlog, "it has everything: nothing is kept for it");
 }
 
-/// In `sync` mode, the writes wait for the follower. If their size made the leader abandon the copy, they would never be committed.
+/// In `sync` mode, uncommitted writes wait for this follower. If the leader abandoned the copy because of their size, they would never be
+/// committed.
 #[test]
 fn full_copy_continues_while_writes_wait_for_the_follower() {
     let mut bench = leader(Config { backlog: 8000, replication: Replication::Sync, min_replicas: 1, ..config(2) });

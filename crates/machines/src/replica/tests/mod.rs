@@ -50,7 +50,6 @@ fn leader(config: Config) -> Bench<Replica> {
     bench
 }
 
-/// Returns the current epoch of the leader.
 fn epoch(bench: &Bench<Replica>) -> Epoch {
     bench.machine.log().last().epoch
 }
