@@ -12,10 +12,7 @@ use rustix::io::{Errno, fcntl_dupfd_cloexec};
 use tokio::runtime::{self, Handle, LocalOptions, LocalRuntime, Runtime};
 use tokio::sync::oneshot;
 
-/// Starts a named thread.
-///
-/// # Errors
-/// Fails if the thread cannot be started. The message names the limit that was reached.
+/// Starts a named thread. If this fails, the error message names the limit that was reached.
 pub fn spawn<T: Send + 'static>(name: &str, run: impl FnOnce() -> T + Send + 'static) -> io::Result<JoinHandle<T>> {
     Builder::new().name(name.to_owned()).spawn(run).map_err(explain)
 }
@@ -45,18 +42,12 @@ pub fn with_runtime<T: Send + 'static>(
     }
 }
 
-/// Creates a single-threaded runtime.
-///
-/// # Errors
-/// Fails if there are too few file descriptors.
+/// Creates a single-threaded runtime. Fails if there are too few file descriptors.
 pub fn runtime() -> io::Result<Runtime> {
     builder()?.build().map_err(explain)
 }
 
-/// Creates a single-threaded runtime whose tasks need not be `Send`.
-///
-/// # Errors
-/// Fails if there are too few file descriptors.
+/// Creates a single-threaded runtime whose tasks need not be `Send`. Fails if there are too few file descriptors.
 pub fn local_runtime() -> io::Result<LocalRuntime> {
     builder()?.build_local(LocalOptions::default()).map_err(explain)
 }

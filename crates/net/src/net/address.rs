@@ -11,10 +11,8 @@ use thiserror::Error;
 
 use crate::threads;
 
-/// The reason why an address cannot be resolved.
 #[derive(Debug, Error)]
 pub enum ResolveError {
-    /// The name has no address.
     #[error("cannot find {addr}: {source} (is the name right? does this machine reach its name server?)")]
     NotFound { addr: String, source: io::Error },
     /// The zone (the part after `%`) is not a network interface.
@@ -51,9 +49,6 @@ impl From<ResolveError> for io::Error {
 }
 
 /// Resolves a `HOST:PORT`. Returns all its addresses in the order in which to try them.
-///
-/// # Errors
-/// If the name has no address, or a link-local address has no valid zone.
 pub async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, ResolveError> {
     let not_found = |source| ResolveError::NotFound { addr: addr.to_owned(), source };
     let (host, port) = split(addr).ok_or_else(|| not_found(io::Error::other("it is not HOST:PORT")))?;

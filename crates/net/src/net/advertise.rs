@@ -42,9 +42,6 @@ pub enum OutOfReach {
 
 impl ServerAddress {
     /// Returns the address to advertise to the peer of a connection from `local` to `remote`.
-    ///
-    /// # Errors
-    /// If the peer cannot reach this server.
     pub fn toward(&self, local: SocketAddr, remote: SocketAddr) -> Result<String, OutOfReach> {
         let listening = match self {
             Self::Said(addr) => return Ok(addr.clone()),

@@ -6,7 +6,6 @@
 
 use ed25519_dalek::{SigningKey, VerifyingKey};
 
-/// The first bytes of every announcement.
 const MAGIC: &[u8; 4] = b"nbs1";
 const NONCE_BYTES: usize = 8;
 const MARK_BYTES: usize = 8;

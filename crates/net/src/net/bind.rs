@@ -7,27 +7,22 @@ use thiserror::Error;
 
 use super::address::ResolveError;
 
-/// The reason why a server cannot listen on an address.
 #[derive(Debug, Error)]
 pub enum BindError {
     #[error("{0}")]
     Resolve(#[from] ResolveError),
-    /// Binding the port failed.
     #[error("cannot listen on {listen}: {source}")]
     Port { listen: String, source: io::Error },
 }
 
-/// Returns true if the caller may try the next address of the same name after this bind error. A port that is in use or forbidden indicates
-/// a mistake, which listening on another address would hide.
+/// Returns true if the caller may try the name's next address after this bind error. Returns false if the port is in use or forbidden,
+/// because listening on another address would hide that mistake.
 pub fn may_try_next_address(error: &io::Error) -> bool {
     !matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied)
 }
 netbelt_machines::renamed!(another_may_do(error: &io::Error) -> bool => may_try_next_address);
 
-/// Calls `bind` on each of `addrs` and returns the first success. `listen` names the addresses in errors.
-///
-/// # Errors
-/// If binding fails. The error is that of the last address tried.
+/// Calls `bind` on each of `addrs`, and returns the first success or else the last error. Error messages show the address as `listen`.
 pub(super) fn bind_first<S>(
     listen: &str,
     addrs: &[SocketAddr],

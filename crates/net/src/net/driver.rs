@@ -1,4 +1,4 @@
-//! The task that owns a machine.
+//! The driver: the task that owns a protocol machine and performs its I/O.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -25,7 +25,6 @@ pub struct Handle<P: Protocol> {
     queue: mpsc::Sender<QueueItem<P>>,
 }
 
-/// An item in the driver's queue.
 enum QueueItem<P: Protocol> {
     Input(Input<P>),
     Inspect(Box<dyn FnOnce(&P) + Send>),
@@ -42,34 +41,22 @@ pub struct Stopped;
 
 impl<P: Protocol> Handle<P> {
     /// Starts the machine. Before this call the machine sets no timers, so it only reacts to inputs.
-    ///
-    /// # Errors
-    /// When the driver has stopped.
     pub async fn start(&self) -> Result<(), Stopped> {
         self.enqueue(QueueItem::Input(Input::Started)).await
     }
 
     /// Delivers a peer's message to the machine. Waits while the queue is full, which slows down a fast peer.
-    ///
-    /// # Errors
-    /// When the driver has stopped.
     pub async fn received(&self, from: P::Peer, message: P::Message) -> Result<(), Stopped> {
         self.enqueue(QueueItem::Input(Input::Received { from, message })).await
     }
 
     /// Delivers a command of the application to the machine. Waits while the queue is full.
-    ///
-    /// # Errors
-    /// When the driver has stopped.
     pub async fn request(&self, command: P::Command) -> Result<(), Stopped> {
         self.enqueue(QueueItem::Input(Input::Requested(command))).await
     }
 
-    /// Calls `look` with the machine between two inputs. The state may not be durable yet, so use the result only for reports, never for
-    /// decisions.
-    ///
-    /// # Errors
-    /// When the driver has stopped.
+    /// Calls `callback` with the machine between two inputs. The state may not be durable yet, so use the result only for reports, never
+    /// for decisions.
     pub async fn inspect<T: Send + 'static>(&self, look: impl FnOnce(&P) -> T + Send + 'static) -> Result<T, Stopped> {
         let (answer, answered) = tokio::sync::oneshot::channel();
         let look = Box::new(move |machine: &P| drop(answer.send(look(machine))));
@@ -77,10 +64,7 @@ impl<P: Protocol> Handle<P> {
         answered.await.map_err(|_| Stopped)
     }
 
-    /// Calls `look` after each batch of inputs until it returns `Some`. As with [`Handle::inspect`], the state may not be durable yet.
-    ///
-    /// # Errors
-    /// When the driver has stopped.
+    /// Calls `callback` after each batch of inputs until it returns `Some`. As with [`Handle::inspect`], the state may not be durable yet.
     pub async fn until<T: Send + 'static>(
         &self,
         mut look: impl FnMut(&P) -> Option<T> + Send + 'static,

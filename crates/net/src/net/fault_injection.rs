@@ -1,4 +1,4 @@
-//! A transport that drops or delays messages on request, to show the effect of a bad network.
+//! A transport that can drop or delay messages, to simulate a bad network.
 
 use std::time::Duration;
 

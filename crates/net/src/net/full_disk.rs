@@ -10,8 +10,8 @@ const RESERVE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Delay before a node with a full disk retries a snapshot that it could not take.
 const COMPACT_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Keeps `reserve` informed of the snapshot size, and compacts the log when a full disk has used up the reserve. `shorten` performs the
-/// compaction, and is retried until it returns true. Runs until the node stops.
+/// Updates the snapshot size in `reserve` periodically. When a full disk has used up the reserve, calls `compact_log` until it returns
+/// true. Runs until the node stops.
 pub async fn compact(
     reserve: Reserve,
     snapshot_bytes: impl AsyncFn() -> Result<u64, Stopped>,

@@ -78,12 +78,10 @@ impl Outbox {
         }
     }
 
-    /// Returns true if the peer is connected.
     pub fn is_up(&self) -> bool {
         self.queue().stream.is_some()
     }
 
-    /// Returns the number of dropped messages.
     pub fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
     }
@@ -166,7 +164,8 @@ enum Disconnect {
     Late(io::Error),
 }
 
-/// Sends until the stream fails. Logs "connected" immediately, or after an earlier failure only once the connection is stable.
+/// Sends until the stream fails. Normally logs "connected" immediately. After an earlier failure, logs it only once the connection is
+/// stable.
 async fn run_connection(name: &str, outbox: &Outbox, stream: &TcpStream, last_warning: &mut String) -> Disconnect {
     let mut drained = pin!(outbox.drain_into(stream));
     let was_well = last_warning.is_empty();
@@ -194,7 +193,6 @@ fn warn_once(last_warning: &mut String, what: impl FnOnce() -> String) {
     }
 }
 
-/// The reason why reading from a peer stopped.
 #[derive(Debug, Error)]
 pub enum ReceiveError {
     #[error("{0}")]

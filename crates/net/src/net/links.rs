@@ -21,7 +21,6 @@ struct Link {
     _task_guard: DropGuard,
 }
 
-/// The status of a link.
 #[derive(Clone, Debug)]
 pub struct LinkState {
     /// Address at which the peer is dialled.
@@ -51,7 +50,6 @@ impl<P: Copy + Ord> Links<P> {
         }
     }
 
-    /// Returns true if this node is connected to the peer.
     pub fn is_up(&self, peer: P) -> bool {
         self.lock().get(&peer).is_some_and(|link| link.outbox.is_up())
     }

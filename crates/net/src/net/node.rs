@@ -10,8 +10,8 @@ use super::writer::Journal;
 use netbelt_machines::defaults::DRAIN;
 use netbelt_machines::protocol::Protocol;
 
-/// Runs `driver` until `stop` is cancelled, then shuts down. First `farewell` runs. Next `server`, which watches the same token, gets
-/// [`DRAIN`] to finish its requests. The driver stops last, because it responds to those requests.
+/// Runs `driver` until `stop` is cancelled, then shuts down in three steps. First `on_stop` runs. Next `server`, which also watches `stop`,
+/// has [`DRAIN`] to finish its requests. The driver stops last, because it responds to those requests.
 ///
 /// If the disk is full, calls `halt` and then serves only inspections until `stop`. Writes that did not reach the disk are never
 /// acknowledged.

@@ -32,13 +32,11 @@ pub enum End {
 pub struct Introduction<'a> {
     /// Protocol name and version, which both sides send first. The length must be the same in all versions.
     pub protocol: &'a str,
-    /// The device's key.
     pub key: &'a SigningKey,
     /// Application data for the peer, sent encrypted.
     pub hello: &'a [u8],
 }
 
-/// The reason why a handshake failed.
 #[derive(Debug, Error)]
 pub enum HandshakeError {
     #[error("the connection failed during the handshake: {0}")]
@@ -61,9 +59,7 @@ pub enum HandshakeError {
     Refused(String),
 }
 
-/// The result of a successful handshake.
 pub struct CompletedHandshake<T> {
-    /// The session keys.
     pub state: Arc<StatelessTransportState>,
     /// The value that the `admit` callback returned for the peer.
     pub admitted: T,
@@ -76,9 +72,6 @@ pub type Shaken<T> = CompletedHandshake<T>;
 
 /// Performs the handshake. `admit` receives the peer's key and hello, and may reject the peer with a reason. A responder sends this reason
 /// to the initiator.
-///
-/// # Errors
-/// If the connection fails, the peer cannot be authenticated, or either side rejects the other.
 pub async fn shake_hands<T>(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     end: End,

@@ -13,7 +13,6 @@ use thiserror::Error;
 use super::noise::End;
 use netbelt_machines::wire::{Wire, WireError};
 
-/// A random number that is used once.
 pub type Nonce = [u8; 16];
 
 /// A pairing message, sent over the encrypted connection.
@@ -48,7 +47,6 @@ pub struct Cheated;
 /// The state of one side of a pairing, until the code is known.
 pub struct Pairing {
     end: End,
-    /// The hash of the handshake.
     binding: [u8; 32],
     own: Nonce,
     peer_commitment: Option<[u8; 32]>,

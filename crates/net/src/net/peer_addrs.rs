@@ -19,7 +19,6 @@ pub struct PeerAddrs<P> {
 }
 
 impl<P: Copy + Ord> PeerAddrs<P> {
-    /// Starts with the addresses that the operator gave.
     pub const fn given(given: BTreeMap<P, String>) -> Self {
         Self { given, reported: BTreeMap::new(), cut: BTreeSet::new() }
     }

@@ -118,7 +118,7 @@ pub struct Receiver {
 }
 
 impl Receiver {
-    /// Creates a receiver for up to `batch` datagrams per call, each truncated to `kept` bytes. The requested `details` must also be
+    /// Creates a receiver for up to `batch` datagrams per call, each truncated to `slot_bytes`. The requested `details` must also be
     /// enabled on the socket ([`crate::datagram::socket::Listen`]).
     ///
     /// # Panics
@@ -129,9 +129,6 @@ impl Receiver {
     }
 
     /// Enables kernel receive timestamps, unless they are already enabled.
-    ///
-    /// # Errors
-    /// If the socket option cannot be set.
     pub fn ask_for_times(&mut self, socket: &UdpSocket) -> io::Result<()> {
         if self.details < Details::Time {
             setsockopt(socket, sockopt::ReceiveTimestampns, &true)?;
@@ -190,9 +187,6 @@ impl Receiver {
 }
 
 /// Sets the size of the socket's receive buffer. Without privileges, the kernel caps the size at `net.core.rmem_max`.
-///
-/// # Errors
-/// If the socket option cannot be set.
 pub fn ask_for_buffer(socket: &Socket, bytes: usize) -> io::Result<()> {
     setsockopt(socket, sockopt::RcvBufForce, &bytes).or_else(|_| socket.set_recv_buffer_size(bytes))
 }

@@ -44,7 +44,6 @@ pub struct Noise {
 /// An error that makes the rest of a stream unreadable.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum SessionError {
-    /// The received data is not a valid envelope.
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),
     /// Authentication failed: the data was modified in transit or belongs to another connection.
@@ -62,7 +61,7 @@ impl fmt::Debug for Session {
 }
 
 impl Session {
-    /// Creates an encrypted session from a completed handshake. `longest` limits the size of a received message in bytes.
+    /// Creates an encrypted session from a completed handshake. `max_message_bytes` limits the size of a received message.
     pub fn noise(state: Arc<StatelessTransportState>, max_message_bytes: usize) -> Self {
         Self::Noise(Noise { state, nonce: 0, plain: BytesMut::new(), max_message_bytes })
     }

@@ -17,7 +17,6 @@ use netbelt_machines::defaults::{ACCEPT_PAUSE, BACKLOG};
 /// runtime.
 const RESERVED_FILES: usize = 64;
 
-/// The reason why a connection attempt failed.
 #[derive(Debug, Error)]
 pub enum ConnectError {
     #[error("{0}")]
@@ -52,10 +51,7 @@ pub async fn dial(addr: &str) -> io::Result<TcpStream> {
     connect_to(&resolve(addr).await?).await
 }
 
-/// Connects to the first reachable address in `addrs` and sets `TCP_NODELAY`.
-///
-/// # Errors
-/// If all addresses fail. The last error is returned.
+/// Connects to the first reachable address in `addrs` and sets `TCP_NODELAY`. If all addresses fail, returns the last error.
 pub async fn connect_to(addrs: &[SocketAddr]) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(addrs).await?;
     stream.set_nodelay(true)?;
@@ -94,9 +90,6 @@ fn bound_to(from: SocketAddr) -> io::Result<TcpSocket> {
 }
 
 /// Enables TCP keep-alive. The first probe is sent after `time` without traffic, and unanswered probes are repeated every `time`.
-///
-/// # Errors
-/// If the socket option cannot be set.
 pub fn keep_alive(stream: &TcpStream, time: Duration) -> io::Result<()> {
     SockRef::from(stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(time).with_interval(time))
 }
@@ -114,10 +107,8 @@ pub fn failed(addr: &str, timeout: Duration, source: io::Error) -> ConnectError 
     }
 }
 
-/// Listens on the first usable address in `addrs`. `listen` names the addresses in errors. A socket on `[::]` also accepts IPv4.
-///
-/// # Errors
-/// If binding fails. The error is that of the last address tried.
+/// Listens on the first usable address in `addrs`, or returns the last error. Error messages show the address as `listen`. A socket on
+/// `[::]` also accepts IPv4.
 pub fn bind(listen: &str, addrs: &[SocketAddr]) -> Result<TcpListener, BindError> {
     bind_first(listen, addrs, bind_to)
 }
@@ -133,7 +124,6 @@ fn bind_to(addr: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
-/// A listening socket that accepts connections.
 pub trait Listen {
     /// Identifies the connecting client, for example by its address.
     type Peer;
@@ -191,7 +181,7 @@ fn is_exhaustion(error: &io::Error) -> bool {
     exhausted.iter().any(|errno| error.raw_os_error() == Some(errno.raw_os_error()))
 }
 
-/// Caps `wanted` connections at the open-file limit minus `RESERVED_FILES`. The cap is at least a quarter of the limit.
+/// Returns `wanted`, reduced if necessary to the open-file limit minus `RESERVED_FILES`. Never reduces it below a quarter of that limit.
 pub fn most_connections(wanted: usize) -> usize {
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     let files = files.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX));

@@ -15,7 +15,6 @@ sockopt_impl!(
     libc::tcp_info
 );
 
-/// Statistics of a TCP connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TcpInfo {
     /// Number of segments retransmitted since the connection was opened.

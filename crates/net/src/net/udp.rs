@@ -74,10 +74,8 @@ pub struct UdpMetrics {
 }
 
 impl Udp {
-    /// Binds to the first usable address in `addrs`. `listen` names the addresses in errors. A socket on `[::]` also accepts IPv4.
-    ///
-    /// # Errors
-    /// If binding fails. The error is that of the last address tried.
+    /// Binds to the first usable address in `addrs`, or returns the last error. Error messages show the address as `listen`. A socket on
+    /// `[::]` also accepts IPv4.
     pub fn bind(listen: &str, addrs: &[SocketAddr]) -> Result<Self, BindError> {
         let (socket, addr) = bind_first(listen, addrs, |addr| Ok((bind_to(addr)?, addr)))?;
         let (socket, is_v6, requesters) =
@@ -95,9 +93,6 @@ impl Udp {
 
     /// Passes received messages to the driver until the driver stops. Invalid datagrams are dropped and counted. While the driver is busy,
     /// datagrams wait in the kernel's buffer, and are dropped if that buffer is full.
-    ///
-    /// # Errors
-    /// When the socket fails.
     pub async fn receive<P>(&self, handle: &Handle<P>) -> io::Result<()>
     where
         P: Protocol<Peer: From<SocketAddr>, Message: Wire>,

@@ -29,7 +29,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// Maximum time to wait for the directory lock while another server binds a socket in the same directory.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The reason why a server cannot listen on a path.
 #[derive(Debug, Error)]
 pub enum ListenError {
     #[error("a server is running there")]
@@ -134,10 +133,6 @@ fn identity(path: &Path) -> io::Result<(u64, u64)> {
     fs::symlink_metadata(path).map(|file| (file.dev(), file.ino()))
 }
 
-/// Connects to the server that listens on `path`.
-///
-/// # Errors
-/// If the path is too long or the connection fails.
 pub async fn connect(path: &Path) -> io::Result<TcpStream> {
     let addr = SockAddr::unix(path)?;
     loop {

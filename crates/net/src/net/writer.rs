@@ -148,9 +148,6 @@ impl DiskMetrics {
 }
 
 /// Writes a record durably on the calling thread. Use this before the disk thread is started.
-///
-/// # Errors
-/// If the write fails.
 pub fn write_now(log: &mut Log, record: &impl Wire) -> Result<(), disk::Error> {
     let mut batch = Batch::new();
     batch.push_with(|out| record.encode(out));
@@ -159,9 +156,6 @@ pub fn write_now(log: &mut Log, record: &impl Wire) -> Result<(), disk::Error> {
 
 impl<R: Wire + Send + 'static> Writer<R> {
     /// Starts the thread that writes `log`. The thread exits when the writer is dropped.
-    ///
-    /// # Errors
-    /// If the thread cannot be spawned.
     pub fn start(log: Log, metrics: DiskMetrics, kind: RecordKind<R>) -> std::io::Result<Self> {
         let (batches, queue) = mpsc::unbounded_channel();
         let (report, done) = mpsc::unbounded_channel();
@@ -208,7 +202,6 @@ impl<R> Journal<R> for Writer<R> {
     }
 }
 
-/// The state of the disk thread.
 struct Thread<R> {
     log: Log,
     batch: Batch,

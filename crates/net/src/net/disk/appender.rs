@@ -43,7 +43,6 @@ impl Appender {
         Ok(Appender { direct, blocks, durable_bytes })
     }
 
-    /// Returns true if the appender uses direct I/O.
     #[cfg(test)]
     pub(super) const fn is_direct(&self) -> bool {
         self.direct.is_some()

@@ -1,8 +1,8 @@
 //! Throttled background work for the log.
 //!
-//! An fdatasync flushes all pending writes of the disk, and may also discard the blocks of removed files. A whole segment of zeros delays
-//! it by about 20 ms, and so do a few removed segments. Background work therefore runs in small steps with pauses, until a caller waits for
-//! the result.
+//! An fdatasync flushes all pending writes of the disk, and may also discard the blocks of removed files. Writing a whole segment of zeros,
+//! or removing a few segments, delays the next fdatasync by about 20 ms. Background work therefore runs in small steps with pauses, until a
+//! caller waits for the result.
 
 use std::io;
 use std::sync::Arc;

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use super::options::Options;
 use netbelt_machines::defaults::DISK_STALL_TIMEOUT;
 
-/// Why the log could not be opened or written.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The disk is full or the quota is exceeded. Acknowledged writes are safe.

@@ -1,8 +1,10 @@
 //! Encodes and checks frames, without I/O. A frame is the unit of one durable write.
 //!
-//! A frame has two CRC-32Cs. Both start from the segment's salt and number and the frame's offset, length and predecessor. `crc` also
-//! covers the padded body, and `check` also covers `crc`. With `check`, a header can be verified without its body. The search for a frame
-//! after a damaged one therefore checksums only a few bytes per step, and also finds a frame whose body is damaged.
+//! A frame header has two CRC-32Cs, `crc` and `check`. Both cover the segment's salt and number, the frame's offset and length, and the
+//! previous frame's `crc`. In addition, `crc` covers the padded body, and `check` covers `crc`.
+//!
+//! `check` lets recovery verify a header without its body. The search for a frame after a damaged one therefore checksums only a few bytes
+//! per step, and also finds a frame whose body is damaged.
 
 use std::ops::{Deref, Range};
 
@@ -37,12 +39,12 @@ impl Deref for Zeros {
     }
 }
 
-/// Rounds `len` up to the frame alignment.
 pub(super) fn padded(len: usize) -> usize {
     len.next_multiple_of(ALIGN)
 }
 
-/// The initial value of all checksums in a segment. It makes a frame invalid if copied to another segment or stored in a value.
+/// The initial value of all checksums in a segment. It makes a frame invalid if the frame is copied to another segment, or embedded in a
+/// client's value.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Seal(u32);
 
@@ -57,7 +59,8 @@ impl Seal {
     }
 }
 
-/// Writes the header at the start of a padded `frame` that will be stored at `offset`. Returns `crc`, the next frame's `prev`.
+/// Writes the header at the start of a padded `frame` that will be stored at `offset`. Returns the frame's `crc`, which the next frame
+/// stores as `prev`.
 pub(super) fn seal(frame: &mut [u8], body_len: usize, seal: Seal, offset: u64, prev: u32) -> u32 {
     let len = u32::try_from(body_len).expect("a batch fits into a segment, and a segment's size into u32");
     let place = seal.frame_seed(offset, len, prev);
@@ -70,14 +73,13 @@ pub(super) fn seal(frame: &mut [u8], body_len: usize, seal: Seal, offset: u64, p
     crc
 }
 
-/// The result of scanning a segment.
 #[derive(Debug)]
 pub(super) struct Scan {
     /// Byte ranges of the bodies of the intact frames.
     pub(super) bodies: Vec<Range<usize>>,
     /// Offset just after the last intact frame.
     pub(super) end: usize,
-    /// The `crc` of the last intact frame, or the initial `chain` value if there is no such frame.
+    /// The `crc` of the last intact frame. If there is none, the `chain` argument of the scan.
     pub(super) chain: u32,
     pub(super) rest: Rest,
 }

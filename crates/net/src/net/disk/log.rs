@@ -46,7 +46,7 @@ impl Batch {
         encode(&mut self.frame);
         let start = at + Batch::RECORD_OVERHEAD;
         assert!(self.frame.len() >= start, "an encoder may only add bytes to the batch");
-        // Saturating is safe: such a batch is larger than any segment, so `append` rejects it.
+        // Saturating is safe: `append` rejects such a batch, because it is larger than any segment.
         let len = u32::try_from(self.frame.len() - start).unwrap_or(u32::MAX);
         self.frame[at..start].copy_from_slice(&len.to_le_bytes());
     }
@@ -146,7 +146,7 @@ impl Log {
             self.first = at;
             if let Some(keeper) = &mut self.reserve_file {
                 if keeper.is_released() {
-                    // Wait for the removal, so that the reserve gets the freed space before the log grows into it.
+                    // Wait for the removal, so that the reserve gets the freed space before new segments can use it.
                     self.removing.finish();
                 }
                 keeper.on_compaction();
@@ -155,7 +155,6 @@ impl Log {
         Ok(())
     }
 
-    /// Returns the number of segments in the log.
     pub const fn segments(&self) -> u64 {
         self.segment.number + 1 - self.first.segment
     }

@@ -18,7 +18,6 @@ impl Options {
     /// Recovery holds one segment in memory. The limit of 1 GiB stops a damaged header from causing a larger allocation.
     pub const MAX_SEGMENT_BYTES: u64 = 1 << 30;
 
-    /// Returns options with the default segment size.
     pub fn new(salt: u64) -> Options {
         Options { segment_bytes: Options::DEFAULT_SEGMENT_BYTES, salt }
     }

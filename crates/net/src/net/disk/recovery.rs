@@ -43,9 +43,6 @@ impl Log {
     }
 
     /// Returns the records of the log in `dir`. Opens the files read-only, because they may be the only remaining copy.
-    ///
-    /// # Errors
-    /// If the log is damaged ([`Error::Corrupt`]) or unreadable. The iterator can return the same errors.
     pub fn read(dir: &Path) -> Result<Records, Error> {
         Records::begin(dir)
     }
@@ -57,7 +54,6 @@ impl Log {
 pub struct Recovery {
     dir: PathBuf,
     options: Options,
-    /// Position of the first frame of the log.
     first: LogOffset,
     /// Segments before `first` that remain because a crash interrupted their removal.
     unneeded: Vec<u64>,
@@ -70,7 +66,6 @@ pub struct Recovery {
     bodies: vec::IntoIter<std::ops::Range<usize>>,
     /// The unread part of the current batch.
     batch: Bytes,
-    /// The segment being read.
     segment: Option<ScannedSegment>,
     access: Access,
     failed: bool,

@@ -2,7 +2,8 @@
 //!
 //! Compaction needs space for a snapshot. The log therefore keeps a reserve file that is large enough for a snapshot and the writes made
 //! during it. If the next segment cannot be created, the log deletes this file and notifies its owner to write a snapshot immediately. The
-//! reserve is created again after old segments have been removed. If that frees too little space, the next full disk is final.
+//! reserve is created again after old segments have been removed. If that frees too little space, the log cannot recover from the next full
+//! disk.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -39,7 +40,6 @@ impl Reserve {
     }
     netbelt_machines::renamed!(is_for(self: &Self, snapshot_bytes: u64) => Self::set_snapshot_bytes);
 
-    /// Returns the number of reserved bytes.
     pub fn bytes(&self) -> u64 {
         self.0.reserved_bytes.load(Ordering::Relaxed)
     }
@@ -105,8 +105,9 @@ impl ReserveFile {
         self.resizing = Background::start("log-reserve", work).ok();
     }
 
-    /// Returns the size to reserve, rounded up to whole segments: a snapshot, the writes made during it, and half a segment. These writes
-    /// are at most half the size of the snapshot (see [`SNAPSHOT_PAUSE`](netbelt_machines::defaults::SNAPSHOT_PAUSE)).
+    /// Returns the size to reserve, rounded up to whole segments. It covers a snapshot, half a segment, and the writes that arrive during
+    /// the snapshot. Those writes are at most half the size of the snapshot (see
+    /// [`SNAPSHOT_PAUSE`](netbelt_machines::defaults::SNAPSHOT_PAUSE)).
     fn target_bytes(&self) -> u64 {
         let snapshot = self.reserve.0.snapshot_bytes.load(Ordering::Relaxed);
         let bytes = snapshot + snapshot / 2 + self.segment_bytes / 2;
@@ -126,7 +127,6 @@ impl ReserveFile {
         held > 0 && fs::remove_file(&self.path).is_ok()
     }
 
-    /// Notifies the log's owner that the reserve was released.
     pub(super) fn notify_released(&self) {
         self.reserve.0.spent.notify_one();
     }

@@ -1,8 +1,8 @@
 //! Creates, opens and removes segment files. A segment gets its final name only when it is complete.
 //!
 //! A new segment is prepared as `next.tmp` in three steps, each followed by an fsync: fill with zeros, write the header, rename. A crash
-//! leaves either a complete segment or `next.tmp`, which the next start removes. The zeros are really written, so that a later fdatasync
-//! has to write only data, and no file size or extent.
+//! leaves either a complete segment or `next.tmp`, which the next start removes. The zeros are written to the disk, so that a later
+//! fdatasync flushes only data and no metadata (file size or extents).
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -18,8 +18,8 @@ use super::error::Error;
 use super::frame::{Seal, ZEROS};
 use super::options::Options;
 
-/// Delay after each 256 KiB of zeros written to preallocate a log segment. A client write then waits for at most one such piece. A whole
-/// segment takes 150 ms, which is much less than a snapshot needs to fill a segment.
+/// Delay after each 256 KiB of zeros that preallocate a log segment, so that a client write waits for at most 256 KiB. Preallocating a
+/// whole segment takes 150 ms. A snapshot takes much longer to use up a segment.
 pub(super) const LOG_FILL_PAUSE: Duration = Duration::from_millis(2);
 /// An obsolete log segment is truncated in steps of this size.
 const LOG_REMOVE_PIECE: u64 = 1 << 20;
@@ -46,7 +46,6 @@ const CRC_AT: usize = 60;
 const MAGIC: [u8; 8] = *b"nbeltlog";
 const NEXT: &str = "next.tmp";
 
-/// The mode in which segments are opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Access {
     Read,
@@ -54,7 +53,6 @@ pub(super) enum Access {
     Write,
 }
 
-/// An open segment file.
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) file: File,
@@ -85,7 +83,6 @@ impl Segment {
         Ok(Segment { file, path, number, size, chain, seal: Seal::new(salt, number) })
     }
 
-    /// Opens segment `number` and reads its header.
     pub(super) fn open(dir: &Path, number: u64, access: Access) -> Result<Segment, Error> {
         let path = path(dir, number);
         let file = OpenOptions::new()
@@ -287,7 +284,6 @@ pub(super) fn has_extension(file: &Path, extension: &str) -> bool {
     found.is_some_and(|rest| rest.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// Returns the path of segment `number`.
 pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:020}.log"))
 }

@@ -8,9 +8,9 @@
 //! {"format":1,"number":3,"marks":["9f..","3c..","70.."]}     the boot ids, the latest first
 //! ```
 //!
-//! Each peer remembers the node's latest boot. A directory whose history lacks the remembered boot was copied before that boot. On
-//! connecting, a node sends its latest 256 boot ids, and any older id on request: each side reports which boot of the other side it
-//! remembers. Old ids are deleted once every member is known to remember a later boot.
+//! Each peer remembers the node's latest boot. If a directory's history lacks that boot, the directory was copied before the boot. On
+//! connecting, a node sends its latest 256 boot ids, and reports which boot of the peer it remembers. If that boot is older, the peer sends
+//! its id too. Old ids are deleted once every member is known to remember a later boot.
 
 use std::fmt;
 use std::path::Path;
@@ -61,7 +61,6 @@ pub struct BootHistory {
     ids: Vec<RandomId>,
 }
 
-/// The text is not a valid boot or boot history.
 #[derive(Clone, Copy, Debug, Error)]
 #[error("not a number of starts with the marks of the latest")]
 pub struct InvalidBootHistory;
@@ -77,9 +76,6 @@ struct HistoryFile {
 impl BootHistory {
     /// Durably records a new boot with the id `fresh` in `dir`. On a full disk, returns the previous history unchanged, if there is one, so
     /// that the node can still serve reads.
-    ///
-    /// # Errors
-    /// If the file is damaged, has a newer format, or cannot be read or written.
     pub fn begin(dir: &Path, fresh: RandomId) -> Result<Self, DataDirError> {
         let file = dir.join(STARTS);
         let damaged = |why: String| DataDirError::Damaged { path: file.clone(), why };
@@ -196,7 +192,7 @@ mod tests {
         assert!((11..=13).zip(1..).all(|(mark, number)| original.contains(start(number, mark))));
         assert!(!original.contains(start(4, 14)) && !original.contains(start(0, 0)));
         for mark in 23..33 {
-            // No number of restarts gives the copy the original's latest boot.
+            // However often the copy restarts, its history never contains the original's latest boot.
             let copied = BootHistory::begin(copy.path(), RandomId(mark)).unwrap();
             assert!(copied.contains(start(2, 12)) && !copied.contains(original.latest()), "{copied}");
             assert!(!original.contains(copied.latest()));

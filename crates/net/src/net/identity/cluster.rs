@@ -56,9 +56,6 @@ struct File {
 
 impl Cluster {
     /// Loads the cluster id stored in `dir`, if any.
-    ///
-    /// # Errors
-    /// If the file is damaged, has a newer format or cannot be read.
     pub fn open(dir: &Path, has_data: bool) -> Result<Self, DataDirError> {
         let file: Option<File> = files::read_json(&dir.join(CLUSTER), FORMAT)?;
         let state = Mutex::new(State { id: file.map(|file| file.cluster), has_data });
@@ -76,16 +73,13 @@ impl Cluster {
         self.state().has_data
     }
 
-    /// Records that this node has data.
     pub fn set_has_data(&self) {
         self.state().has_data = true;
     }
     netbelt_machines::renamed!(gets_data(self: &Self) => Self::set_has_data);
 
-    /// Checks that this node (`me`) may communicate with `peer`, which sent `theirs`.
-    ///
-    /// # Errors
-    /// If both nodes have data of different clusters. The error is a message for both nodes.
+    /// Fails if this node (`me`) and `peer` have data of different clusters. `theirs` is the peer's cluster information. The error message
+    /// is shown on both nodes.
     pub fn check(&self, me: &str, peer: &str, theirs: Option<ClusterInfo>) -> Result<(), String> {
         match (self.info(), theirs) {
             (Some(ours), Some(theirs)) if ours.id != theirs.id && ours.has_data && theirs.has_data => Err(format!(

@@ -18,10 +18,8 @@ pub(super) const STARTS: &str = "starts.json";
 pub(super) const NAMES: &str = "names.json";
 /// File with the cluster id, for nodes that run without elections.
 pub(super) const CLUSTER: &str = "cluster.json";
-/// File with the known peers.
 pub(super) const PEERS: &str = "peers.json";
 
-/// The reason why a data directory cannot be used.
 #[derive(Debug, Error)]
 pub enum DataDirError {
     #[error("cannot {doing} {}: {source}", path.display())]

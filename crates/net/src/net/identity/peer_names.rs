@@ -24,10 +24,6 @@ struct File {
 }
 
 impl PeerNames {
-    /// Loads the names stored in `dir`.
-    ///
-    /// # Errors
-    /// If the file is damaged, has a newer format or cannot be read.
     pub fn open(dir: &Path) -> Result<Self, DataDirError> {
         let file: Option<File> = files::read_json(&dir.join(NAMES), FORMAT)?;
         Ok(Self { dir: dir.to_owned(), names: file.map(|file| file.names).unwrap_or_default() })

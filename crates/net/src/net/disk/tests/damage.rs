@@ -154,7 +154,7 @@ fn forged_frame_in_value_is_valid_only_with_correct_salt() {
     for (salt, forged) in [(SALT, true), (SALT + 1, false)] {
         let root = tempfile::tempdir().unwrap();
         let (dir, model) = (root.path().join("log"), root.path().join("model"));
-        // Build a model log whose second frame has the offset that the value's fifth byte will have in the real log.
+        // Build a helper log whose second frame has the same offset as the value's fifth byte will have in the real log.
         let places = write_log(&model, Options { salt, ..options(1024) }, &sample(2, 1, 48));
         let image = fs::read(segment::path(&model, 1)).unwrap()[places[1].start..places[1].end].to_vec();
         let first = sample(1, 1, 24);

@@ -20,7 +20,6 @@ type Records = Vec<Vec<u8>>;
 /// The content of a directory.
 type Files = BTreeMap<PathBuf, Vec<u8>>;
 
-/// The position of a written batch.
 #[derive(Clone, Copy, Debug)]
 struct BatchPosition {
     segment: u64,

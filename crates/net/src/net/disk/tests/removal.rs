@@ -183,7 +183,6 @@ fn log_keeps_working_if_segment_removal_fails() {
     assert_eq!(reopened(&five.dir, five.options).0, [five.from(5, 1), records(&["more"])].concat());
 }
 
-/// A step of the property test.
 #[derive(Clone, Debug)]
 enum Action {
     Append(Records),
@@ -248,7 +247,7 @@ proptest! {
     }
 }
 
-/// Otherwise the log could use up the space freed by compaction before the reserve is created again.
+/// The reserve must be created again first, or new segments could use up the space that compaction freed.
 #[test]
 fn released_reserve_is_restored_before_log_grows() {
     let root = tempfile::tempdir().unwrap();

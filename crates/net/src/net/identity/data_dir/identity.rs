@@ -29,7 +29,8 @@ pub(super) struct Identity {
     pub(super) incarnation: RandomId,
     pub(super) file: FileId,
     pub(super) members: BTreeMap<String, String>,
-    /// True if the node must wait for its peers until `peers.json` has `begun` set. False in files of versions that did not wait.
+    /// True if the node must wait for its peers until `peers.json` records that the founding is complete (`begun`). False if the directory
+    /// was created by an older version, which did not wait.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) founding: bool,
 }

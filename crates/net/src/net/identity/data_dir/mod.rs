@@ -53,7 +53,6 @@ pub struct Claim<'a> {
     pub tool: &'a str,
     /// Version of the node's peer protocol.
     pub protocol: u32,
-    /// Name of the node.
     pub id: &'a str,
     /// A fresh random id, used only if the directory is new.
     pub incarnation: RandomId,
@@ -134,15 +133,12 @@ impl DataDir {
         &self.identity.members
     }
 
-    /// Returns true if, at its first start, the node must wait until its peers confirm that they are new too.
+    /// Returns true if the node must wait at its first start until its peers confirm that they are new too.
     pub const fn is_founding(&self) -> bool {
         self.identity.founding
     }
 
     /// Replaces the founding members. Call this only before the node has joined the protocol, when it has no votes or entries to lose.
-    ///
-    /// # Errors
-    /// If the write fails.
     pub fn begin_with(&mut self, members: &BTreeMap<String, String>) -> Result<(), DataDirError> {
         self.identity.members.clone_from(members);
         self.identity.founding = members.len() > 1;
@@ -154,7 +150,6 @@ impl DataDir {
         self.is_new
     }
 
-    /// Returns the path of the log directory.
     pub fn log(&self) -> PathBuf {
         self.path.join(replacement::LOG)
     }

@@ -63,15 +63,11 @@ impl Remains {
         &self.identity.members
     }
 
-    /// Returns the path of the log directory.
     pub fn log(&self) -> PathBuf {
         self.path.join(LOG)
     }
 
     /// Creates the staging directory and returns the path for the new log. The current log stays in use until [`Remains::replace`].
-    ///
-    /// # Errors
-    /// If the staging directory cannot be created.
     pub fn new_log(&self) -> Result<PathBuf, DataDirError> {
         let ready = self.path.join(STAGING);
         fs::create_dir(&ready).map_err(io_error("create", &ready))?;

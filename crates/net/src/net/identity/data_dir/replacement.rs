@@ -1,9 +1,11 @@
 //! Replaces the content of a data directory atomically, even across a crash.
 //!
-//! The old content moves to the subdirectory `before-9f..`, which is itself a valid data directory. It stays inside because the directory
-//! may be a mount point. The new content is prepared in `new-cluster.tmp`, with netbelt.json written last. Then the old netbelt.json moves
-//! out first, the other files follow, and the new netbelt.json moves in last. After a crash in between, only `new-cluster.tmp` has a
-//! netbelt.json, and the next process that opens the directory completes the replacement.
+//! The old content moves to the subdirectory `before-9f..`, which is itself a valid data directory. It is a subdirectory because the data
+//! directory may be a mount point.
+//!
+//! The new content is prepared in `new-cluster.tmp`, with netbelt.json written last. The replacement then moves the old netbelt.json out,
+//! moves all other files, and moves the new netbelt.json in. After a crash between these steps, only `new-cluster.tmp` has a netbelt.json,
+//! and the next process that opens the directory completes the replacement.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};

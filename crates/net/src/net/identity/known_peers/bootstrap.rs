@@ -9,7 +9,8 @@ use super::refusals::Rejections;
 use crate::net::identity::random_id::RandomId;
 use netbelt_machines::founding::{self, Verdict};
 
-/// Maximum number of peer names that a node remembers. This is far more than a cluster has, but bounds the effect of invented names.
+/// Maximum number of peer names that a node remembers. This is far more than a cluster has, but limits the damage that a client with
+/// made-up names can do.
 pub(super) const MAX_KNOWN_PEERS: usize = 1000;
 
 /// The state of a new node that waits for its peers.

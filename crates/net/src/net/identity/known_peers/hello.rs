@@ -10,7 +10,6 @@ use netbelt_machines::founding::Introduction;
 /// The identity that a node sends to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// The sender's cluster id, if known.
     pub cluster: Option<RandomId>,
     /// Random id of the sender's data directory.
     pub incarnation: RandomId,
@@ -57,7 +56,8 @@ impl Hello {
         self.starts.contains(start) || self.proof == Some(start)
     }
 
-    /// Returns true if boot `start` is too old to be in this hello and no proof is included, so the sender may still prove it on request.
+    /// Returns true if the sender may still prove boot `start` on request: the boot is too old to be in this hello, and the hello has no
+    /// proof yet.
     pub fn may_prove(&self, start: u64) -> bool {
         self.proof.is_none() && self.starts.is_before_oldest(start)
     }

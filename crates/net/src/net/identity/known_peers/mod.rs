@@ -1,4 +1,4 @@
-//! Remembers the identity of each peer, so that a node that lost its data cannot act as the member that it was before.
+//! Remembers the identity of each peer, so that a node that lost its data cannot return as the same member.
 //!
 //! A member must remember its votes and the entries that it acknowledged. A member that returns under its old name with a wiped data
 //! directory could vote twice in a term, or elect a leader that lacks acknowledged entries. Each data directory therefore has a random id,
@@ -58,9 +58,6 @@ pub struct KnownPeers {
 
 impl KnownPeers {
     /// Loads the known peers of node `me` from its data directory `dir`.
-    ///
-    /// # Errors
-    /// If the file is damaged, has a newer format or cannot be read.
     pub fn open(dir: &Path, me: &str, incarnation: RandomId, starts: BootHistory) -> Result<Self, DataDirError> {
         let file = PeersFile::read(dir)?;
         Ok(Self {
@@ -80,9 +77,6 @@ impl KnownPeers {
     }
 
     /// Deletes all known peers in `dir`. Used when the node runs without elections, because peers may be replaced during that time.
-    ///
-    /// # Errors
-    /// If the file cannot be read or written.
     pub fn forget(dir: &Path) -> Result<(), DataDirError> {
         let mut file = PeersFile::read(dir)?;
         if file.peers.is_empty() {
@@ -112,12 +106,12 @@ impl KnownPeers {
     }
     netbelt_machines::renamed!(says(self: &Self, why: &PeerRejected) -> String => Self::rejection_message);
 
-    /// Records a term. With fixed membership, the rejection message for a peer that lost its data names the highest term.
+    /// Records the highest term seen. With fixed membership, the rejection message for a peer that lost its data includes this term.
     pub fn has_seen_term(&self, term: u64) {
         self.term.fetch_max(term, Ordering::Relaxed);
     }
 
-    /// Sets the disk metrics that reveal a stall. No file is written during a stall, because the write would block the node.
+    /// Sets the disk metrics that are used to detect a stall. No file is written during a stall, because the write would block the node.
     pub fn watch(&self, disk: DiskMetrics) {
         drop(self.disk.set(disk));
     }
@@ -131,7 +125,6 @@ impl KnownPeers {
         self.incarnation
     }
 
-    /// Returns this node's cluster id, if known.
     pub fn cluster(&self) -> Option<RandomId> {
         self.file().cluster
     }
@@ -154,7 +147,7 @@ impl KnownPeers {
         }
     }
 
-    /// Builds the hello for `peer`. `asked` is the number of an old boot whose id the peer needs as proof.
+    /// Builds the hello for `peer`. `boot_to_prove` is the number of an old boot whose id the peer needs as proof.
     pub fn hello(&self, peer: &str, asked: Option<u64>) -> Hello {
         let file = self.file();
         let known = file.peers.get(peer).filter(|known| !known.removed);
@@ -170,8 +163,8 @@ impl KnownPeers {
         }
     }
 
-    /// Returns the number of the boot by which the sender of `hello` knows this node, if that boot is stored but too old to be in every
-    /// hello.
+    /// Returns the number of this node's boot that the sender of `hello` remembers, if that boot needs a separate proof. This is the case
+    /// if the boot is in the history, but too old to be in a normal hello.
     pub fn boot_to_prove(&self, hello: &Hello) -> Option<u64> {
         let number = hello.knows.filter(|known| known.incarnation == self.incarnation)?.start?;
         let starts = lock(&self.starts);
@@ -183,9 +176,6 @@ impl KnownPeers {
     ///
     /// New facts about a member are durable before this returns, and thus before any of its messages is accepted. This costs one fsync per
     /// boot of the peer. On a full disk, a new boot of a known peer is kept only in memory.
-    ///
-    /// # Errors
-    /// If the peer is rejected.
     pub fn meet(&self, peer: &str, hello: &Hello, member: Option<&MemberAddr>) -> Result<(), PeerRejected> {
         self.check_and_store(peer, hello, member)?;
         lock(&self.rejections).accept(peer);
@@ -292,9 +282,6 @@ impl KnownPeers {
     /// Updates the members (name -> is voter), and marks former members as removed. A removed name that returns as a learner was added
     /// again, so a new node may use it. A removed name that returns as a voter keeps its incarnation, because its removal was never
     /// committed.
-    ///
-    /// # Errors
-    /// If the write fails.
     pub fn set_members(&self, members: &BTreeMap<&str, bool>) -> Result<(), PeerRejected> {
         lock(&self.known_boots).retain(|name, _| members.contains_key(name.as_str()));
         for name in members.keys().filter(|name| **name != self.me) {
@@ -320,9 +307,6 @@ impl KnownPeers {
 
     /// Clears the stored boot of `peer`, so that the next node with its incarnation is accepted, even a copy. Returns false if the peer is
     /// unknown or removed.
-    ///
-    /// # Errors
-    /// If the write fails.
     pub fn vouch(&self, peer: &str) -> Result<bool, PeerRejected> {
         let mut file = self.file();
         if file.peers.get(peer).is_none_or(|known| known.removed) {
@@ -337,9 +321,6 @@ impl KnownPeers {
     }
 
     /// Accepts `peer` with an empty data directory, because its old one is lost. Returns false if the peer is unknown.
-    ///
-    /// # Errors
-    /// If the write fails.
     pub fn replace(&self, peer: &str) -> Result<bool, PeerRejected> {
         let mut file = self.file();
         if !file.peers.contains_key(peer) && !file.awaited.contains(peer) {
@@ -357,7 +338,7 @@ impl KnownPeers {
         self.file().begun
     }
 
-    /// Makes a new node wait until `peers` confirm that they are new too. With `they_have_no_data`, the operator confirms this for
+    /// Makes a new node wait until `peers` confirm that they are new too. If `peers_have_no_data` is true, the operator confirms this for
     /// unreachable peers.
     #[must_use]
     pub fn waiting_for(self, peers: BTreeSet<String>, they_have_no_data: bool) -> Self {

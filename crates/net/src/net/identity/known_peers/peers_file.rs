@@ -35,7 +35,6 @@ pub(super) struct PeersFile {
     pub(super) awaited: BTreeSet<String>,
 }
 
-/// The stored identity of a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Peer {
     pub(super) incarnation: RandomId,
@@ -58,7 +57,6 @@ impl PeersFile {
         Ok(Self { format: FORMAT, ..found.unwrap_or_else(empty) })
     }
 
-    /// Writes the file durably to `dir`.
     pub(super) fn write(&self, dir: &Path) -> Result<(), DataDirError> {
         write_durably(dir, PEERS, |_| serde_json::to_vec(self).expect("a peers file is JSON"))
     }

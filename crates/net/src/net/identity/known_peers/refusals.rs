@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::peer_rejected::PeerRejected;
 
-/// Maximum number of rejected node names that are remembered, so that each rejection is logged only once although the node keeps retrying.
+/// Maximum number of rejected nodes that are remembered. Rejected nodes keep retrying, and remembering them avoids repeated log lines.
 const MAX_REJECTED_NAMES: usize = 1000;
 
 /// The latest rejection or disconnection message for each peer.
@@ -35,17 +35,16 @@ impl Rejections {
         }
     }
 
-    /// Returns the peers that reject this node, with their messages.
     pub(super) const fn received(&self) -> &BTreeMap<String, String> {
         &self.received
     }
 
-    /// Returns the peers that this node rejects, with the messages.
     pub(super) const fn sent(&self) -> &BTreeMap<String, String> {
         &self.sent
     }
 
-    /// Returns the first rejection of this node, or else the first rejection of a member that lost its data.
+    /// Returns the first rejection that this node received. If there is none, returns the first that it sent to a member that lost its
+    /// data.
     pub(super) fn first(&self) -> Option<String> {
         let of_this = self.received.iter().next().map(|(peer, why)| format!("refused by {peer}: {why}"));
         of_this.or_else(|| self.emptied.iter().next().map(|(peer, why)| format!("refused {peer}: {why}")))
@@ -72,8 +71,8 @@ impl Rejections {
     }
 }
 
-/// Stores `message` for `name`, and returns true if it is new and should be logged. The number of names is limited, so that a client with
-/// invented names cannot flood the log.
+/// Stores `message` for `name`, and returns true if the message is new and should be logged. The number of names is limited, so that a
+/// client with made-up names cannot flood the log.
 fn record_if_new(logged: &mut BTreeMap<String, String>, name: &str, message: &str) -> bool {
     if logged.get(name).is_some_and(|last| last == message) {
         return false;

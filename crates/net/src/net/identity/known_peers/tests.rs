@@ -101,7 +101,7 @@ fn removed_node_is_rejected_and_its_name_can_be_reused() {
     assert!(matches!(known.meet("n2", &hello(Some(99), 7), ANY), Err(PeerRejected::OtherIncarnation { .. })));
 }
 
-/// Otherwise a node that has just joined could later accept a wiped peer as a member, and lose an acknowledged write.
+/// If a node that has just joined forgot such a peer, it could later accept the wiped peer as a member and lose an acknowledged write.
 #[test]
 fn peer_met_before_its_membership_is_known_is_remembered() {
     let dir = tempfile::tempdir().unwrap();
