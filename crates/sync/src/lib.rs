@@ -1,7 +1,7 @@
 //! Synchronises a directory between several computers. This crate is the engine of `sync-peer`, without the networking.
 //!
 //! 1. [`merge`] computes the file tree from the events of a directory, without I/O.
-//! 2. [`folder`] has the access to the disk, the store of old versions, and the file watcher.
+//! 2. [`folder`] accesses the disk, stores old versions, and watches for file changes.
 //! 3. [`sync`] is the engine that keeps the disk equal to the tree.
 //! 4. [`sim`] runs the same engine with simulated disks and users.
 
