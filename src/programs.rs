@@ -8,7 +8,6 @@ use std::process::ExitCode;
 use crate::cli::main;
 use crate::tools;
 
-/// The main function of a tool.
 pub type Program = fn() -> ExitCode;
 
 /// The name and main function of every tool, for an executable that contains all tools.
@@ -28,79 +27,66 @@ pub const ALL: [(&str, Program); 13] = [
     ("worker-pool", worker_pool),
 ];
 
-/// `bully-elect`: see [`tools::bully_elect`].
 #[must_use]
 pub fn bully_elect() -> ExitCode {
     main::<tools::bully_elect::Invocation>()
 }
 
-/// `dht-get`: see [`tools::dht_get`].
 #[must_use]
 pub fn dht_get() -> ExitCode {
     main::<tools::dht_get::Args>()
 }
 
-/// `dht-node`: see [`tools::dht_node`].
 #[must_use]
 pub fn dht_node() -> ExitCode {
     main::<tools::dht_node::Args>()
 }
 
-/// `dht-put`: see [`tools::dht_put`].
 #[must_use]
 pub fn dht_put() -> ExitCode {
     main::<tools::dht_put::Args>()
 }
 
-/// `netsim`: see [`tools::netsim`].
 #[must_use]
 pub fn netsim() -> ExitCode {
     main::<tools::netsim::Args>()
 }
 
-/// `raft-ctl`: see [`tools::raft_ctl`].
 #[must_use]
 pub fn raft_ctl() -> ExitCode {
     main::<tools::raft_ctl::Args>()
 }
 
-/// `raft-node`: see [`tools::raft_node`].
 #[must_use]
 pub fn raft_node() -> ExitCode {
     main::<tools::raft_node::Invocation>()
 }
 
-/// `replica-node`: see [`tools::replica_node`].
 #[must_use]
 pub fn replica_node() -> ExitCode {
     main::<tools::replica_node::Invocation>()
 }
 
-/// `sync-peer`: see [`tools::sync_peer`].
 #[must_use]
 pub fn sync_peer() -> ExitCode {
     main::<tools::sync_peer::Args>()
 }
 
-/// `tcp-echo`: see [`tools::tcp_echo`].
 #[must_use]
 pub fn tcp_echo() -> ExitCode {
     main::<tools::tcp_echo::Args>()
 }
 
-/// `udp-listen`: see [`tools::udp_listen`].
 #[must_use]
 pub fn udp_listen() -> ExitCode {
     main::<tools::udp_listen::Args>()
 }
 
-/// `udp-send`: see [`tools::udp_send`].
 #[must_use]
 pub fn udp_send() -> ExitCode {
     main::<tools::udp_send::Args>()
 }
 
-/// `worker-pool`: see [`tools::worker_pool`].
 #[must_use]
 pub fn worker_pool() -> ExitCode {
     main::<tools::worker_pool::Args>()

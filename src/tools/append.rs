@@ -14,7 +14,7 @@ use crate::cli::Failure;
 /// Upper bound on the length of a line that any tool writes.
 const LONGEST_LINE: u64 = 1 << 20;
 
-/// Opens `path`, which the command-line option `option` names, for appending. Fails if the file has data and `append` is false.
+/// Opens `path` for appending. Fails if the file has data and `append` is false. `option` is the command-line option, for error messages.
 ///
 /// `complete_length` receives a non-empty file and its length, and returns the length of the file's complete records.
 pub(super) fn open(
@@ -25,7 +25,8 @@ pub(super) fn open(
 ) -> Result<File, Failure> {
     let name = path.display();
     let failed = |error| Failure::local(format!("cannot write {option} {name}: {error}"));
-    // Open only regular files for reading. On a named pipe, this process would count as a reader and hide that the real reader has exited.
+    // Request read access only for regular files. On a named pipe, this process would count as a reader and would not notice that the real
+    // reader has exited.
     let is_read = append && fs::metadata(path).is_ok_and(|metadata| metadata.is_file());
     let file = File::options().create(true).append(true).read(is_read).open(path).map_err(failed)?;
     let metadata = file.metadata().map_err(failed)?;
@@ -53,7 +54,7 @@ pub(super) fn open(
     Ok(file)
 }
 
-/// Returns the length to keep of a text file. An incomplete last line is excluded if `is_ours` recognises it as the tool's output. Any
+/// Returns how many bytes of a text file to keep. An incomplete last line is excluded if `is_ours` recognises it as the tool's output. Any
 /// other incomplete line is kept, and a newline is appended.
 pub(super) fn whole_lines(mut file: &File, length: u64, is_ours: impl FnOnce(&[u8]) -> bool) -> io::Result<u64> {
     let from = length.saturating_sub(LONGEST_LINE);

@@ -73,7 +73,7 @@ impl<'a> BackupTarget<'a> {
     }
 }
 
-/// Returns true if the file is a backup with a key, or a damaged one, from which keys may still be rescued.
+/// Returns true if the file is a backup with at least one key, or a damaged backup that may still contain keys.
 fn may_have_keys(path: &Path) -> bool {
     let Ok(mut file) = File::open(path) else { return false };
     let (mut reader, mut content) = (backup::Reader::default(), snapshot::Reader::default());

@@ -10,7 +10,6 @@ use crate::cli::{Failure, Kind, Output, args, escape};
 use crate::defaults::STATUS_TIMEOUT;
 use crate::http::client::{Client, ClientError};
 
-/// The name of the subcommand.
 pub(super) const HEALTH: &str = "health";
 
 /// Options of the `health` subcommand.

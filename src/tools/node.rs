@@ -66,7 +66,8 @@ impl Listen<'_> {
     ) -> Result<TcpListener, Failure> {
         let (listen, addrs) = match (self.listen, self.port) {
             (Some(listen), _) => (listen.to_owned(), resolve(listen).await?),
-            // PORT with --insecure, as in a container, listens on all addresses. 0.0.0.0 is the fallback for systems without IPv6.
+            // With PORT and --insecure, which is typical in a container, listen on all addresses. 0.0.0.0 is the fallback for systems
+            // without IPv6.
             (None, Some(port)) if self.insecure => {
                 tracing::info!(
                     "PORT with --insecure: this node listens on all addresses of the machine. To choose one, set --listen"
@@ -124,7 +125,7 @@ pub(super) async fn warn_if_unreachable(place: ServerAddress, mut peers: Vec<Str
     }
 }
 
-/// Returns the reason if none of the addresses in `others` can reach this node. Returns `None` if one can, or if this is unknown.
+/// Returns the reason why no address in `others` can reach this node. Returns `None` if any address can reach it, or if this is unknown.
 pub(super) fn out_of_reach(place: &ServerAddress, others: &[SocketAddr]) -> Option<OutOfReach> {
     let mut ways = others.iter().filter_map(|at| Some(place.toward(local_toward(*at).ok()?, *at)));
     let first = ways.next()?.err()?;

@@ -19,7 +19,6 @@ pub(super) struct StatusTable {
     pub(super) fields: &'static [&'static str],
     /// A `/status` field that only this tool has. It is used to detect a node of another tool.
     pub(super) own_field: &'static str,
-    /// Width of the column with the IDs.
     pub(super) id_width: usize,
     /// Headings of the columns between LEADER and HEALTH. Must be as wide as the result of `cells`.
     pub(super) headings: &'static str,
@@ -69,7 +68,6 @@ impl StatusTable {
         Ok(())
     }
 
-    /// Requests the status of the node at `addr` within `timeout`.
     pub(super) async fn fetch(&self, addr: &str, timeout: Duration) -> Result<Value, String> {
         status_of(self.tool, self.own_field, addr, timeout).await
     }

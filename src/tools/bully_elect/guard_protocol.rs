@@ -95,7 +95,6 @@ impl GuardMessage {
     }
 }
 
-/// Error for a line that is not a valid message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct InvalidMessage;
 

@@ -74,10 +74,7 @@ pub(super) enum CommandEvent {
 }
 
 impl GuardedCommand {
-    /// Starts the guard. The guard starts the command if the lease, which ends at `until`, is still valid.
-    ///
-    /// # Errors
-    /// Fails if the guard process cannot be started.
+    /// Starts the guard. The guard starts the command unless `lease_end` has already passed.
     pub(super) fn start(spec: &CommandSpec, term: u64, mark: String, lease_end: Moment) -> io::Result<Self> {
         let (mut ours, theirs) = net::UnixStream::pair()?;
         ours.write_all(LeaseEnd(lease_end).line().as_bytes())?;

@@ -9,7 +9,6 @@ use super::{serve, status};
 use crate::cli::{Common, Failure, Output, Tool};
 use crate::tools::invocation::impl_parser;
 
-/// The parsed command line of `bully-elect`.
 #[derive(Debug)]
 pub struct Invocation {
     action: Action,
@@ -18,11 +17,8 @@ pub struct Invocation {
 
 #[derive(Debug)]
 enum Action {
-    /// Run a node.
     Serve(Box<Args>),
-    /// Print the status of the given nodes.
     Status(StatusOptions),
-    /// Wait for a leader.
     Wait(WaitOptions),
     /// Run the guard of a node's command.
     Guard(GuardOptions),

@@ -20,12 +20,9 @@ pub(super) struct Reporter {
     rule: Rule,
 }
 
-/// Exit status of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CommandExit {
-    /// The command exited with this code.
     Code(i32),
-    /// The command was killed by this signal.
     Signal(i32),
 }
 
@@ -42,16 +39,12 @@ pub(super) enum EndedBy {
 
 impl Reporter {
     /// Starts the thread that prints the events of node `id`.
-    ///
-    /// # Errors
-    /// Fails if the thread cannot be started.
     pub(super) fn start(output: &Output, id: Id, rule: Rule) -> io::Result<Self> {
         // Use a separate token, so that a closed stdout does not stop the server.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
         Ok(Self { events, json: output.is_json(), id, rule })
     }
 
-    /// Prints an election event.
     pub(super) fn event(&self, event: &Event) {
         let (id, rule) = (self.id, self.rule);
         match *event {

@@ -256,7 +256,7 @@ impl Args {
         Ok((machine, Some(Disk { known, writer, metrics, _dir: dir })))
     }
 
-    /// Rejects a change of the members once the node has begun, because the old and the new majority might not overlap.
+    /// Rejects a change of the members once the node has taken part in the cluster, because the old and the new majority might not overlap.
     fn check_members(
         &self,
         dir: &mut DataDir,

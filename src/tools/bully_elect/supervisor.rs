@@ -26,8 +26,8 @@ use crate::tools::entropy;
 
 /// Range of the exponential backoff before bully-elect restarts a leader's command that has exited.
 const RESTART_PAUSE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(30);
-/// After its command fails to start this many times in a row, a leader steps down for the maximum restart delay so that another node can
-/// lead.
+/// Number of failed starts in a row after which a leader steps down, so that another node can lead. The node then starts no election for
+/// the maximum restart delay.
 const MAX_FAILED_STARTS: u32 = 3;
 /// A command that has run this long counts as healthy, which resets the restart backoff.
 const STABLE_RUN_TIME: Duration = Duration::from_secs(10);
@@ -122,8 +122,8 @@ impl Supervisor {
                 let until = match machine.leads_until() {
                     Some(until) => Moment::of(epoch + until.since_epoch()),
                     None if machine.config().quorum => Moment::NEVER, // a cluster of one node
-                    // Without --quorum, the machine has no lease. Set one anyway, because the peers replace a leader that stalls for
-                    // longer.
+                    // Without --quorum, the machine has no lease. Give the guard one anyway, because the peers replace a leader that stalls
+                    // for longer than a lease.
                     None => Moment::now() + lease,
                 };
                 let now = Lease(leads.then_some((machine.term(), until)));

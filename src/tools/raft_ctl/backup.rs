@@ -107,7 +107,6 @@ async fn back_up(cluster: &Cluster, out: &Path, options: &Options, output: &Outp
     ended.map(drop)
 }
 
-/// Description of a completed backup.
 struct Summary {
     header: Header,
     keys: u64,
@@ -190,7 +189,6 @@ async fn copy(
     Ok(Summary { header: header.expect("a whole backup has a header"), keys, through, last })
 }
 
-/// The reason why a backup is invalid.
 #[derive(Debug, thiserror::Error)]
 enum InvalidBackup {
     #[error("{0}")]

@@ -28,7 +28,6 @@ use crate::tools::entropy;
 const MAX_KEPT_NAMES: usize = 256;
 /// How long raft-ctl waits for the version of the cluster's store before it creates a client name without a version.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
-/// Prefix of every client name.
 const PREFIX: &str = "raft-ctl-";
 
 /// Separates a name from its suffix: the version of the store when the name was created.
@@ -45,9 +44,6 @@ pub(super) struct ClientName {
 
 impl ClientName {
     /// Returns a stored name that is not in use, or a new name if there is none.
-    ///
-    /// # Errors
-    /// Fails if the operating system provides no random numbers.
     pub(super) async fn lease(cluster: &Cluster) -> Result<Self, Failure> {
         let file = lock_free_file();
         match file.as_ref().and_then(read_stored_name) {
@@ -61,9 +57,6 @@ impl ClientName {
     }
 
     /// Replaces the name with a new random name.
-    ///
-    /// # Errors
-    /// Fails if the operating system provides no random numbers.
     pub(super) async fn renew(&mut self, cluster: &Cluster) -> Result<(), Failure> {
         let random = entropy()?;
         // If the name includes the store's version, the cluster can always detect that it has forgotten the name.
@@ -79,7 +72,7 @@ impl ClientName {
         let now = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
         self.last_number = now.max(self.last_number.saturating_add(1));
         let named = format!("{}:{}", self.name, self.last_number);
-        // Store only names that include a version. The cluster can mistake a forgotten name without a version for a new one.
+        // Store only names that include a version. Without a version, the cluster could mistake a forgotten name for a new name.
         if let Some(file) = self.file.as_ref().filter(|_| self.name.contains(SINCE)) {
             // A failed write is harmless, because the next number comes from the clock and is higher anyway.
             let line = format!("{named}\n");
@@ -129,7 +122,8 @@ fn read_stored_name(file: &File) -> Option<(String, u64)> {
     last.filter(|_| is_whole).map(|last| (name.to_owned(), last))
 }
 
-/// Returns the store's version from the first node that responds. A stale version is safe: the name only counts as forgotten earlier.
+/// Returns the store's version from the first node that responds. A stale version is safe, because it only makes the cluster treat the
+/// client name as forgotten earlier.
 async fn store_version(cluster: &Cluster) -> Option<u64> {
     let mut answers = JoinSet::new();
     for node in &cluster.nodes {

@@ -34,7 +34,6 @@ pub(super) async fn set(
     output.result(&item, || format!("ok, version {}", item["version"]))
 }
 
-/// Prints the value of `key`.
 pub(super) async fn get(cluster: &Cluster, key: &str, stale: bool, output: &Output) -> Result<(), Failure> {
     let answer = cluster.send(Request::get(&format!("/kv/{}", encoded(key)), stale)).await?;
     let item = expect_ok(&answer, key)?;

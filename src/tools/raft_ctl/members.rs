@@ -117,7 +117,6 @@ async fn vouch(cluster: &Cluster, id: NodeId, output: &Output) -> Result<(), Fai
     Ok(())
 }
 
-/// Transfers the leadership to node `to`.
 pub(super) async fn transfer(cluster: &Cluster, to: NodeId, output: &Output) -> Result<(), Failure> {
     let body = json!({ "to": to.as_str() });
     let answer = cluster.send(change_request(Method::POST, "/leader".to_owned(), &body)).await?;

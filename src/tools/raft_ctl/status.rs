@@ -134,7 +134,6 @@ static HEADINGS: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
 /// The result of the status request to each node, by address.
 type Nodes = BTreeMap<String, Result<Value, StatusError>>;
 
-/// The reason why a node returned no status.
 #[derive(Debug)]
 pub(super) struct StatusError {
     /// True if the request timed out.
@@ -230,7 +229,7 @@ fn members_in(nodes: &Nodes) -> impl Iterator<Item = &Value> {
     nodes.values().flatten().filter_map(|status| status["members"].as_array()).flatten()
 }
 
-/// Returns the leader of the highest term for which any node reports a leader.
+/// Returns the leader with the highest term among the leaders that the nodes report.
 pub(super) async fn leader(cluster: &Cluster) -> Result<Leader, Failure> {
     let statuses = fetch_all(cluster, STATUS_TIMEOUT).await;
     if statuses.values().all(Result::is_err) {
@@ -277,7 +276,6 @@ async fn fetch_all(cluster: &Cluster, default_timeout: Duration) -> Nodes {
     }
 }
 
-/// Requests the status of the node at `addr` within `timeout`.
 pub(super) async fn fetch(cluster: &Cluster, addr: &str, timeout: Duration) -> Result<Value, StatusError> {
     let silent = |why: String| StatusError { is_stuck: false, why };
     let no_answer = || StatusError {

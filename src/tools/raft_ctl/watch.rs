@@ -15,7 +15,7 @@ use crate::http::client::{Client, ClientError, Stream};
 use crate::tools::encoded;
 use crate::wire::sse::{LAST_EVENT_ID, Message, Parser};
 
-/// A watching client switches to another node after receiving nothing for this time, in which two keep-alive messages were due.
+/// A watching client switches to another node if it receives nothing for this time. Two keep-alive messages are due within this time.
 const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(40);
 /// Maximum line length that a client accepts in an event stream. It fits the largest key and value, even if JSON escapes every byte as
 /// `\u0000`.
@@ -39,7 +39,6 @@ pub(super) struct Options {
     count: Option<u64>,
 }
 
-/// State of a running watch.
 struct Watch<'a> {
     cluster: &'a Cluster,
     options: &'a Options,
@@ -167,7 +166,6 @@ impl Watch<'_> {
     }
 }
 
-/// The reason why a stream ended.
 enum StreamEnd {
     /// The number of changes has reached `--count`.
     CountReached,

@@ -13,7 +13,6 @@ use crate::tools::node::{Listen, out_of_reach};
 use crate::tools::{resolve, udp_failure};
 
 impl Args {
-    /// Binds the listening socket.
     pub(super) async fn bind(&self) -> Result<(TcpListener, SocketAddr), Failure> {
         let listen = Listen {
             tool: Self::NAME,

@@ -15,7 +15,6 @@ use crate::raft::Index;
 use crate::tools::backup_target::{BackupTarget, is_stdout};
 use crate::tools::node::data_dir_failure;
 
-/// Name of the subcommand.
 pub(super) const NAME: &str = "dump";
 pub(super) const ABOUT: &str = "Back up the data directory of a stopped node";
 pub(super) const AFTER_HELP: &str = "The command only reads the directory. raft-ctl restore writes the backup into a cluster.\n\n\

@@ -8,14 +8,11 @@ use crate::cli::{Common, Failure, Output, Tool};
 use crate::tools::health::{self, HEALTH};
 use crate::tools::invocation::impl_parser;
 
-/// The parsed command line of `raft-node`.
 #[derive(Debug)]
 pub enum Invocation {
-    /// Run a node.
     Serve(Box<Args>),
     /// Back up a data directory.
     Dump(dump::Options, Common),
-    /// Print whether a node is healthy.
     Health(health::Options, Common),
 }
 

@@ -60,7 +60,7 @@ pub(super) async fn learn_cluster(node: Handle<RaftKv>, members: Arc<Members>) {
 }
 
 /// Sends join requests to the node at `at` until this node receives the member list. Reports success only when this node is a member and
-/// also has a leader, because its own log may not yet contain its removal.
+/// has a leader. The node's own log is not enough, because the log may lack a later removal of the node.
 pub(super) async fn join(at: String, node: Handle<RaftKv>, dialler: Dialler, output: Output) {
     let Dialler { id, members, .. } = &dialler;
     let (id, known) = (*id, members.known_peers());
@@ -86,7 +86,7 @@ pub(super) async fn join(at: String, node: Handle<RaftKv>, dialler: Dialler, out
     let _ = output.result(&joined, || format!("raft-node {id} is a member of {name}")); // an output error must not stop the server
 }
 
-/// Repeats the join request until the future `is_in` completes, which means that the node has joined or stopped.
+/// Repeats the join request until the future `joined` completes, which means that the node has joined or stopped.
 async fn retry_join(
     is_in: impl Future<Output = Result<(), Stopped>>,
     at: &str,

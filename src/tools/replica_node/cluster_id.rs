@@ -1,7 +1,8 @@
 //! Determines the cluster ID. The leader that receives the first write generates the ID, and each follower adopts its leader's ID.
 //!
-//! A node without data never generates an ID. Otherwise a wiped node that is briefly the leader could pass a new ID to a follower that has
-//! the data of the old cluster but has not stored its ID yet. The other nodes of the old cluster would then reject both nodes.
+//! A node without data never generates an ID. This protects a follower that has the data of the old cluster but has not stored the
+//! cluster's ID yet. If a wiped node were briefly the leader, it could give that follower a new ID. The other nodes of the old cluster
+//! would then reject both nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,6 @@ use crate::replica::{Replica, RoleName};
 /// Interval at which replica-node repeats its request for the name of a peer.
 pub(super) const NAME_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The task that determines and stores the cluster ID.
 pub(super) struct ClusterIdTask {
     pub(super) cluster: Arc<Cluster>,
     pub(super) roster: Arc<Roster<ReplicaProtocol>>,

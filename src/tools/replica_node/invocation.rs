@@ -8,7 +8,6 @@ use crate::cli::{Common, Failure, Output, Tool};
 use crate::tools::health::{self, HEALTH};
 use crate::tools::invocation::impl_parser;
 
-/// The parsed command line of `replica-node`.
 #[derive(Debug)]
 pub struct Invocation {
     action: Action,
@@ -17,17 +16,13 @@ pub struct Invocation {
 
 #[derive(Debug)]
 enum Action {
-    /// Run a node.
     Serve(Box<Args>),
     /// Print the writes that a node has rolled back.
     Rejected(rejected::Options),
-    /// Print the status of the given nodes.
     Status(status::Options),
-    /// Print all data.
     Dump(dump::Options),
     /// Write a dump or rolled-back writes to the leader.
     Restore(restore::Options),
-    /// Print whether a node is healthy.
     Health(health::Options),
 }
 

@@ -24,7 +24,6 @@ use crate::node_id::NodeId;
 use crate::replica::{Command, Replica, Rule};
 use crate::tools::node::ProgressLog;
 
-/// State of the discovery of peer names.
 pub(super) struct NameDiscovery {
     pub(super) roster: Arc<Roster<ReplicaProtocol>>,
     pub(super) handle: Handle<Replica>,

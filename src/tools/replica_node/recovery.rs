@@ -18,7 +18,6 @@ use crate::replica::{PROTOCOL, Payload, Promise, Record, Recovery, Replica, Rule
 use crate::tools::entropy;
 use crate::tools::node::{data_dir_failure, disk_failure, newer_version_failure, open_data_dir, replay};
 
-/// The state that was restored from a data directory.
 pub(super) struct RecoveredNode {
     pub(super) dir: DataDir,
     pub(super) log: Log,
@@ -109,8 +108,8 @@ impl RecoveredNode {
     }
 }
 
-/// Compares `members` with the stored members, and stores a change. With `--rule vote`, rejects a change once the node has begun, because
-/// the old and the new majority might not overlap.
+/// Compares `members` with the stored members, and stores any change. With `--rule vote`, rejects a change once the node has taken part in
+/// the cluster, because the old and the new majority might not overlap.
 pub(super) fn check_members(
     dir: &mut DataDir,
     members: &BTreeMap<String, String>,

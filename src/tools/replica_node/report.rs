@@ -40,9 +40,6 @@ struct WarningState {
 
 impl Reporter {
     /// Starts the thread that prints the events of node `id`.
-    ///
-    /// # Errors
-    /// Fails if the thread cannot be started.
     pub(super) fn start(
         output: &Output,
         feed: Feed,
@@ -55,7 +52,6 @@ impl Reporter {
         Ok(Self { events, feed, json: output.is_json(), id, rule, roster, warning_state: Arc::default() })
     }
 
-    /// Reports an event of the machine.
     pub(super) fn event(&self, event: &Event) {
         if let Some((name, json)) = event_json::of(event) {
             self.publish(name, &json, || self.text(event));

@@ -28,7 +28,8 @@ pub(super) struct Saver {
 #[derive(Debug)]
 enum Task {
     Save(Arc<Rejected>),
-    /// Makes the saved file permanent, because the log was truncated at this fork. `None` means that a full copy replaced the log.
+    /// Makes the saved file permanent, because the log was truncated at this position, where it diverged from the leader's log. `None`
+    /// means that a full copy replaced the log.
     Keep(Option<Position>),
 }
 
@@ -56,7 +57,7 @@ impl Saver {
         let mut saved: Option<Arc<Saved>> = None;
         while let Some(event) = events.recv().await {
             let Some(mut task) = Task::of(event) else { continue };
-            // Retry until the task succeeds. A later task replaces the failing one, because it means that the leader has changed.
+            // Retry until the task succeeds. A new task means that the leader has changed, so it replaces the failing task.
             while let Err(error) = self.attempt(&task, &mut saved).await {
                 self.report_error(&error);
                 tokio::select! {
