@@ -20,7 +20,6 @@ use tokio::task::LocalSet;
 use tokio::time::Instant;
 
 const USAGE: &str = "usage: write_load replica|raft|etcd|redis|redis-wait ADDR CLIENTS SECONDS VALUE_BYTES";
-/// Number of different keys.
 const KEYS: u64 = 10_000;
 /// Initial period whose writes are not counted, because connections are still being opened. At most half of SECONDS is used.
 const WARM_UP: Duration = Duration::from_secs(1);
