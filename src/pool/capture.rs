@@ -23,10 +23,8 @@ pub enum Spill {
     Named,
 }
 
-/// An error while capturing output.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Reading from the pipe failed.
     #[error("cannot read its output: {0}")]
     Read(io::Error),
     /// Writing the temporary file failed, for example because the disk is full or the directory is missing.
@@ -39,14 +37,12 @@ pub enum Error {
 pub struct Live {
     /// The job's input, which the printer uses to tag the lines.
     pub job: Arc<[u8]>,
-    /// Channel to the printer.
     pub to: mpsc::Sender<Lines>,
 }
 
 /// Complete lines of a command's output, or a part of a line that is longer than [`MAX_OUTPUT_MEMORY`].
 #[derive(Debug)]
 pub struct Lines {
-    /// The job's input, copied from [`Live`].
     pub job: Arc<[u8]>,
     pub is_stderr: bool,
     pub text: Vec<u8>,
@@ -83,7 +79,6 @@ impl Capture {
         Self { live: Some((live, is_stderr)), ..Self::new(Spill::Unnamed) }
     }
 
-    /// Returns the total number of bytes received.
     pub const fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -104,9 +99,6 @@ impl Capture {
     }
 
     /// Captures output until the pipe closes. Cancel-safe.
-    ///
-    /// # Errors
-    /// Fails if the output cannot be read or stored.
     pub async fn fill(&mut self, pipe: &mut pipe::Receiver) -> Result<(), Error> {
         if let Some((live, is_stderr)) = self.live.clone() {
             return self.forward_lines(pipe, &live, is_stderr).await;
@@ -137,10 +129,6 @@ impl Capture {
         }
     }
 
-    /// Appends `bytes` to the captured output.
-    ///
-    /// # Errors
-    /// Fails if the output cannot be stored.
     pub async fn push(&mut self, bytes: &[u8]) -> Result<(), Error> {
         let free = if self.live.is_some() { usize::MAX } else { MAX_OUTPUT_MEMORY - self.head.len() };
         let (kept, rest) = bytes.split_at(bytes.len().min(free));

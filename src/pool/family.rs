@@ -106,8 +106,8 @@ impl Process {
         Self::read(Pid::from_raw(self.parent)?)
     }
 
-    /// Returns true if this process has no ancestor in the same session but in another process group. Without such an ancestor, no shell
-    /// can resume the process after it is suspended.
+    /// Returns true if all ancestors in this process's session are also in its process group. No shell can then resume the process after it
+    /// is suspended.
     pub fn is_orphaned(&self) -> bool {
         let mut ancestor = self.parent();
         while let Some(process) = ancestor {

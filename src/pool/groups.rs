@@ -12,7 +12,6 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::sync::watch;
 
-/// The process groups of all running commands.
 #[derive(Debug, Default)]
 pub struct Groups {
     /// Read-locked to spawn a command, and write-locked to pause all commands, so that a pause cannot miss a new command.
@@ -21,7 +20,6 @@ pub struct Groups {
     pause: watch::Sender<Pause>,
 }
 
-/// The pause state of the commands.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pause {
     /// True while the commands are paused.
@@ -32,9 +30,6 @@ pub struct Pause {
 
 impl Groups {
     /// Spawns a command with `start`, and registers its process group.
-    ///
-    /// # Errors
-    /// Returns the error of `start`.
     pub fn start(&self, start: impl FnOnce() -> io::Result<Child>) -> io::Result<Child> {
         let _together = self.starting.read().unwrap_or_else(PoisonError::into_inner);
         let child = start()?;
@@ -47,7 +42,6 @@ impl Groups {
         self.running().remove(&group);
     }
 
-    /// Returns the number of running commands.
     pub fn count(&self) -> usize {
         self.running().len()
     }

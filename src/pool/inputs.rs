@@ -23,7 +23,6 @@ const MAX_LINES_BYTES: usize = 128 << 10;
 /// Maximum size of an input source that is combined with other sources, and must therefore be held in memory.
 const MAX_SOURCE_BYTES: usize = 64 << 20;
 
-/// A source of input lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
     Stdin,
@@ -43,10 +42,8 @@ pub struct Shape {
     pub columns: Option<Regex>,
 }
 
-/// An error while reading jobs.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A source cannot be opened or read.
     #[error("cannot read jobs from {from}: {error}")]
     Read { from: String, error: io::Error },
     /// A source other than the first has an overlong line. This is fatal, because the line would be part of many jobs.
@@ -151,7 +148,7 @@ impl Inputs {
         &self.names
     }
 
-    /// Returns a counter for the jobs. Only the counter from the first call can determine the number.
+    /// Returns a counter for the jobs. Call this only once, because later counters always return `None`.
     pub fn counter(&mut self) -> Count {
         Count {
             lines: std::mem::replace(&mut self.line_count, LineCount::Unknown),
@@ -272,7 +269,6 @@ impl Source {
         Ok((Rows::of_stream(from, shape.separator, format, shape.columns.clone()), LineCount::in_file(file)))
     }
 
-    /// Reads all rows of this source into memory.
     fn read(&self, mut rows: Rows) -> Result<Vec<Row>, Error> {
         let (mut all, mut bytes) = (Vec::new(), 0);
         while let Some(row) = rows.next() {

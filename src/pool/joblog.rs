@@ -31,7 +31,6 @@ pub struct Joblog {
 /// One line of the job log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Entry<C = String> {
-    /// The job's number.
     pub number: u64,
     /// Start time, measured from the Unix epoch.
     pub started: Duration,
@@ -73,7 +72,6 @@ struct RunCounts {
 /// The reason why a job log cannot be used. The file is left unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The log cannot be opened, read or written.
     #[error("--joblog {}: {error}", path.display())]
     Io { path: PathBuf, error: io::Error },
     /// The file is not empty, and a new log would overwrite it.
@@ -85,22 +83,17 @@ pub enum Error {
     /// The log is not a regular file, so it cannot be read back.
     #[error("--resume requires a regular file, but --joblog {} is something else", path.display())]
     NoFile { path: PathBuf },
-    /// The file is not a valid job log.
     #[error("cannot resume --joblog {}: line {line} is invalid, because {what} (the file is unchanged)", path.display())]
     Format {
         path: PathBuf,
         /// Line number, starting at 1.
         line: u64,
-        /// The reason why the line is invalid.
         what: &'static str,
     },
 }
 
 impl Joblog {
-    /// Creates a new log.
-    ///
-    /// # Errors
-    /// Fails if the file is not empty, is locked, or cannot be written.
+    /// Creates a new log. Fails if the file is not empty or is locked.
     pub fn create(path: &Path) -> Result<Self, Error> {
         let mut log = Self::open(path)?;
         if log.length()? > 0 {
@@ -111,9 +104,6 @@ impl Joblog {
     }
 
     /// Opens a log for appending, or creates it. Removes an incomplete last line, which a killed run can leave.
-    ///
-    /// # Errors
-    /// Fails if the file is locked, cannot be read or written, or is not a job log.
     pub fn resume(path: &Path, skip: Skip) -> Result<(Self, Seen), Error> {
         let mut log = Self::open(path)?;
         let failed = |error| Error::Io { path: path.to_owned(), error };
@@ -148,17 +138,11 @@ impl Joblog {
     }
 
     /// Appends a line for a local job. Uses a single write, so that killing this process does not leave half a line.
-    ///
-    /// # Errors
-    /// Fails if the line cannot be written.
     pub fn append(&mut self, entry: &Entry) -> Result<(), Error> {
         self.append_for(LOCAL_HOST, entry)
     }
 
     /// Appends a line for a job that ran on `host`.
-    ///
-    /// # Errors
-    /// Fails if the line cannot be written.
     pub fn append_for(&mut self, host: &str, entry: &Entry<impl AsRef<[u8]>>) -> Result<(), Error> {
         self.write(&entry.to_line(host))
     }
@@ -204,9 +188,6 @@ impl<'a> Entry<&'a [u8]> {
 
 impl Seen {
     /// Reads a log without changing it. A missing file counts as an empty log.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be read or is not a job log.
     pub fn read(path: &Path, skip: Skip) -> Result<Self, Error> {
         match File::open(path) {
             Ok(file) => Ok(read(&mut BufReader::new(file), skip).map_err(|error| error.at(path))?.1),

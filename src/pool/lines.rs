@@ -23,7 +23,6 @@ impl Separator {
     }
 }
 
-/// A line of input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Line {
     /// A complete line, without its separator.

@@ -8,7 +8,6 @@ use regex::bytes::Regex;
 use super::lines::{Line, Lines, Separator};
 use crate::defaults::MAX_JOB_BYTES;
 
-/// Options for parsing a list of jobs.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Format {
     /// Skips lines of a file that are empty or contain only blanks.
@@ -42,7 +41,6 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    /// Reads rows from a file or a pipe.
     pub(super) fn of_stream(
         from: impl Read + Send + 'static,
         separator: Separator,

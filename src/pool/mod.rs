@@ -54,9 +54,9 @@ mod script;
 pub mod size;
 pub mod template;
 
-/// Queued jobs per worker of a pool. Enough that a worker finds its next job at once, without reading far ahead in the input.
+/// Number of queued jobs per worker. Two let a worker find its next job at once, without reading far ahead in the input.
 const QUEUE_PER_WORKER: usize = 2;
-/// Threads of a pool per processor. Some threads start processes while others read the output of processes.
+/// Maximum number of threads per processor. Some threads spawn processes while others read the output of processes.
 const THREADS_PER_PROCESSOR: usize = 4;
 
 /// Builder for a pool of N workers.
@@ -138,7 +138,6 @@ impl Pool {
         self
     }
 
-    /// Sets the capacity of the job queue.
     #[must_use]
     pub fn queue(mut self, jobs: NonZeroUsize) -> Self {
         self.queue = jobs;
@@ -329,7 +328,6 @@ impl<J> Jobs<J> {
     }
 }
 
-/// A finished job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Done<R> {
     /// Position in submission order, starting at 1.
@@ -484,7 +482,7 @@ mod tests {
             window in 1_usize..8,
             yields in prop::collection::vec(0_u8..20, 1..8),
         ) {
-            // Counts started jobs whose results are not yet consumed. The limit is the window, plus the result just returned.
+            // Counts started jobs whose results are not yet consumed. The count can exceed the window by one, for the result just returned.
             let open = Arc::new(AtomicUsize::new(0));
             let (begun, most) = (Arc::clone(&open), Arc::new(AtomicUsize::new(0)));
             let seen = Arc::clone(&most);

@@ -46,14 +46,12 @@ const MAX_GROUP_PAUSE: Duration = Duration::from_millis(160);
 /// per job and second.
 const TERMINAL_PAUSE: Duration = Duration::from_secs(1);
 
-/// Time limits and output storage for a command.
 #[derive(Clone, Debug)]
 pub struct Limits {
     /// Maximum run time, including the wait for output from the command's background processes.
     pub timeout: Option<Duration>,
     /// Delay between SIGTERM and SIGKILL. Also limits the wait for output from background processes after the command exits.
     pub grace: Duration,
-    /// Kind of temporary file for output that exceeds the memory limit.
     pub spill: Spill,
 }
 
@@ -69,7 +67,6 @@ pub enum Streams {
 }
 
 impl Streams {
-    /// Returns an empty capture for stdout or stderr.
     pub fn capture(&self, spill: Spill, is_stderr: bool) -> Capture {
         match self {
             Self::Collected | Self::Terminal => Capture::new(spill),
@@ -87,10 +84,8 @@ pub struct Cancel {
     pub kill: CancellationToken,
 }
 
-/// How a command ended.
 #[derive(Debug)]
 pub struct Outcome {
-    /// The reason why the command ended.
     pub end: End,
     /// Exit status, or `None` if the command survived SIGKILL.
     pub status: Option<ExitStatus>,
@@ -100,13 +95,11 @@ pub struct Outcome {
     pub left_behind: bool,
 }
 
-/// The reason why a command ended.
 #[derive(Debug)]
 pub enum End {
     /// The command exited without being terminated by the pool.
     Itself,
     TimedOut,
-    /// The command was cancelled through [`Cancel`].
     Cancelled,
     /// The kernel suspended the command because it tried to read or configure the terminal.
     Stopped,
@@ -117,7 +110,6 @@ pub enum End {
 /// Why a command did not run.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The process could not be spawned.
     #[error("cannot run {}: {}", program.display(), reason(program, error))]
     Start { program: OsString, error: io::Error },
     /// The process was spawned, but was killed because its exit could not be monitored.
@@ -161,9 +153,6 @@ pub const FILES_TO_START: u64 = 3;
 
 /// Spawns `words` (program and arguments) in a new process group, unless the command uses the terminal. The command and its descendants
 /// carry `mark` in their environment.
-///
-/// # Errors
-/// Fails if the process cannot be spawned or monitored.
 ///
 /// # Panics
 /// Panics if `words` is empty.
@@ -223,7 +212,6 @@ pub fn start(
 /// Path of this process's controlling terminal.
 pub const TERMINAL: &str = "/dev/tty";
 
-/// A running command.
 #[derive(Debug)]
 pub struct Running {
     /// `None` after the process was reaped.
@@ -311,7 +299,7 @@ impl Running {
                     }
                 }
                 () = at(deadline) => {
-                    // After Ctrl-Z, this timer can fire before the length of the pause is published, so wait for that update.
+                    // After Ctrl-Z, this timer can fire before the duration of the pause is recorded, so wait for that duration.
                     let _ = self.pauses.wait_for(|poll_interval| !poll_interval.now).await;
                     if self.extend_deadline() {
                         continue;
@@ -359,7 +347,7 @@ impl Running {
         Outcome { end, status, stdout, stderr, left_behind }
     }
 
-    /// Reads output that a slow consumer has left in the pipes. Returns true if a pipe still has a writer.
+    /// Captures the output that remains in the pipes because the consumer was slow. Returns true if a pipe still has a writer.
     async fn drain(&mut self) -> bool {
         match (self.stdout.drain().await, self.stderr.drain().await) {
             (Ok(stdout), Ok(stderr)) => stdout || stderr,

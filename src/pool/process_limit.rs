@@ -10,21 +10,19 @@ use rustix::process::{Resource, getrlimit, getuid};
 
 /// Number of processes reserved per job. Additional worker threads use only the capacity that is left after this reserve.
 const PROCESSES_PER_JOB: usize = 8;
-/// The limit is ignored if it exceeds the needs of the jobs by more than this margin for the user's other processes.
+/// Allowance for the user's other processes. The process limit is ignored if it exceeds the needs of the jobs plus this allowance.
 const MARGIN: usize = 4096;
 
 /// The numbers of jobs and worker threads that fit into the process limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
-    /// Maximum number of concurrent jobs.
     pub jobs: NonZeroUsize,
-    /// Maximum number of worker threads.
     pub threads: NonZeroUsize,
 }
 
 impl Share {
-    /// Computes how many of `workers` jobs and how many threads fit, or returns `None` if the limit is too high to matter. `helpers` is the
-    /// number of non-worker threads that this process will still start.
+    /// Returns how many jobs (at most `workers`) and threads fit into the limit, or `None` if the limit is too high to matter. `helpers` is
+    /// the number of non-worker threads that this process has yet to start.
     pub fn of(workers: NonZeroUsize, helpers: usize) -> Option<Self> {
         let limit = usize::try_from(getrlimit(Resource::Nproc).current?).ok()?;
         if getuid().is_root() || limit > workers.get() * PROCESSES_PER_JOB + MARGIN {
@@ -41,7 +39,7 @@ impl Share {
     fn divide(workers: NonZeroUsize, capacity: usize, fixed: usize) -> Self {
         let per_job = (capacity.saturating_sub(1) / workers).min(PROCESSES_PER_JOB);
         let capacity = capacity.saturating_sub(fixed + 1);
-        // With at most one process per job, fewer jobs would not help: each job just waits until it can be spawned.
+        // If the limit leaves at most one process per job, keep all workers. Each job then waits until it can be spawned.
         let jobs = if per_job < 2 {
             workers
         } else {

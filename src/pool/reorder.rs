@@ -16,7 +16,6 @@ impl<T> Default for Reorder<T> {
 }
 
 impl<T> Reorder<T> {
-    /// Stores the result of job `number`.
     pub fn put(&mut self, number: u64, result: T) {
         let twice = self.pending.insert(number, result);
         assert!(number >= self.next && twice.is_none(), "job {number} was done twice");

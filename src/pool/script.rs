@@ -181,7 +181,7 @@ impl Scanner<'_> {
     }
 
     fn end(&mut self) {
-        // Inside `case`, the parentheses may have enclosed a pattern. A command then follows.
+        // Inside `case`, `)` can end a pattern. The next word then starts a command.
         self.is_command = self.open.pop() == Some(Construct::Parenthesis) && self.open.last() == Some(&Construct::Case);
         self.rest = &self.rest[1..];
     }

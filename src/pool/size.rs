@@ -27,7 +27,7 @@ impl Size {
     }
 }
 
-/// Blocks a worker while it is inactive. When one worker exits, dropping its gate unblocks all others so that they can exit too.
+/// Blocks a worker while it is inactive. Dropping any gate activates all workers, so that they can exit too.
 pub(super) struct WorkerGate {
     worker: usize,
     size: watch::Receiver<usize>,

@@ -35,7 +35,6 @@ enum Piece {
     Worker,
 }
 
-/// Options for recognising placeholders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Places {
     /// The placeholder for the whole job, `{}` by default.
@@ -44,7 +43,6 @@ pub struct Places {
     pub numbered: usize,
 }
 
-/// The reason why a command cannot be built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// No command was given, and no shell is used.
@@ -141,18 +139,13 @@ impl Template {
         }
     }
 
-    /// Returns the program and arguments for a job.
-    ///
-    /// # Errors
-    /// Fails if the job contains a NUL byte, or if the script uses a non-numeric value in arithmetic.
+    /// Returns the program and arguments for a job. Fails if the job contains a NUL byte, or if the script uses a non-numeric value in
+    /// arithmetic.
     pub fn command(&self, job: &[Vec<u8>], number: u64, worker: usize) -> Result<Vec<OsString>, Error> {
         self.fill(job, number, worker.to_string().as_bytes())
     }
 
     /// Returns the command that identifies a job across runs. `{%}` is not replaced, because the worker differs from run to run.
-    ///
-    /// # Errors
-    /// Fails if the job contains a NUL byte, or if the script uses a non-numeric value in arithmetic.
     pub fn identity(&self, job: &[Vec<u8>], number: u64) -> Result<Vec<OsString>, Error> {
         self.fill(job, number, b"{%}")
     }
