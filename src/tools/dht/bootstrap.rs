@@ -19,7 +19,6 @@ pub(super) const BOOTSTRAP_BACKOFF: RangeInclusive<Duration> = Duration::from_mi
 const MAINLINE: [&str; 4] =
     ["router.bittorrent.com:6881", "dht.transmissionbt.com:6881", "dht.libtorrent.org:25401", "relay.pkarr.org:6881"];
 
-/// The options that select the bootstrap nodes.
 #[derive(Clone, Debug, clap::Args)]
 pub(in crate::tools) struct BootstrapOptions {
     /// Address of any node of the network; separate several with commas

@@ -132,7 +132,6 @@ impl Client {
         self.node.store(what, places, self.step_timeout()?).await
     }
 
-    /// Returns the time since the start of the client, in milliseconds.
     pub(in crate::tools) fn elapsed_ms(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }

@@ -13,8 +13,7 @@ use crate::cli::Failure;
 const DHT_CHUNKS_AT_ONCE: usize = 64;
 /// Initial and minimum number of concurrent requests.
 const MIN_CONCURRENCY: usize = 2;
-/// A request that takes longer than this was queued for a rate-limited node. Concurrency is then reduced, because more requests would time
-/// out.
+/// Latency above which concurrency is reduced. Such a slow request has waited for a rate-limited node, and further requests would time out.
 const SLOW: Duration = Duration::from_secs(4);
 
 /// Runs `work` concurrently for all items, and returns the results in order. Stops at the first failure, and returns it with the number of

@@ -31,7 +31,7 @@ pub(in crate::tools) struct BootstrapState {
     pub(in crate::tools) lost: BTreeSet<Family>,
     /// True once the machine has received addresses to bootstrap from.
     pub(in crate::tools) has_addresses: bool,
-    /// The addresses of the bootstrap nodes. Set only if they did not respond and cached nodes were queried too.
+    /// Addresses of the bootstrap nodes, set only after they failed to respond and the node fell back to cached nodes.
     pub(in crate::tools) bypassed_nodes: Option<Vec<Endpoint>>,
     /// Error message for the latest bootstrap attempt. Empty before the first attempt.
     pub(in crate::tools) error: String,
@@ -63,7 +63,7 @@ impl Dispatcher {
         Self(Arc::new(Shared { next: AtomicU64::new(0), waiting: Mutex::default(), bootstrap }))
     }
 
-    /// Delivers a result to the request that waits for it. Returns other events to the caller, except a repeated `Alone`.
+    /// Delivers a result to the request that waits for it. Returns all other events to the caller, but drops repeats of `Event::Alone`.
     pub(in crate::tools) fn dispatch(&self, event: Event) -> Option<Event> {
         let waiting = |id| self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
         match event {

@@ -1,4 +1,4 @@
-//! A cache of the nodes that responded to earlier runs of `dht-put` and `dht-get`. They are used if the bootstrap nodes do not respond.
+//! A cache of the nodes that responded to earlier runs of `dht-put` and `dht-get`. It is the fallback if no bootstrap node responds.
 //!
 //! The file has one entry per list of bootstrap nodes, so that a command never joins the wrong network. Errors are ignored, because the
 //! file is only a cache.

@@ -68,7 +68,6 @@ pub struct Args {
     pub(super) common: Common,
 }
 
-/// The object that `dht-get` searches for.
 #[derive(Debug)]
 pub(super) enum SearchTarget {
     /// The hosts that serve the torrent with this info hash.
@@ -82,7 +81,8 @@ pub(super) enum SearchTarget {
 }
 
 impl Args {
-    /// If the argument is a link, returns the user's own value with that name. A link is also a valid name, and the name is searched first.
+    /// If the argument is a link, returns a target that treats the link as the name of the user's own value. That target is searched first,
+    /// because a link is also a valid name.
     pub(super) fn own_value(&self) -> Option<SearchTarget> {
         let wanted = self.wanted.as_deref().filter(|_| !self.public)?;
         (link::is_magnet(wanted) || Link::parse(wanted).is_some()).then(|| self.value(wanted).ok())?

@@ -30,16 +30,12 @@ pub(super) struct Reporter {
 
 impl Reporter {
     /// Starts the thread that prints events to `output`.
-    ///
-    /// # Errors
-    /// Fails if the thread cannot be started.
     pub(super) fn start(output: &Output, verbose: bool) -> io::Result<Self> {
-        // The token is unused, because the node must keep running when its output is closed.
+        // Nothing waits for this token, because the node must keep running when its output is closed.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
         Ok(Self { events, json: output.is_json(), verbose, started: Instant::now(), warn_at: Instant::now() })
     }
 
-    /// Prints an event of the Kademlia machine.
     pub(super) fn event(&mut self, event: &Event) {
         match event {
             Event::Bootstrapped { family, nodes } => {
@@ -80,7 +76,7 @@ impl Reporter {
                     || json!({ "event": "stored", "target": target.to_string(), "from": from.to_string(), "seq": seq });
                 match seq {
                     Some(seq) => self.put(json, || format!("stored {target}, seq {seq}, from {from}")),
-                    None => self.detail(json, || format!("stored {target} from {from}")), // only a detail, because a large value can have a thousand chunks
+                    None => self.detail(json, || format!("stored {target} from {from}")), // needs `--verbose` or `--json`, because a large value can have a thousand chunks
                 }
             }
             Event::Expired { target } => {

@@ -15,8 +15,8 @@ use crate::kademlia::{Endpoint, Family, Id, InvalidId, Kademlia};
 use crate::net::driver::Handle;
 use crate::tools::dht::files;
 
-/// Interval between writes of the `dht-node --state` file once it lists enough nodes. After a crash, most of the listed nodes are still
-/// online.
+/// Interval between writes of the state file once it has `ENOUGH_CONTACTS`. It is short enough that most saved contacts are still online
+/// after a crash.
 const STATE_SAVE_INTERVAL: Duration = Duration::from_secs(180);
 
 /// The JSON format of the state file.
@@ -30,10 +30,9 @@ struct StateJson {
     contacts: Vec<SocketAddr>,
 }
 
-/// Version of the file format.
 const FORMAT: u32 = 1;
-/// While the file has fewer contacts than this, the state is checked every `SHORT_PAUSE`. To rejoin after a crash, the node needs at least
-/// one live contact.
+/// Until the file has this many contacts, changes are saved every `SHORT_PAUSE`. The node needs at least one live contact to rejoin after a
+/// crash.
 const ENOUGH_CONTACTS: usize = 8;
 const SHORT_PAUSE: Duration = Duration::from_millis(250);
 
@@ -46,7 +45,6 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Returns the current state of `machine`.
     pub(super) fn of(machine: &Kademlia) -> Self {
         let ids =
             [Family::V4, Family::V6].into_iter().filter_map(|family| Some((family, machine.id(family)?))).collect();

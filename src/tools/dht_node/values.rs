@@ -38,7 +38,7 @@ pub(super) struct ValuesFile {
     lines: usize,
     /// Number of the node's writes that are already in the file ([`Kademlia::items_since`]).
     writes: u64,
-    /// The instant that is time zero for the node.
+    /// The instant at which the node's clock was zero.
     epoch: Instant,
     /// The time of the next attempt, if the last write has failed.
     retry_at: Option<Instant>,
@@ -135,7 +135,7 @@ impl ValuesFile {
         (self.lines, self.writes, self.retry_at) = (self.lines + lines, node.counts().writes, None);
     }
 
-    /// Returns the Unix time that is time zero for the node.
+    /// Returns the Unix time at which the node's clock was zero.
     fn unix_epoch(&self) -> Duration {
         unix_time().saturating_sub(self.epoch.elapsed())
     }

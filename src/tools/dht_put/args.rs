@@ -93,7 +93,6 @@ pub struct Args {
 
 #[derive(Debug)]
 pub(super) enum Action {
-    /// Store a value.
     Value(Destination, Vec<u8>),
     /// Announce that this host serves a torrent. Without a port, the source port of the query is announced.
     Announce(Id, Option<u16>),
@@ -106,7 +105,6 @@ pub(super) enum Destination {
     Immutable,
     /// The value is stored under a public key and a salt.
     Mutable {
-        /// The owner's signing key.
         key: Box<SigningKey>,
         /// Distinguishes the values of the same owner.
         salt: Bytes,

@@ -29,7 +29,7 @@ impl Tool for Args {
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
         self.reach.check()?;
-        let what = self.action()?; // before the signal handlers are installed, so that a signal can interrupt reading the value
+        let what = self.action()?; // runs before the signal handlers are installed, so that a signal can interrupt a blocked read
         signals::interruptible(async {
             if let (Action::Value(..), Some(file)) = (&what, &self.save) {
                 files::save(file, &[])?; // fail before anything is stored if the file is not writable

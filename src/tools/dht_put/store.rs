@@ -43,7 +43,7 @@ async fn store(
     min_copies: Option<usize>,
 ) -> Result<PutResult, Failure> {
     let mut stored = client.store(Store::Item { item: item.clone(), cas }, found.places.clone()).await?;
-    // If all of the closest nodes keep an older version, a search would end there and never find this one.
+    // If all of the closest nodes keep an older version, searches stop at them and never reach copies on more distant nodes.
     let is_hidden = stored.copies == 0 && found.places.iter().any(|place| place.has.is_some());
     let has_conflict = is_hidden || cas.is_some() || stored.refused.contains_key(&Refusal::SEQ_TOO_OLD);
     if stored.copies < required_copies(min_copies, &found.places) && found.places.len() >= COPIES && !has_conflict {

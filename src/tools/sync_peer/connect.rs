@@ -43,8 +43,8 @@ const CHUNK: usize = 256 << 10;
 /// Range of the exponential backoff between attempts to connect to the same address.
 const RECONNECT_BACKOFF: std::ops::RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(10);
 
-/// A restarted peer replaces its old connection. More than this many replacements in a row, each within `SHORT_CONNECTION`, mean that two
-/// processes use the same key.
+/// Maximum number of times in a row that a peer may replace a connection younger than `SHORT_CONNECTION`. A restart causes one replacement.
+/// More than this limit means that two processes use the same key.
 const MAX_TAKEOVERS: u32 = 3;
 const SHORT_CONNECTION: Duration = Duration::from_secs(10);
 /// When two processes use the same key, the current connection is kept for this time and the other process is rejected.
@@ -127,8 +127,8 @@ impl Connections {
         Failure::new(kind, format!("no peer was reached in time: {}{advice}", tried.join("; ")))
     }
 
-    /// Connects to `addr` and reconnects forever. `is_named` is true if the address is from the command line. Otherwise it was recorded
-    /// during pairing, and may be outdated.
+    /// Connects to `addr` and reconnects forever. `is_named` is true for an address from the command line, and false for a possibly
+    /// outdated address that pairing has recorded.
     pub(super) async fn keep_connected(&self, addr: &str, is_named: bool) {
         let mut pause = *RECONNECT_BACKOFF.start();
         self.last_errors().insert(addr.to_owned(), (Kind::Unreachable, "no answer yet".to_owned()));
@@ -254,7 +254,7 @@ impl Connections {
                 &own[..8]
             ));
         }
-        // Only the listening side checks the folder name, because only its rejection is reported on both sides.
+        // Only the listening side checks the folder name, because a rejection by that side is reported to both users.
         if end == End::Listens {
             self.home.check_folder_name(folder)?;
         }

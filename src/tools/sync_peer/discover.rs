@@ -24,17 +24,13 @@ const PORT: u16 = 27182;
 /// Range of the interval between announcements. It starts short so that peers connect quickly, and then doubles.
 const ANNOUNCE_INTERVALS: std::ops::RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(20);
 
-/// The sockets for the IPv4 and IPv6 discovery groups.
 pub(super) struct Group {
     v4: Option<UdpSocket>,
     v6: Option<UdpSocket>,
 }
 
 impl Group {
-    /// Opens the multicast sockets on `interface`, or on all interfaces if it is `None`.
-    ///
-    /// # Errors
-    /// Fails if neither the IPv4 nor the IPv6 socket can be opened.
+    /// Opens the multicast sockets on `interface`, or on all interfaces if it is `None`. Fails only if both IPv4 and IPv6 fail.
     pub(super) fn join(interface: Option<&str>) -> io::Result<Self> {
         let open = |domain: Domain, any: IpAddr| {
             let socket = Socket::new(domain, Type::DGRAM, Some(Protocol::UDP))?;
@@ -98,9 +94,6 @@ async fn wait_readable(socket: Option<&UdpSocket>) {
 
 /// Announces that this peer listens on `port`, and connects to the peers that it discovers. Of two peers, the one with the smaller id
 /// connects.
-///
-/// # Errors
-/// Fails if no multicast socket can be opened.
 pub(super) async fn discover(meeting: Arc<Connections>, port: u16, interface: Option<&str>) -> io::Result<()> {
     let group = Group::join(interface)?;
     let (mut pause, mut next, mut buffer) = (*ANNOUNCE_INTERVALS.start(), Instant::now(), [0; 1500]);

@@ -33,27 +33,39 @@ const RESCAN_INTERVAL: Duration = Duration::from_secs(3600);
 /// Delay before the first removal of old versions. Later removals run once a day.
 const FIRST_CLEAN_DELAY: Duration = Duration::from_secs(600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// Maximum number of further inputs that are handled in one batch.
+/// Maximum number of inputs that are handled in one batch, in addition to the first input.
 const INPUT_BATCH: usize = 1000;
 /// Interval between full scans while the file watcher does not work.
 const UNWATCHED_SCAN_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval between status updates while the engine is busy.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// An input to the engine thread.
 pub(super) enum Input {
-    /// A peer has connected.
-    Joined { peer: DeviceId, outbox: Outbox },
+    Joined {
+        peer: DeviceId,
+        outbox: Outbox,
+    },
     /// The connection with this number has ended.
-    Left { peer: DeviceId, connection: u64 },
+    Left {
+        peer: DeviceId,
+        connection: u64,
+    },
     /// A message from a peer. `permit` accounts for the memory of the message until it is processed.
-    Received { peer: DeviceId, connection: u64, message: Message, permit: OwnedSemaphorePermit },
+    Received {
+        peer: DeviceId,
+        connection: u64,
+        message: Message,
+        permit: OwnedSemaphorePermit,
+    },
     /// Changes on the disk, and the time up to which they were collected.
     Changed(Vec<Change>, WallTime),
     /// The send queue of a peer has space again.
     Writable,
     /// A request from a local `sync-peer` command.
-    Request { question: Request, asker: oneshot::Sender<Response> },
+    Request {
+        question: Request,
+        asker: oneshot::Sender<Response>,
+    },
     /// Closes the engine and ends the thread.
     Stop,
 }
@@ -77,7 +89,6 @@ fn wall_time() -> WallTime {
     WallTime(i64::try_from(wall.as_nanos()).unwrap_or(i64::MAX))
 }
 
-/// Limits for the send queues and for the stored old versions.
 #[derive(Clone, Copy)]
 pub(super) struct Limits {
     /// Maximum bytes queued for one peer.
@@ -98,10 +109,7 @@ impl Limits {
     }
 }
 
-/// Runs the engine until it receives `Input::Stop`.
-///
-/// # Errors
-/// Fails if the engine cannot write to the disk.
+/// Runs the engine until it receives `Input::Stop`. Fails if the engine cannot write to the disk.
 pub(super) fn run(
     home: &Home,
     mut engine: Engine<Disk>,
@@ -169,8 +177,7 @@ pub(super) fn run(
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => return engine.close(),
         };
-        // Handle inputs in batches, so that the engine processes their work together. The loop handles every input that it takes from the
-        // channel.
+        // Handle inputs in batches, so that the engine processes their work together. Every input that leaves the channel must be handled.
         for news in first.into_iter().chain(inbox.try_iter().take(if engine.has_enough() { 0 } else { INPUT_BATCH })) {
             match news {
                 Input::Joined { peer, outbox } => {

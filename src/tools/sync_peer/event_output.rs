@@ -11,15 +11,13 @@ use crate::merge::DeviceId;
 use crate::sync::Notice;
 use crate::tools::counted;
 
-/// Maximum number of changes logged at info level until the directory is up to date again. A first synchronisation may have thousands.
+/// Maximum number of changes that are logged at info level before the directory is up to date. A first synchronisation can have thousands
+/// of changes.
 const MAX_LOGGED_CHANGES: usize = 100;
 
-/// An event during the synchronisation of a directory.
 pub(super) enum Event<'a> {
     Notice(&'a Notice),
-    /// A peer has connected.
     Joined(DeviceId),
-    /// The connection of a peer has ended.
     Left(DeviceId),
     /// All files have been compared with the index.
     Scanned {
@@ -195,7 +193,6 @@ pub(super) fn text(notice: &Notice) -> (bool, String) {
     }
 }
 
-/// Returns the notice as a JSON event.
 pub(super) fn json(notice: &Notice) -> Value {
     match notice {
         Notice::Sent { path, bytes: Some(bytes) } => path_event("send", path, json!({ "bytes": bytes })),

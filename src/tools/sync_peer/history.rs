@@ -42,8 +42,8 @@ fn read_error(dir: &Path) -> impl Fn(io::Error) -> Failure {
     move |error| path_error("read", dir, &error)
 }
 
-/// Opens the stored contents, after trying to fetch those that `entries` need. Also returns the reason to show for contents that are still
-/// missing.
+/// Tries to fetch the missing contents of `entries` from peers, then opens the stored contents. Also returns the message to show for any
+/// content that is still missing.
 async fn open_contents<'a>(
     home: &Home,
     disk: &'a Disk,

@@ -155,7 +155,7 @@ impl Home {
         let at = fs::metadata(&self.root).map_err(|error| path_error("access", &self.root, &error))?;
         let boot = self.root.join(".sync/boot");
         if folder.device != at.dev() && boot.exists() {
-            write(&boot, b"elsewhere\n", 0o600)?; // the disk may have been unplugged, which can lose as much data as a power failure
+            write(&boot, b"elsewhere\n", 0o600)?; // treat a possibly unplugged disk like a power failure, because both can lose data
         }
         if (folder.inode, folder.device) != (at.ino(), at.dev()) {
             (folder.inode, folder.device, folder.incarnation) = (at.ino(), at.dev(), crate::tools::entropy()?);
@@ -183,7 +183,6 @@ impl Home {
         Ok(())
     }
 
-    /// Returns the trusted peers with their access rights.
     pub(super) fn trusted(&self) -> Result<BTreeMap<DeviceId, Access>, Failure> {
         Ok(self.read_peers()?.into_iter().map(|(id, peer)| (id, peer.access)).collect())
     }
@@ -224,12 +223,10 @@ impl Home {
         self.write_peers(&peers.iter().map(friend).collect())
     }
 
-    /// Sets the display name of a trusted peer.
     pub(super) fn set_name(&self, device: DeviceId, name: &str) -> Result<(), Failure> {
         self.change_peer(device, |peer| peer.name = Some(name.to_owned()))
     }
 
-    /// Records the address of a trusted peer.
     pub(super) fn record_addr(&self, device: DeviceId, addr: &str) -> Result<(), Failure> {
         self.change_peer(device, |peer| peer.addr = Some(addr.to_owned()))
     }

@@ -169,8 +169,8 @@ fn print_id(home: &Home, output: &Output) -> Result<(), Failure> {
     output.result(&json!({ "event": "id", "id": id.to_string(), "folder": home.folder }), || id.to_string())
 }
 
-/// Waits until `peers` have the current files on their disks. Without `peers`, waits for all trusted peers, or with `reachable` for all
-/// connected peers.
+/// Waits until `peers` have the current files on their disks. An empty `peers` means all trusted peers. With `reachable`, waits for all
+/// connected peers instead.
 async fn wait(
     home: &Home,
     peers: &[DeviceId],
@@ -227,7 +227,7 @@ async fn wait_until_blocked(home: &Home, peers: &[String]) -> Value {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let now = synchronise::send_quick_request(home, &Request::Status).await.ok().flatten().and_then(Result::ok);
-        // Skipped files make the wait fail only after all changes have stopped. Users may keep changing files, so warn early.
+        // Warn about skipped files early. They make the wait fail only after all changes have stopped, and users may keep changing files.
         if let Some(Err(skipped)) = now.as_ref().map(status::fail_if_skipped)
             && warn_at.take_if(|at| *at <= Instant::now()).is_some()
         {

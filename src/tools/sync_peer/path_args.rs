@@ -23,8 +23,8 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
     let names_one = |args: &Args| matches!(args.what, Command::Init { .. }) || is_prepared(args.what.dir());
     let here = std::env::current_dir().unwrap_or_default();
     let Some(root) = here.ancestors().find(|dir| is_prepared(dir)) else { return given };
-    // Treat an argument as DIR if it is a synchronised directory, or an absolute path outside `root`. A script may have passed DIR and
-    // omitted the next argument.
+    // Treat an argument as DIR if it is a synchronised directory, or an absolute path outside `root`. Counting the arguments is not enough,
+    // because a script may pass DIR and omit the next argument.
     let takes_only_dirs = given[name] == "run" || given[name] == "once";
     let is_dir = |word: &OsString| {
         let word = Path::new(word);
@@ -45,8 +45,8 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
 
 /// Converts a path argument to a path relative to the synchronised directory `dir`.
 ///
-/// If DIR was omitted, `below` is the working directory relative to `dir`, and `path` is relative to `below`. Otherwise `path` is relative
-/// to `dir`, or starts with `dir`, as shell completion produces it.
+/// If the user omitted DIR, `path` is relative to `below`, the working directory inside `dir`. Otherwise `path` is relative to `dir`. It
+/// may then also start with `dir`, because shell completion produces such paths.
 pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result<RelPath, Failure> {
     if path.is_empty() {
         let why = "the path is empty, perhaps because a variable is not set: use . for the whole directory";

@@ -21,26 +21,43 @@ use crate::wire::hex;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub(super) enum Request {
-    /// Returns the synchronisation status.
     Status,
     /// Reloads the list of trusted peers.
     Trust,
     /// Returns the data for `top`: the status, the pending downloads, and all notices except the first `after`.
-    Watch { after: u64 },
+    Watch {
+        after: u64,
+    },
     /// Waits until `peers` are in sync, or all connected peers if the list is empty. `yes_delete` confirms a mass deletion of up to that
     /// number of files.
-    Wait { peers: Vec<String>, yes_delete: Option<usize> },
+    Wait {
+        peers: Vec<String>,
+        yes_delete: Option<usize>,
+    },
     /// Confirms a mass deletion of up to this number of files.
-    Confirm { files: usize },
+    Confirm {
+        files: usize,
+    },
     /// Restores `path` (in hexadecimal) and everything below it to the time or event `at`. The default is the version before the last
     /// change.
-    Restore { path: String, at: Option<String> },
+    Restore {
+        path: String,
+        at: Option<String>,
+    },
     /// Fetches old versions from peers. Each element is a content id and its size in bytes.
-    Bring { contents: Vec<(String, u64)> },
+    Bring {
+        contents: Vec<(String, u64)>,
+    },
     /// Deletes all versions of `path` (in hexadecimal) on all peers.
-    Forget { path: String },
+    Forget {
+        path: String,
+    },
     /// Removes old versions that exceed the limits. With `is_dry`, only counts them.
-    Clean { keep: Duration, bytes: u64, is_dry: bool },
+    Clean {
+        keep: Duration,
+        bytes: u64,
+        is_dry: bool,
+    },
 }
 
 /// Maximum number of pending downloads, and of conflict copies, that a response to `Watch` lists.
@@ -82,7 +99,6 @@ fn confirm_deletes(engine: &mut Engine<Disk>, files: usize) {
 }
 
 impl PendingRequest {
-    /// Starts to handle a request.
     pub(super) fn new(
         question: Request,
         answer: oneshot::Sender<Response>,
@@ -148,7 +164,8 @@ impl PendingRequest {
         }
         let versions = match &self.state {
             RequestState::ToRestore { path, at } => {
-                // A damaged file or a held-back deletion is not in the log, but counts as the last change.
+                // By default, a restore undoes the last change. File damage or a held-back deletion counts as that change, although the log
+                // does not record it.
                 let unlogged = match path_of(path) {
                     Ok(path) if at.is_none() => match engine.find_damage(&path)? {
                         Some(entry) => vec![(path, entry)],
@@ -234,7 +251,7 @@ impl PendingRequest {
 /// Builds the response to a `Watch` request, which `top` displays.
 fn watch_response(engine: &Engine<Disk>, standing: &SyncStatus, recent: &RecentNotices, after: u64) -> Value {
     let mut coming: Vec<_> = engine.coming().collect();
-    // List the downloads that have started first.
+    // Sort downloads that are in progress before those that have not started.
     coming.sort_by_key(|(path, left, size)| (left == size, *path));
     let coming = coming.into_iter().take(MAX_LISTED);
     let coming = coming.map(|(path, left, size)| json!({ "path": path.to_string(), "left": left, "bytes": size }));
@@ -302,7 +319,6 @@ pub(super) fn parse_moment(history: &History, at: &str) -> Result<Moment, String
     }
 }
 
-/// Converts device ids to the strings that requests contain.
 pub(super) fn id_strings<'a>(peers: impl IntoIterator<Item = &'a DeviceId>) -> Vec<String> {
     peers.into_iter().map(ToString::to_string).collect()
 }

@@ -72,7 +72,7 @@ impl Screen {
         Ok(screen)
     }
 
-    /// Returns the rows and columns of the terminal.
+    /// Returns the size of the terminal as (rows, columns).
     pub(super) fn size(&self) -> (usize, usize) {
         let (rows, columns) = self.output.size();
         (rows.into(), columns.into())
@@ -99,7 +99,6 @@ impl Screen {
         print(&out)
     }
 
-    /// Waits until the size of the terminal changes.
     pub(super) async fn resized(&mut self) {
         self.resized.recv().await;
     }

@@ -39,7 +39,6 @@ impl SyncStatus {
         self.is_settled && !self.peers.is_empty() && self.peers.keys().all(|peer| self.blocked.contains(peer))
     }
 
-    /// Returns the status as JSON for the control socket.
     pub(super) fn json(&self) -> Value {
         json!({
             "peers": self.peers, "lacking": self.blocked, "refused": self.refused, "settled": self.is_settled, "skipped": self.skipped,

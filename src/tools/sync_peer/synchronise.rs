@@ -310,7 +310,8 @@ async fn synchronise_one(
     result
 }
 
-/// Returns the error for a blocked synchronisation. It lists the locally skipped files, or else points to the peer.
+/// Returns the error for a blocked synchronisation. The error lists the locally skipped files. If there are none, it names the peer as the
+/// cause.
 pub(super) fn blocked_error(now: &serde_json::Value) -> Failure {
     let peers = |key: &str| now[key].as_array().cloned().unwrap_or_default();
     let (lacking, ignoring) = (peers("lacking"), peers("ignoring"));
@@ -330,7 +331,7 @@ async fn wait_until_all_blocked(mut stands: watch::Receiver<SyncStatus>) {
     std::future::pending::<()>().await; // the engine thread has exited, and `Worker::failed` reports the error
 }
 
-/// Waits until `dir` is moved, removed or replaced. The engine's open files would then no longer be the files that the user edits.
+/// Waits until `dir` is moved, removed or replaced. After that, the engine would work on other files than the user does.
 async fn wait_until_displaced(dir: &Path) {
     // Include the inode of the lock file, to detect that `.sync` was removed and created again.
     let place = || {

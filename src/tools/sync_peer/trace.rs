@@ -16,7 +16,8 @@ use crate::sim::jsonl;
 use crate::sim::observe::{Label, Look, facts};
 use crate::sim::trace::{Flight, Moment, What};
 
-/// Prints the trace for `path`. If a device replaced the version of another device, an arrow shows that it had received that version.
+/// Prints the trace for `path`. If device B replaced a version that device A wrote, an arrow from A to B shows the transfer of that
+/// version.
 pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Failure> {
     let (history, people) = (read_log(dir, false)?, DeviceNames::of(&Home::open(dir)?)?);
     let path = logged_path(&history, path);

@@ -110,7 +110,6 @@ fn rate(text: &str) -> Result<f64, String> {
     rate.ok_or_else(|| "it must be a number of messages per second, such as 1000".to_owned())
 }
 
-/// Runs the benchmark and prints the results.
 pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Failure> {
     options.one_way |= options.reverse;
     options.check()?;
@@ -203,7 +202,6 @@ impl Options {
     }
 }
 
-/// The final results of a benchmark.
 struct Report {
     options: Options,
     tally: Tally,

@@ -17,7 +17,6 @@ use crate::net::unix;
 use crate::tools::resolve_kind;
 use crate::wire::frame::Framing;
 
-/// Options for connecting to the server.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Remote {
     /// Address of the server: HOST:PORT or unix:PATH
@@ -47,7 +46,6 @@ impl Remote {
         self.bind.filter(|own| own.port() != 0)
     }
 
-    /// Resolves the address of the server.
     pub(super) async fn route(&self) -> Result<Route, ResolveError> {
         if let Some(path) = unix_path(&self.addr) {
             return Ok(Route::Unix(path.to_owned()));

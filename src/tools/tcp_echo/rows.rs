@@ -11,7 +11,6 @@ use crate::net::tcp_info::TcpInfo;
 /// Turns cumulative results into one row per interval.
 pub(super) struct Rows<'a> {
     output: &'a Output,
-    /// Whether to print the rows to stdout.
     are_printed: bool,
     /// Size of a message in bytes.
     size: usize,
@@ -67,14 +66,12 @@ impl<'a> Rows<'a> {
     }
 }
 
-/// Adds the TCP statistics to a JSON object.
 pub(super) fn add_tcp_info(into: &mut Value, info: &TcpInfo) {
     into["retransmits"] = json!(info.retransmits);
     into["rtt_us"] = json!(microseconds(info.rtt.as_nanos() as u64));
     into["cwnd"] = json!(info.cwnd);
 }
 
-/// Formats the TCP statistics as text.
 pub(super) fn tcp_info_text(info: &TcpInfo) -> String {
     let TcpInfo { retransmits, rtt, cwnd } = info;
     format!("{retransmits} retransmits  rtt {}  cwnd {cwnd}", measure::time(rtt.as_nanos() as u64))

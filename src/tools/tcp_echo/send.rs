@@ -59,7 +59,6 @@ pub(super) struct Options {
     check: bool,
 }
 
-/// Sends the message or stdin, and prints the replies.
 pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
     options.remote.check()?;
     let message = message(&options)?;
@@ -276,7 +275,6 @@ fn refused(addr: &str, notice: &[u8]) -> Failure {
     Failure::new(Kind::Peer, format!("{addr} rejected the request: {}", notice.trim_end()))
 }
 
-/// Prints the replies.
 struct Printer<'a> {
     output: &'a Output,
     framing: Framing,

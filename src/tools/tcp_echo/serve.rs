@@ -151,7 +151,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
         move |event: Event| if json { event_lines(&event, |line| events.put(line)) } else { log(&event) }
     };
     if output.is_json() {
-        // Watch for a closed stdout, because no write would detect it while there are no events.
+        // Watch for a closed stdout. Without this, an idle server would not notice, because it writes no events.
         let unread = stop.clone();
         tokio::spawn(async move {
             closed::stdout().await;

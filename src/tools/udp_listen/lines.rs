@@ -15,7 +15,6 @@ use crate::wire::hex;
 /// The prefixes of a text line and of a JSON line.
 pub(super) const LINE_STARTS: [&str; 2] = ["Received ", r#"{"event":"packet""#];
 
-/// Formats datagrams as lines of text or JSON.
 #[derive(Debug)]
 pub(super) struct Lines {
     json: bool,
@@ -49,7 +48,7 @@ struct Packet<'a> {
 }
 
 impl Lines {
-    /// Creates a formatter. `port` is the local port of the socket.
+    /// `port` is the local port of the socket.
     pub(super) fn new(json: bool, hex: bool, port: u16) -> Self {
         Self {
             json,

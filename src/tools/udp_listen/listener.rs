@@ -30,7 +30,6 @@ const UDP_CHUNK_BYTES: usize = 64 << 10;
 /// How long udp-listen keeps reading buffered datagrams at shutdown. This is enough to empty any buffer, unless a flood continues.
 const UDP_DRAIN: Duration = Duration::from_millis(500);
 
-/// The state of the main loop.
 pub(super) struct Listener<'a> {
     args: &'a Args,
     output: &'a Output,
@@ -98,7 +97,7 @@ impl<'a> Listener<'a> {
         }
         let mut end = pin!(at(self.args.duration.and_then(|duration| self.started.checked_add(duration))));
         let mut failed = pin!(writers.failed());
-        // If no datagrams are printed to stdout, its reader may close the pipe after the ready line.
+        // A closed stdout is an error only if datagrams are printed to it. Otherwise the reader may close the pipe after the ready line.
         let shows_there = self.args.out_file().is_none() && !self.args.common.quiet;
         let mut unread = pin!(closed::stdout());
         loop {
@@ -223,7 +222,6 @@ impl<'a> Listener<'a> {
     }
 }
 
-/// The reason why the listener stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum End {
     Count,

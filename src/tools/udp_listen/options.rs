@@ -127,7 +127,7 @@ impl Args {
         Ok(())
     }
 
-    /// Returns the minimum of metadata that the kernel must report with each datagram.
+    /// Returns the metadata that the options require for each datagram, so that the kernel reports no more than that.
     pub(super) const fn details(&self) -> Details {
         match (&self.pcap, &self.reply, self.common.quiet) {
             (Some(_), ..) => Details::Header,

@@ -56,7 +56,7 @@ impl fmt::Display for Event {
     }
 }
 
-/// Statistics of one run of stamped datagrams, in the form for output.
+/// Statistics of one run of stamped datagrams, prepared for printing.
 #[derive(Debug, Serialize)]
 pub(super) struct RunReport {
     run: String,

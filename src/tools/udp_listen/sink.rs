@@ -31,7 +31,6 @@ pub(super) struct Totals {
     pub(super) withheld: u64,
 }
 
-/// Processes the received datagrams.
 #[derive(Debug)]
 pub(super) struct Sink {
     pub(super) totals: Totals,
@@ -48,7 +47,6 @@ pub(super) struct Sink {
 }
 
 impl Sink {
-    /// Handles a datagram that was received on `socket`.
     pub(super) fn handle(&mut self, socket: &UdpSocket, datagram: &Datagram<'_>) {
         if let Some(port) = self.capture_port {
             capture::append(datagram, port, self.snap_len, &mut self.chunk.packets);
@@ -80,7 +78,6 @@ impl Sink {
     }
 }
 
-/// Sends replies to datagrams.
 #[derive(Debug)]
 pub(super) struct Replier {
     /// Payload of each reply. `None` echoes the datagram.

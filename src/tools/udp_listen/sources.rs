@@ -36,7 +36,6 @@ impl Amount {
 }
 
 impl Sources {
-    /// Counts one datagram of `bytes` bytes from the source `from`.
     pub(super) fn record(&mut self, from: SocketAddr, bytes: usize) {
         let has_room = self.known.len() < UDP_SOURCES;
         let amount = match self.known.get_mut(&from) {

@@ -49,7 +49,6 @@ impl Writers {
         tokio::join!(self.lines.write(&mut chunk.lines), packets);
     }
 
-    /// Waits until one of the writers has failed.
     pub(super) async fn failed(&self) {
         tokio::select! {
             () = self.lines.failed() => {}
@@ -79,7 +78,6 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    /// Starts a thread that writes to `out`.
     pub(super) fn start(mut out: impl Write + Send + 'static) -> io::Result<Self> {
         let (chunks, mut queue) = mpsc::unbounded_channel::<(Vec<u8>, OwnedSemaphorePermit)>();
         let capacity = Arc::new(Semaphore::new(UDP_QUEUE_BYTES));
@@ -111,11 +109,10 @@ impl Writer {
         let room = Arc::clone(&self.capacity).acquire_many_owned(size).await;
         let lines = std::mem::take(lines);
         if let Ok(room) = room {
-            let _ = self.chunks.send((lines, room)); // `failed` reports if the thread has stopped
+            let _ = self.chunks.send((lines, room)); // if the thread has stopped, `failed` reports that
         }
     }
 
-    /// Waits until the thread has failed.
     async fn failed(&self) {
         self.chunks.closed().await;
     }

@@ -38,7 +38,6 @@ impl Payloads {
         Ok(Self::Same(bytes))
     }
 
-    /// Creates filler payloads of `size` bytes.
     pub(super) fn filler(size: usize) -> Self {
         Self::Filler(vec![vec![b'.'; size]; UDP_SEND_BATCH])
     }

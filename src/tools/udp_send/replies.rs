@@ -11,7 +11,6 @@ use crate::datagram::stamp::Stamp;
 use crate::net::receiver::Datagram;
 use crate::wire::hex;
 
-/// Collects the replies.
 #[derive(Debug)]
 pub(super) struct Inbox {
     json: bool,
@@ -19,7 +18,6 @@ pub(super) struct Inbox {
     pub(super) replies: u64,
     /// Output that is not printed yet.
     pub(super) lines: Vec<u8>,
-    /// When the run began.
     started: Instant,
     /// Id of the stamped run, and its round-trip times in nanoseconds.
     pub(super) round_trips: Option<(u64, Histogram<u64>)>,
@@ -41,7 +39,7 @@ struct Reply<'a> {
 }
 
 impl Inbox {
-    /// Creates an empty inbox. `run` is the id of the run if the datagrams are stamped, and `started` is its start time.
+    /// `run` is the id of the run if the datagrams are stamped. `started` is the start time of the run.
     pub(super) fn new(json: bool, hex: bool, run: Option<u64>, started: Instant) -> Self {
         let histogram = || Histogram::new_with_bounds(100, 120_000_000_000, 3).expect("the bounds are valid");
         let round_trips = run.map(|run| (run, histogram()));

@@ -25,8 +25,8 @@ use crate::defaults::{UDP_MAX_DATAGRAM, UDP_RECEIVE_BATCH};
 use crate::net::receiver::{Details, Receiver};
 use crate::tools::{at, counted};
 
-/// Delays before each copy of the final datagram, which reports the number of datagrams sent. The last copy follows after a third of a
-/// second, when a full queue has had time to drain.
+/// Delay before each copy of the end marker, which reports the number of datagrams sent. The delays add up to a third of a second, so that
+/// a full queue can drain before the last copy.
 const UDP_END_PAUSES: [Duration; 6] = [
     Duration::ZERO,
     Duration::from_millis(10),
@@ -36,7 +36,6 @@ const UDP_END_PAUSES: [Duration; 6] = [
     Duration::from_millis(160),
 ];
 
-/// The state of the main loop.
 pub(super) struct SendLoop<'a> {
     args: &'a Args,
     output: &'a Output,
@@ -55,7 +54,6 @@ pub(super) struct SendLoop<'a> {
     started: Instant,
     sent: u64,
     bytes: u64,
-    /// When the last datagram was sent.
     last_sent_at: Option<Instant>,
 }
 

@@ -1,6 +1,5 @@
 //! Parsers for the values of `--rate` and `--dscp`.
 
-/// How fast to send.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Rate {
     /// Datagrams per second.

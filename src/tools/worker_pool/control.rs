@@ -22,7 +22,6 @@ use super::job::Work;
 use super::report::Printer;
 use super::signals::{PauseSignals, UrgentSignals};
 
-/// Handles signals while the jobs run.
 pub(super) struct Control {
     pub(super) work: Arc<Work>,
     pub(super) signals: Signals,

@@ -16,7 +16,6 @@ pub(super) struct Intake {
 }
 
 impl Intake {
-    /// Returns the number of jobs read so far.
     pub(super) fn read(&self) -> u64 {
         self.submitted.load(Ordering::Relaxed) + self.skipped.load(Ordering::Relaxed)
     }
@@ -25,7 +24,6 @@ impl Intake {
     pub(super) fn failure(&self) -> Option<Failure> {
         self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone().map(Failure::local)
     }
-    /// Records the error that stopped the reader.
     pub(super) fn fail(&self, why: String) {
         *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
     }

@@ -27,10 +27,10 @@ use super::remote::hosts::{Hosts, Slot};
 use super::remote::link::Link;
 use super::workers::{Throttle, WorkersFile};
 
-/// Maximum delay before a job is retried. A job that needs a failed service thus notices its recovery within a minute.
+/// Maximum delay before a job is retried. If a job depends on a service that is down, it notices the recovery within a minute.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
-/// How long a job retries its start after hitting a process or file limit while no other job is running. Retrying can still succeed,
-/// because unrelated processes also exit.
+/// Time limit for retrying a spawn that hit a process or file limit while no other job is running. Unrelated processes may exit and free
+/// resources in this time.
 pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(5);
 /// Range of the exponential backoff between attempts to start a job after hitting a process or file limit.
 pub(crate) const START_PAUSE: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_millis(500);
@@ -55,7 +55,6 @@ pub(super) struct Work {
     pub(super) retries: u32,
     pub(super) backoff: Duration,
     pub(super) halt: Halt,
-    /// Number of failed jobs.
     pub(super) failed: AtomicU64,
     /// Total number of jobs, set as soon as it is known.
     pub(super) total: OnceLock<u64>,
@@ -81,7 +80,7 @@ pub(super) struct Work {
     pub(super) has_winner: AtomicBool,
     /// True if the run stopped because all hosts were down.
     pub(super) has_no_hosts: AtomicBool,
-    /// True if Ctrl-C killed a job that uses the terminal. The pool's own SIGINT may be handled too late to stop the next job.
+    /// True if Ctrl-C killed a job that uses the terminal. The pool also gets SIGINT, but may handle it too late to stop the next job.
     pub(super) is_interrupted: AtomicBool,
     /// True if the reader of stdout has closed the pipe.
     pub(super) is_stdout_closed: AtomicBool,
@@ -117,7 +116,6 @@ pub(super) struct SpawnState {
     pub(super) exhausted: OnceLock<String>,
 }
 
-/// The result of a finished job.
 #[derive(Debug)]
 pub(super) struct Finished {
     pub(super) number: u64,
@@ -215,7 +213,7 @@ impl Work {
                 self.is_interrupted.store(true, Ordering::Relaxed);
                 self.stop.cancel();
             }
-            // If storing its output failed, a remote command may still be running, so it must not be retried.
+            // Do not retry a remote command whose output could not be stored, because the command may still be running.
             let may_still_run = self.hosts.is_some() && matches!(ending.error, Some(JobError::Output(_)));
             let again = !may_still_run
                 && matches!(ending.status, Status::Failed | Status::Timeout | Status::Lost)
@@ -285,8 +283,8 @@ impl Work {
         Some((at, outcome.into()))
     }
 
-    /// Spawns `command`, retrying while the system is out of resources. Returns `None` if the run stops first, which also happens if the
-    /// shortage persists while no other job is running.
+    /// Spawns `command`, retrying while the system is out of resources. Returns `None` if the run stops first. A shortage that persists
+    /// while no other job is running also stops the run.
     async fn start(&self, command: &[OsString], streams: &Streams) -> Option<Attempt> {
         let shortage = |tried: &Attempt| tried.1.as_ref().is_err_and(process::Error::is_shortage);
         let tried = self.try_start(command, streams);

@@ -136,13 +136,11 @@ pub(super) struct Options {
     command: Vec<OsString>,
 }
 
-/// Parses the value of `--queue` or `--window`.
 fn parse_capacity(text: &str) -> Result<NonZeroUsize, String> {
     let number = text.parse().ok().filter(|number: &NonZeroUsize| number.get() <= MAX_QUEUE);
     number.ok_or_else(|| format!("it must be a number from 1 to {MAX_QUEUE}"))
 }
 
-/// Parses the value of `--max-args`.
 fn lines(text: &str) -> Result<usize, String> {
     text.parse().map_err(|_| format!("'{text}' is not a number of lines"))
 }

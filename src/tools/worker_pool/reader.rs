@@ -27,7 +27,7 @@ pub(super) struct Reader {
     pub(super) intake: Arc<Intake>,
     pub(super) bar: ProgressBar,
     pub(super) runtime: Handle,
-    /// True if the next job that ends with a carriage return causes a warning. The warning is printed only once.
+    /// True if a job that ends with a carriage return causes a warning. Reset after the first warning.
     pub(super) warns_of_returns: bool,
 }
 

@@ -48,7 +48,6 @@ pub(super) struct Printer {
     pub(super) intake: Arc<Intake>,
     pub(super) joblog: Option<Joblog>,
     pub(super) bar: ProgressBar,
-    /// True if the progress bar is enabled.
     pub(super) shows_bar: bool,
     /// Notified when a signal requests a progress report.
     pub(super) interval: Arc<Notify>,
@@ -133,7 +132,7 @@ impl Printer {
         })
     }
 
-    /// Prints a job's result, then logs it. If the pool is killed in between, a resumed run repeats the job, so no output is lost.
+    /// Prints a job's result before logging it. If the pool is killed in between, a resumed run repeats the job and no output is lost.
     fn print(&mut self, mut job: Finished) -> Result<(), Failure> {
         self.tally.add(job.ending.status);
         if job.ending.status == Status::Lost && self.lost.len() < MAX_LISTED_LOST {
@@ -141,7 +140,8 @@ impl Printer {
         }
         let printed = job.ending.output.take();
         let entry = self.joblog.is_some().then(|| self.entry(&job, printed.as_ref())).flatten();
-        // Add missing newlines, because the bar would overwrite an incomplete line. `is_hidden` would deadlock inside `suspend`.
+        // Add missing newlines, because the bar would overwrite an incomplete line.
+        // Call `is_hidden` here, because it would deadlock inside `suspend`.
         let finish_lines = self.format.finish_lines || !self.bar.is_hidden() && io::stdout().is_terminal();
         let bar = self.bar.clone();
         bar.suspend(|| {

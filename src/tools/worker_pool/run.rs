@@ -216,7 +216,6 @@ fn workers(options: &Options, hosts: Option<&Hosts>) -> Result<(NonZeroUsize, Op
     })
 }
 
-/// Creates the state that all jobs share.
 fn work(
     options: &Options,
     template: Template,

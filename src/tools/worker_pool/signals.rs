@@ -95,7 +95,6 @@ impl PauseSignals {
     }
 }
 
-/// Discards a pending signal, if there is one.
 async fn discard_pending(signal: &mut tokio::signal::unix::Signal) {
     tokio::select! {
         biased;

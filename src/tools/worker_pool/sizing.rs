@@ -57,8 +57,8 @@ const FILES_PER_THREAD: u64 = 3 + process::FILES_TO_START;
 /// File descriptors reserved for watching stdout, counting the jobs on stdin, and reading `/proc`.
 const OTHER_FILES: u64 = 4;
 
-/// Fits the pool to the limit of open files, and also returns the number of threads that fit. A finished job still counts, because long
-/// output stays in temporary files until it is printed.
+/// Fits the pool to the limit of open files, and also returns the number of threads that fit. A finished job needs file descriptors until
+/// it is printed, because long output stays in temporary files.
 fn fit_to_file_limit(
     pool: Pool,
     workers: NonZeroUsize,
@@ -75,7 +75,7 @@ fn fit_to_file_limit(
     let files = |jobs: u64, threads: NonZeroUsize| {
         OTHER_FILES + threads.get() as u64 * FILES_PER_THREAD + jobs.saturating_mul(process::FILES)
     };
-    // The pool's own files must fit below the original limit, which the jobs get.
+    // Raise the limit only if the pool's own files fit below the original limit, which applies again while a job is spawned.
     if files::left() >= files(0, threads) {
         files::raise(files(open, threads));
     }

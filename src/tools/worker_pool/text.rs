@@ -9,7 +9,6 @@ use crate::pool::quote;
 use super::ending::Status;
 use super::job::Finished;
 
-/// Options for printing the output of jobs.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TextFormat {
     /// Prefixes each line with the job's input and a tab.

@@ -81,7 +81,7 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
 struct Agent {
     runner: Runner,
     jobs: JoinSet<()>,
-    /// Heartbeat timeout, from [`Setup::patience`].
+    /// Number of missed heartbeats after which the agent terminates its jobs, from [`Setup::patience`].
     max_missed_heartbeats: Option<u64>,
     /// True after the first heartbeat. The pool sends none while it connects to other hosts.
     has_heartbeats: bool,

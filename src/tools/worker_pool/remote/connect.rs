@@ -19,7 +19,7 @@ use crate::wire::hex;
 const ALIVE_INTERVAL: u64 = 5;
 /// Login timeout in seconds, long enough to type a password.
 const LOGIN_TIMEOUT: u64 = 60;
-/// Maximum number of lines to skip that the start-up files of a remote shell print.
+/// Maximum number of lines to skip before the agent's first message. The start-up files of the remote shell can print such lines.
 const MAX_NOISE: usize = 1000;
 /// The exit code of a shell that cannot find a command.
 const NOT_FOUND: i32 = 127;
@@ -30,7 +30,6 @@ const SSH_FAILED: i32 = 255;
 #[derive(Debug)]
 pub(super) struct Connector {
     host: String,
-    /// Options for ssh.
     options: Vec<String>,
     binary: Option<Arc<Binary>>,
     /// True if ssh may prompt for a password or for confirmation of the host key.

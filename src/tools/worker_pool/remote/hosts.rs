@@ -30,7 +30,7 @@ use crate::tools::worker_pool::workers::{Concurrency, processors};
 const RECONNECT_DELAYS: [u64; 6] = [1, 1, 2, 5, 10, 30];
 /// Number of failed reconnection attempts after which a host counts as down, so that jobs stop waiting for it.
 const ATTEMPTS_UNTIL_DOWN: usize = 3;
-/// A login that fails after this time has timed out, so it is not retried with a password prompt.
+/// Only a login that fails within this time is retried with a password prompt. A slower failure is a timeout.
 const MAX_REJECTION_TIME: Duration = Duration::from_secs(9);
 /// After this time, the pool reports the hosts that are still connecting.
 const SLOW_LOGIN: Duration = Duration::from_secs(3);
@@ -200,7 +200,7 @@ impl Hosts {
     ///
     /// A retry avoids `last`, the host of its previous attempt, if another host is connected.
     pub(crate) async fn slot(&self, last: Option<&str>) -> Option<Slot<'_>> {
-        // A retry skips the queue. While it waited, it would otherwise block other jobs from using the host that it avoids.
+        // A retry bypasses the queue. At the head of the queue, it would keep other jobs from using the host that it avoids.
         let _turn = if last.is_none() { Some(self.queue_lock.lock().await) } else { None };
         let mut changes = self.all.subscribe();
         loop {

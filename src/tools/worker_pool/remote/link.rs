@@ -21,7 +21,7 @@ use crate::tools::worker_pool::ending::{AttemptResult, JobError, Status};
 #[derive(Clone, Debug)]
 pub(crate) struct Link(mpsc::Sender<Submission>);
 
-/// Moves the jobs and results of a connection through ssh. Dropping it marks the connection's running jobs as lost.
+/// Sends the jobs of a connection to ssh, and receives their results. Dropping it marks the connection's running jobs as lost.
 #[derive(Debug)]
 pub(super) struct Carrier {
     /// Dropped first, so that the retry of a lost job cannot choose this connection.

@@ -23,7 +23,6 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of bytes that are kept from the end of stderr, where ssh reports its error.
 const STDERR_TAIL_BYTES: usize = 1024;
 
-/// A running ssh process.
 #[derive(Debug)]
 pub(super) struct Ssh {
     pub(super) input: pipe::Sender,
@@ -46,7 +45,6 @@ pub(super) enum ReadError {
     Invalid,
 }
 
-/// The exit code and error message of ssh.
 #[derive(Debug)]
 pub(super) struct Exit {
     /// The exit code of the remote command, or 255 for an error of ssh.
@@ -100,8 +98,8 @@ impl Ssh {
 }
 
 impl Output {
-    /// Reads a line. Times out after `max_missed` heartbeat intervals without data. Each interval has its own timer, so suspending this
-    /// process (Ctrl-Z) costs only one interval.
+    /// Reads a line. Times out after `max_missed` heartbeat intervals without data. Each interval has its own timer, so a suspension of
+    /// this process (Ctrl-Z) counts as only one interval.
     pub(super) async fn line(&mut self, max_missed: u64) -> Result<Vec<u8>, ReadError> {
         let (mut line, mut missed) = (Vec::new(), 0);
         while !line.ends_with(b"\n") {
