@@ -11,7 +11,6 @@ use crate::net::receiver::Datagram;
 const UDP: u8 = 17;
 const UDP_HEADER_BYTES: usize = 8;
 
-/// Returns the header of a pcap file.
 pub fn file_header() -> Vec<u8> {
     const NANOSECONDS: u32 = 0xa1b2_3c4d;
     const VERSION: [u16; 2] = [2, 4];
@@ -55,8 +54,8 @@ pub fn whole_length(mut file: BufReader<impl Read + Seek>, length: u64) -> io::R
     Ok(whole)
 }
 
-/// Appends `datagram`, received on `port`, as a pcap record with at most `kept` bytes of payload. The checksum requires that `datagram` is
-/// not truncated.
+/// Appends `datagram`, received on `port`, as a pcap record with at most `kept` bytes of payload. `datagram` must contain its whole
+/// payload, because the UDP checksum covers all of it.
 pub fn append(datagram: &Datagram<'_>, port: u16, kept: usize, out: &mut Vec<u8>) {
     let from = datagram.from;
     let to = datagram.to.map_or(IpAddr::V6(Ipv6Addr::UNSPECIFIED), |to| to.ip);

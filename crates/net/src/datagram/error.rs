@@ -6,10 +6,8 @@ use std::net::SocketAddr;
 use super::group::Group;
 use crate::net::address::ResolveError;
 
-/// An error in setting up a UDP socket.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A host name cannot be resolved.
     #[error("{0}")]
     Resolve(#[from] ResolveError),
     #[error("cannot listen on {addr}: {reason}")]

@@ -34,9 +34,6 @@ pub enum Withheld {
 
 /// Checks whether the addresses of a datagram allow a reply. Returns the datagram's destination, from which the reply must be sent. `own`
 /// lists the addresses of this machine, and `port` is the local port.
-///
-/// # Errors
-/// Returns the reason why no reply is allowed.
 pub fn may_answer(
     from: SocketAddr,
     to: Option<Destination>,
@@ -117,8 +114,8 @@ fn network(source: IpAddr) -> u128 {
     }
 }
 
-/// Sends a reply without blocking. Its source address is the request's destination `asked`, because a connected client accepts replies only
-/// from that address.
+/// Sends a reply without blocking. The reply's source address is `destination`, the address to which the request was sent. A connected
+/// client accepts replies only from that address.
 ///
 /// # Errors
 /// Returns the kernel's error, which is [`io::ErrorKind::WouldBlock`] if the send buffer is full.

@@ -19,7 +19,7 @@ const UDP_LATE: u64 = 1 << 20;
 /// Statistics of the most recently active runs.
 #[derive(Debug)]
 pub struct Runs {
-    /// Time since the Unix epoch. A run that started after this time is counted from its first datagram.
+    /// Start of tracking, since the Unix epoch. A run that started later is counted from sequence number 1.
     tracked_since: Duration,
     machine: Machine,
     /// Ordered by the arrival of each run's first datagram.
@@ -27,7 +27,7 @@ pub struct Runs {
 }
 
 impl Runs {
-    /// Creates empty statistics. `since` is the start time of the listener, since the Unix epoch.
+    /// `tracked_since` is the start time of the listener, since the Unix epoch.
     pub fn new(tracked_since: Duration) -> Self {
         Self { tracked_since, machine: Machine::here(), runs: Vec::new() }
     }
@@ -79,7 +79,6 @@ impl Runs {
     }
 }
 
-/// Statistics of one run.
 #[derive(Debug)]
 pub struct Run {
     pub id: u64,
@@ -158,7 +157,6 @@ impl Run {
     }
 }
 
-/// Classification of a received datagram by its sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Order {
     /// The datagram has the highest number so far.
@@ -301,7 +299,7 @@ mod tests {
         assert_eq!((known.len(), known[0], known[1]), (UDP_RUNS, 0, 2));
         let news = |runs: &mut Runs| runs.news().count();
         assert_eq!((news(&mut runs), news(&mut runs)), (UDP_RUNS, 0));
-        deliver(&mut runs, &[stamp(1, 1000)], Duration::ZERO); // an evicted run continues without counting losses
+        deliver(&mut runs, &[stamp(1, 1000)], Duration::ZERO); // an evicted run resumes; its earlier datagrams are not losses
         assert_eq!(runs.all().last().unwrap().lost(), 0);
         assert_eq!(news(&mut runs), 1);
     }

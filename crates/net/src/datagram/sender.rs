@@ -23,10 +23,8 @@ use super::error::{Error, setup};
 use super::socket;
 use netbelt_machines::defaults::UDP_SEND_BATCH;
 
-/// Socket options of a sender.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Whether sending to a broadcast address is allowed.
     pub broadcast: bool,
     /// Name or address of the outgoing interface for multicast.
     pub interface: Option<String>,
@@ -43,7 +41,6 @@ pub struct Options {
     pub apart: bool,
 }
 
-/// A socket that sends datagrams to one address.
 #[derive(Debug)]
 pub struct Sender {
     socket: UdpSocket,
@@ -52,7 +49,7 @@ pub struct Sender {
     batch: usize,
     /// Whether to use segmentation offload. Cleared when an attempt fails, because some devices do not support it.
     use_gso: Cell<bool>,
-    /// Whether the next batch is limited to one datagram. [`send`](Self::send) gives the reason.
+    /// Whether the next datagram is sent alone. Set after a partly sent batch, because the kernel has discarded that batch's error.
     send_single: Cell<bool>,
 }
 
@@ -61,9 +58,6 @@ impl Sender {
     ///
     /// The socket is connected if `addr` is a unicast address. The kernel then reports a closed port, and delivers only replies from this
     /// address.
-    ///
-    /// # Errors
-    /// [`Error::Source`], [`Error::Broadcast`], [`Error::Unreachable`], [`Error::NoInterface`], [`Error::Setup`].
     pub fn open(addr: SocketAddr, options: &Options, batch: usize) -> Result<Self, Error> {
         let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP));
         let socket = socket.map_err(setup("create a socket"))?;
@@ -123,7 +117,6 @@ impl Sender {
         Ok(Self { socket, to, batch, use_gso: Cell::new(!options.apart), send_single: Cell::new(false) })
     }
 
-    /// Returns the socket, for receiving replies.
     pub const fn socket(&self) -> &UdpSocket {
         &self.socket
     }
@@ -142,10 +135,7 @@ impl Sender {
         mtu.ok().map(|mtu| mtu as usize)
     }
 
-    /// Waits until the socket is writable.
-    ///
-    /// # Errors
-    /// Fails if the runtime has shut down.
+    /// Waits until the socket is writable. Fails if the runtime has shut down.
     pub async fn ready(&self) -> io::Result<()> {
         self.socket.writable().await?;
         consume_budget().await; // yields, so that a fast sender cannot starve other tasks
@@ -174,10 +164,7 @@ impl Sender {
         Ok(sent)
     }
 
-    /// Checks whether the kernel has received an error for an earlier datagram.
-    ///
-    /// # Errors
-    /// Returns the pending error of the socket.
+    /// Fails if the kernel has received an error for an earlier datagram.
     pub fn check(&self) -> io::Result<()> {
         self.socket.take_error()?.map_or(Ok(()), Err)
     }

@@ -13,7 +13,6 @@ use super::error::{Error, setup};
 use super::group::Group;
 use crate::net::receiver::{Details, ask_for_buffer, ask_for_destinations};
 
-/// Options for a listening socket.
 #[derive(Clone, Debug)]
 pub struct Listen {
     /// Requested size of the kernel's receive buffer, in bytes of payload. [`granted_buffer`] returns the actual size.
@@ -25,9 +24,6 @@ pub struct Listen {
 }
 
 /// Opens a socket that listens on `addr`. The address `[::]` also receives IPv4.
-///
-/// # Errors
-/// [`Error::Bind`], [`Error::Join`], [`Error::NoInterface`], [`Error::Setup`].
 pub fn listen(addr: SocketAddr, options: &Listen) -> Result<UdpSocket, Error> {
     let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP));
     let socket = socket.map_err(setup("create a socket"))?;
@@ -86,14 +82,10 @@ fn join(socket: &Socket, group: &Group) -> Result<(), Error> {
 
 /// Returns the size of the kernel's receive buffer in bytes. The kernel reserves twice this size, because it also counts its own overhead
 /// of about 700 bytes per small datagram.
-///
-/// # Errors
-/// Returns the kernel's error.
 pub fn granted_buffer(socket: &UdpSocket) -> io::Result<usize> {
     Ok(SockRef::from(socket).recv_buffer_size()? / 2)
 }
 
-/// A network interface of this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Interface {
     pub index: u32,
@@ -122,9 +114,6 @@ pub fn interface(name: &str) -> Result<Interface, Error> {
 }
 
 /// Returns all current IP addresses of this machine.
-///
-/// # Errors
-/// [`Error::Setup`].
 pub fn own_addresses() -> Result<Vec<IpAddr>, Error> {
     Ok(getifaddrs().map_err(setup("list the network interfaces"))?.filter_map(|entry| ip(&entry)).collect())
 }

@@ -14,16 +14,13 @@
 
 use std::time::Duration;
 
-/// Size of the header in bytes.
 pub const STAMP_BYTES: usize = 48;
 const MAGIC: &[u8; 7] = b"NBSTAMP";
 
-/// The fields of the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
     /// Whether this is the end marker of the run. The sender repeats the end marker.
     pub is_end: bool,
-    /// Id of the run.
     pub run: u64,
     /// Sequence number, starting at 1. In the end marker, the number of datagrams sent.
     pub number: u64,
@@ -36,7 +33,6 @@ pub struct Stamp {
 }
 
 impl Stamp {
-    /// Encodes the header.
     pub fn bytes(&self) -> [u8; STAMP_BYTES] {
         let mut bytes = [0; STAMP_BYTES];
         bytes[..7].copy_from_slice(MAGIC);
@@ -85,7 +81,6 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Reads the identity of the local computer.
     pub fn here() -> Self {
         Self { boot_id: std::fs::read("/proc/sys/kernel/random/boot_id").ok() }
     }
