@@ -21,7 +21,6 @@ use netbelt_machines::defaults::{MAX_LIST_BYTES, MAX_VALUE_BYTES};
 /// Maximum response size that a client accepts. It fits one page of a listing, even if JSON escapes every byte as `\u0000`.
 pub(super) const MAX_ANSWER_BYTES: usize = 8 * (MAX_LIST_BYTES + MAX_VALUE_BYTES);
 
-/// A connection to a node.
 #[derive(Debug)]
 pub struct Client {
     addr: String,
@@ -58,11 +57,7 @@ pub enum ClientError {
     Lost { addr: String, source: io::Error },
     /// No response arrived in time. The server may have executed the request.
     #[error("{addr} did not answer within {after:.1?}")]
-    TimedOut {
-        addr: String,
-        /// The timeout that expired.
-        after: Duration,
-    },
+    TimedOut { addr: String, after: Duration },
     /// The response violates the expected protocol.
     #[error("{addr} is not a {server}: {why}")]
     Protocol {
@@ -75,9 +70,6 @@ pub enum ClientError {
 
 impl Client {
     /// Connects to `addr` (`host:port`). `server` names the expected program, such as `raft-node`, for error messages.
-    ///
-    /// # Errors
-    /// Returns [`ClientError::Connect`] if connecting fails or times out.
     pub async fn connect(addr: &str, server: &'static str) -> Result<Self, ClientError> {
         let failed = |source| ClientError::Connect { addr: addr.to_owned(), source };
         let stream = tokio::time::timeout(CONNECT_TIMEOUT, tcp::dial(addr)).await;
@@ -202,7 +194,6 @@ impl Stream {
     }
 }
 
-/// Converts an error from reading a response body into a `ClientError`.
 fn body_error(addr: &str, server: &'static str, error: Box<dyn Error + Send + Sync>) -> ClientError {
     match error.downcast_ref() {
         Some(LengthLimitError { .. }) => protocol(addr, server, &error),

@@ -16,7 +16,7 @@ pub(super) const UNKNOWN_NODE: &str = "unknown-node";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum DialOutcome {
-    /// The peer has no permanent objection to this node, or was unreachable.
+    /// The peer accepted this node, rejected it only temporarily, or was unreachable.
     NoConflict,
     /// Another node with this node's name is running.
     Duplicate(String),
@@ -34,7 +34,7 @@ impl DialOutcome {
             Some(DUPLICATE) => Self::Duplicate(why.to_owned()),
             // Waiting cannot fix a wrong command line, so these errors are permanent even for a new node.
             Some(OTHER_SETTINGS | UNKNOWN_NODE) => Self::Misconfigured(why.to_owned()),
-            // For a new node, other rejections are temporary: it waits until its peers know it.
+            // For a new node, other rejections are temporary, because its peers may not know it yet.
             Some(_) | None if is_final && !is_new => Self::Misconfigured(why.to_owned()),
             Some(_) | None => Self::NoConflict,
         }
@@ -54,8 +54,8 @@ pub(super) fn duplicate_in(calls: &BTreeMap<NodeId, DialOutcome>) -> Option<&str
     calls.values().find_map(DialOutcome::duplicate)
 }
 
-/// Derives the error code from the message, because older versions send no code. Otherwise, during a rolling upgrade, a restarted node
-/// could not join an older peer that still holds the node's previous connection.
+/// Derives the error code from the message, because older versions send no code. A node that restarts during a rolling upgrade needs the
+/// code to join an older peer that still holds the node's previous connection.
 fn code_from_message(why: &str) -> Option<&'static str> {
     let words = [
         ("there are two nodes ", DUPLICATE),

@@ -71,7 +71,7 @@ impl<'a> Handshake<'a> {
     }
 }
 
-/// Records the result of dialling `to`. Returns true if this node is new and got a 409, which is expected and is reported elsewhere.
+/// Records the result of dialling `to`. Returns true if this node is new and got a 409. The caller need not log that expected rejection.
 pub(super) fn record_dial<T>(known: &KnownPeers, to: NodeId, dialled: &Result<T, DialError>) -> bool {
     match dialled {
         Ok(_) => known.refused_by(to.as_str(), None),
@@ -96,9 +96,6 @@ pub(super) fn record_dial<T>(known: &KnownPeers, to: NodeId, dialled: &Result<T,
 }
 
 /// Verifies and records the identity that `peer` sent. `member` is the peer's entry in the cluster configuration, if any.
-///
-/// # Errors
-/// Returns the reason if the peer must be rejected.
 pub(super) fn verify_peer(
     known: &KnownPeers,
     peer: NodeId,

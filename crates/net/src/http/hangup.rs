@@ -38,8 +38,8 @@ impl TimeSpent {
     }
 }
 
-/// A watcher's slot, attached to the response as an extension. The connection holds the slot until it closes, because it uses memory until
-/// then.
+/// A watcher's slot, attached to the response as an extension. An open connection uses memory, so the slot is released only when the
+/// connection closes.
 #[derive(Debug)]
 pub(super) struct StreamSlot {
     abort: CancellationToken,
@@ -48,7 +48,7 @@ pub(super) struct StreamSlot {
 }
 
 impl StreamSlot {
-    /// Cancelling `cut` aborts the connection. The time spent on polling the connection is added to `spent`.
+    /// Cancelling `abort` aborts the connection. The time spent on polling the connection is added to `time_spent`.
     pub(super) const fn new(abort: CancellationToken, time_spent: TimeSpent, slot: OwnedSemaphorePermit) -> Self {
         Self { abort, time_spent, _slot: slot }
     }

@@ -20,7 +20,6 @@ use super::socket::{host_header, prepare};
 use crate::net::tcp;
 use netbelt_machines::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
 
-/// One connection to a node.
 #[derive(Debug)]
 pub struct Connection {
     addr: String,
@@ -63,9 +62,6 @@ enum ExchangeError {
 
 impl Connection {
     /// Connects to `addr` (`host:port`). `server` names the expected program, such as `raft-node`. `timeout` applies to each response.
-    ///
-    /// # Errors
-    /// Returns [`ClientError::Connect`] if connecting fails or times out.
     pub async fn open(addr: &str, server: &'static str, timeout: Duration) -> Result<Self, ClientError> {
         let stream = tokio::time::timeout(CONNECT_TIMEOUT, tcp::dial(addr)).await;
         let stream = stream.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));

@@ -79,8 +79,8 @@ impl Memory {
         Some(attach_reservation(reply, room))
     }
 
-    /// Reserves memory for a response that echoes its request. If the budget is exhausted, reuses the request's reservation. The sizes
-    /// differ by only a few bytes, because no client can encode the same JSON more compactly than this server.
+    /// Reserves memory for a response that echoes its request. If the budget is exhausted, reuses the request's reservation. The response
+    /// is at most a few bytes larger than the request, because the server's JSON encoding is the most compact one.
     pub(super) fn reserve_or_reuse(&self, request: Reservation, reply: Reply) -> Reply {
         let room = self.reservation_for(&reply).unwrap_or(request);
         attach_reservation(reply, room)
@@ -103,12 +103,12 @@ struct Uploads {
     by_size: BTreeMap<(usize, u64), CancellationToken>,
     /// Bytes that evicted uploads have not released yet.
     evicted_bytes: usize,
-    /// Bytes that growing uploads are waiting for. Counting them prevents two evictions for the same demand.
+    /// Bytes that growing uploads are waiting for. Counted so that two uploads do not both rely on the bytes of one eviction.
     awaited_bytes: usize,
 }
 
 impl Uploads {
-    /// Arranges for `more` bytes to become free for an upload that holds `size` bytes. Evicts the largest upload unless earlier evictions
+    /// Frees `more` bytes for an upload that holds `size` bytes, by evicting the largest upload. Evicts nothing if earlier evictions
     /// already free enough. Returns false if an eviction is needed but no upload is larger than `size + more`.
     fn evict_for(&mut self, size: usize, more: usize) -> bool {
         if self.evicted_bytes < self.awaited_bytes + more {
@@ -284,7 +284,6 @@ fn too_large(size: &str) -> Refusal {
     Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, &message)
 }
 
-/// Response bytes together with their memory reservation.
 struct Accounted {
     bytes: Bytes,
     _room: OwnedSemaphorePermit,

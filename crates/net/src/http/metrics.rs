@@ -23,7 +23,6 @@ pub(super) struct NodeMetrics {
     pub(super) peer_gauges: Vec<Metric<Vec<(String, i64)>>>,
     /// Names of all roles of the protocol.
     pub(super) roles: Vec<&'static str>,
-    /// The node's current role.
     pub(super) role: &'static str,
 }
 
@@ -42,7 +41,7 @@ pub(super) fn gauge(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// Registers the age of the fsync in progress and the fsync durations. `what` names the written unit in the help texts.
+/// Registers the age of the fsync in progress and the fsync durations. `what` is the help texts' noun for the data of one fsync.
 pub(super) fn register_disk(registry: &mut Registry, what: &str, disk: &DiskMetrics) {
     let in_hand = Gauge::<f64, AtomicU64>::default();
     in_hand.set(disk.pending_write_time().as_secs_f64());

@@ -40,7 +40,6 @@ pub(super) trait Call {
 /// The dialler's decision after a peer's response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Use the connection for messages.
     Accept,
     /// Close the connection without an error. The condition is temporary or has already been logged.
     Skip,
@@ -52,7 +51,7 @@ pub(super) enum Verdict {
     Retry,
 }
 
-/// Dials peer `to` at `addr`. `from` and `place` are this node's name and address.
+/// Dials peer `to` at `addr`. `from` and `own_addr` are this node's name and address.
 ///
 /// # Errors
 /// Fails if no node responds in time, if the responding node is not `to`, or if either side rejects the other.

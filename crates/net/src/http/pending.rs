@@ -7,7 +7,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// Extra time after a request's timeout before the server responds in place of the machine, whose response may be waiting for the disk.
+/// Extra time that the server waits after a request's timeout before it responds itself. The machine's response may be waiting for the
+/// disk.
 pub(super) const ANSWER_GRACE: Duration = Duration::from_millis(100);
 
 /// Requests in flight, by request id.
@@ -39,7 +40,8 @@ impl<A> PendingRequests<A> {
         self.lock().clear();
     }
 
-    /// Registers request `id`, which expires shortly after `until`. Returns the response receiver and a guard that unregisters the request.
+    /// Registers request `id`, which expires shortly after `deadline`. Returns the response receiver and a guard that unregisters the
+    /// request.
     pub(super) fn register(&self, id: u64, deadline: Instant) -> (oneshot::Receiver<A>, RequestGuard<'_, A>) {
         let (answer, answered) = oneshot::channel();
         self.lock().insert(id, Pending { answer, deadline });

@@ -15,7 +15,6 @@ use crate::net::driver::Stopped;
 
 pub type Reply = Response<Body>;
 
-/// The body of a response.
 #[derive(Debug)]
 pub enum Body {
     /// A body that is completely in memory.
@@ -75,7 +74,7 @@ impl Refusal {
         Self(Box::new(error(code, message)))
     }
 
-    /// Returns a 405 error that lists the `allowed` methods. `does` is a usage hint for the message.
+    /// Returns a 405 error that lists the `allowed` methods. `usage` is a hint for the error message.
     pub(super) fn method(allowed: &'static str, does: &str) -> Self {
         let message = format!("method not allowed: {does}");
         let mut refusal = Self::new(StatusCode::METHOD_NOT_ALLOWED, &message);
@@ -132,7 +131,6 @@ pub(super) fn json(code: StatusCode, body: &impl Serialize) -> Reply {
     reply
 }
 
-/// Returns `text` as an OpenMetrics response.
 pub(super) fn open_metrics(text: String) -> Reply {
     let mut reply = Response::new(Body::from(Bytes::from(text)));
     let kind = HeaderValue::from_static("application/openmetrics-text; version=1.0.0; charset=utf-8");

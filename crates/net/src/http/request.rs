@@ -15,7 +15,7 @@ use netbelt_machines::node_id::{InvalidNodeId, NodeId};
 /// Maximum size of the request line and headers of an HTTP request.
 pub(super) const MAX_HEADER_BYTES: usize = 16 << 10;
 
-/// Shortest timeout that a request may specify. No disk and no majority responds faster.
+/// Shortest timeout that a request may specify. Neither a disk nor a majority of nodes can respond faster.
 const MIN_REQUEST_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// Decoded query parameters.

@@ -31,7 +31,8 @@ use netbelt_machines::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
 /// Maximum number of client connections per node, if the limit on open files allows it. Each costs at most a few tens of kilobytes.
 const MAX_CONNECTIONS: usize = 12_000;
 /// Number of extra connections, beyond the client limit, for peers and health checks. At most a quarter of all connections are reserved
-/// this way. A new connection replaces the oldest, so at 10,000 per second each has a few milliseconds to send its request.
+/// this way. A new connection evicts the oldest. At 10,000 new connections per second, each still has a few milliseconds to send its
+/// request.
 const OVERFLOW_SLOTS: usize = 64;
 /// Time within which a connection beyond the client limit must send its request.
 const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(1);

@@ -92,7 +92,6 @@ pub(super) trait Admission {
     /// The protocol's type for peer ids.
     type Peer: Copy;
 
-    /// Returns the name of this node.
     fn id(&self) -> NodeId;
 
     /// Converts the name of an accepted peer into the protocol's peer id.
@@ -126,7 +125,8 @@ pub(super) trait Admission {
         std::future::pending()
     }
 
-    /// Called when the stream from `from` has failed or contained invalid data. The flag is true if the link had been up for a while.
+    /// Called when the stream from `from` has failed or contained invalid data. `_was_established` is true if the link had been up for a
+    /// while.
     fn on_receive_error(&self, from: NodeId, why: &str, _was_there: bool) {
         tracing::info!("disconnected {from}: {why}");
     }
@@ -141,7 +141,6 @@ pub struct Version {
 }
 
 impl Version {
-    /// Returns the version of this node.
     pub(super) fn own() -> Self {
         Self { netbelt: VERSION.to_owned(), data_format: FORMAT }
     }
@@ -160,7 +159,6 @@ impl Version {
     }
 }
 
-/// The reason why dialling a peer failed.
 #[derive(Debug, Error)]
 pub enum DialError {
     /// The TCP connection could not be established.
@@ -272,7 +270,7 @@ fn offered<B>(request: &Request<B>) -> &str {
     request.headers().get(UPGRADE).and_then(|offered| offered.to_str().ok()).unwrap_or_default()
 }
 
-/// Responds to a peer's upgrade request. After a successful upgrade, calls `then` with the peer's name and stream.
+/// Responds to a peer's upgrade request. After a successful upgrade, calls `on_upgrade` with the peer's name and stream.
 pub(super) fn accept<A: Admission, T>(
     request: Request<Incoming>,
     admission: &A,

@@ -22,7 +22,6 @@ impl RosterProtocol for BullyProtocol {
     }
 }
 
-/// Converts an elector id into a node name.
 pub fn name_of(id: Id) -> NodeId {
     id.to_string().parse().expect("a number is a node id")
 }

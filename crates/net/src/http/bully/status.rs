@@ -55,8 +55,9 @@ pub(super) struct Status {
     term: u64,
     leader_id: Option<u64>,
     peers: Vec<PeerStatus>,
-    /// The netbelt version. The next field is the version of the peer protocol.
+    /// The netbelt version.
     netbelt: &'static str,
+    /// The version of the peer protocol.
     protocol: u32,
     rule: &'static str,
     quorum: bool,

@@ -32,14 +32,14 @@ use netbelt_machines::wire::sse;
 
 /// Maximum number of watchers served between two inputs of the machine. This takes about half a millisecond.
 const WATCH_TURNS: usize = 32;
-/// Time limit for one round of serving watchers. A round can be slow if the changes that match a watcher must be searched for.
+/// Time limit for one round of serving watchers. A round can be slow if it must search many changes for those that match a watcher.
 const WATCH_SLICE: Duration = Duration::from_micros(500);
 /// Serving watchers may use at most 1/`WATCH_SHARE` of a node's time, because writes have priority.
 const WATCH_SHARE: u32 = 8;
 /// Maximum time that a node may spend on watchers in one burst after an idle period. This is enough for a few hundred pages.
 const WATCH_BURST: Duration = Duration::from_millis(5);
-/// Time spent on watchers beyond their share is repaid by a pause. This constant caps that debt, because a larger debt only arises if the
-/// process was suspended.
+/// Maximum overdraft of the time budget for watchers, which a pause must repay. A larger overdraft arises only if the process was
+/// suspended.
 const WATCH_DEBT: Duration = Duration::from_millis(50);
 /// Interval at which a node checks whether blocked watchers can accept more events. Meanwhile, the watchers read the data in flight.
 const WATCH_PAUSE: Duration = Duration::from_millis(20);
@@ -48,7 +48,6 @@ const WATCH_REVIEW: Duration = Duration::from_secs(2);
 /// Interval between keep-alive messages to an idle watcher. It is well below the idle timeouts of proxies.
 pub(crate) const WATCH_KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-/// A client that watches for changes.
 #[derive(Debug)]
 pub(super) struct Watcher {
     /// The watcher receives only changes to keys with this prefix.
@@ -142,7 +141,6 @@ enum Next {
     Wait,
     /// The watcher is up to date.
     Idle,
-    /// Remove the watcher.
     Remove,
 }
 

@@ -24,7 +24,6 @@ pub(in crate::http) fn with_tag(mut reply: Reply, version: u64) -> Reply {
     reply
 }
 
-/// Returns a response with one page of keys and values.
 pub(in crate::http) fn listing(Page { items, more }: &Page) -> Reply {
     let next = if *more { items.last().map(|(key, _)| text(key)) } else { None };
     let items = items.iter().map(|(key, versioned)| Item::new(key, &versioned.value, versioned.version));

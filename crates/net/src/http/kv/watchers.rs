@@ -30,7 +30,7 @@ pub(in crate::http) struct Watchers {
 }
 
 impl Watchers {
-    /// Starts the task that sends the changes of `node` to watchers, up to the version in `announced`. Cancelling `over` stops the task.
+    /// Starts the task that sends the changes of `node` to watchers, up to `published_version`. Cancelling `shutdown` stops the task.
     pub(in crate::http) fn new<P>(
         node: Handle<P>,
         changes_of: fn(&P) -> &Changes,

@@ -31,7 +31,6 @@ use netbelt_machines::node_id::NodeId;
 use netbelt_machines::raft::{Change, Configuration};
 use netbelt_machines::raft_kv::{Administration, Ask, Query, RequestError};
 
-/// Returns true if this module handles `path`.
 pub(super) fn handles_path(path: &str) -> bool {
     path == "/members" || path == "/leader" || path.starts_with("/members/")
 }

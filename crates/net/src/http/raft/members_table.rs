@@ -18,7 +18,6 @@ use netbelt_machines::raft::Configuration;
 /// How long the members stay connected to a removed node. This is enough to commit the removal, and for a removed leader to hand over.
 const LEAVE_PAUSE: Duration = Duration::from_secs(2);
 
-/// The cluster members and their addresses.
 #[derive(Debug)]
 pub struct Members {
     id: NodeId,
@@ -89,7 +88,6 @@ impl Members {
         Ok(())
     }
 
-    /// Returns the name of this node.
     pub(super) const fn id(&self) -> NodeId {
         self.id
     }
@@ -149,7 +147,6 @@ impl Members {
         });
     }
 
-    /// Returns the netbelt version of each peer that has reported one.
     pub(super) fn versions(&self) -> BTreeMap<NodeId, Version> {
         self.view.borrow().versions.clone()
     }

@@ -85,7 +85,7 @@ impl RaftApi {
                 // Try to read durable state directly, so that a stale read does not wait behind unrelated disk writes.
                 let (announced, read) = (self.watchers.published_version(), query.clone());
                 let durable = self.machine.inspect(move |machine| {
-                    // Also check the store version, because the first write can precede the cluster id.
+                    // A node can have data without a cluster id, because the first write can precede the id.
                     let state = machine.state();
                     let has_data =
                         state.cluster().is_some() || state.store().version() > 0 || matches!(read, Query::Version);

@@ -23,7 +23,6 @@ use netbelt_machines::raft_kv::PROTOCOL;
 /// The data that a node needs to dial its peers.
 #[derive(Clone, Debug)]
 pub struct Dialler {
-    /// The name of this node.
     pub id: NodeId,
     /// The address at which peers can dial this node.
     pub place: ServerAddress,

@@ -58,7 +58,7 @@ pub struct Status {
     log_length: usize,
     first_index: u64,
     last_index: u64,
-    /// Term of the last log entry. When nodes are compared after the loss of a majority, it takes precedence over `last_index`.
+    /// Term of the last log entry. To find the most up-to-date node after the loss of a majority, compare this before `last_index`.
     last_term: u64,
     commit_index: u64,
     last_applied: u64,

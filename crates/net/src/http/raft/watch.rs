@@ -25,8 +25,8 @@
 //! large event is disconnected, and gets `gone` when it reconnects.
 //!
 //! Sending changes takes at most an eighth of the node's time (`http::kv::dispatcher`). A watcher's memory is limited to three pages plus
-//! the kernel's [`WATCH_SEND_BUFFER`](netbelt_machines::defaults::WATCH_SEND_BUFFER). A watcher holds its slot until its connection closes.
-//! If the client closes or half-closes the connection, the slot is released immediately.
+//! the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::hangup`). A watcher holds its slot until its connection closes. If the client
+//! closes or half-closes the connection, the slot is released immediately.
 
 use hyper::body::{Bytes, Incoming};
 use hyper::{Request, StatusCode};

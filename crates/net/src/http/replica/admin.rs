@@ -27,7 +27,6 @@ use netbelt_machines::replica::{Answer, Ask, Replica, RoleName};
 /// writes, and the value that Patroni users commonly choose.
 const REPLICA_LAG: u64 = 1 << 20;
 
-/// Handles `GET /leader`.
 pub(super) async fn leader(node: &ReplicaApi) -> Result<Reply, Refusal> {
     let (now, halted) = (node.info.clock(), node.machine.halted.get().is_some());
     let of = move |machine: &Replica| (machine.leads(now.read()), machine.leader(), machine.term());
@@ -78,7 +77,6 @@ struct StepDown {
     to: Option<String>,
 }
 
-/// Handles `POST /step-down`.
 pub(super) async fn step_down(node: &ReplicaApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["timeout"])?;
@@ -98,7 +96,6 @@ struct Promote {
     force: bool,
 }
 
-/// Handles `POST /promote`.
 pub(super) async fn promote(node: &ReplicaApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["timeout"])?;
@@ -118,7 +115,6 @@ fn or_default<'a, T: Default + Deserialize<'a>>(body: &'a [u8]) -> Result<T, Ref
     if body.trim_ascii().is_empty() { Ok(T::default()) } else { from_json(body) }
 }
 
-/// Handles `POST /verify`.
 pub(super) async fn verify(node: &ReplicaApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
     match node.request(Ask::Verify, parameters.timeout()?).await? {

@@ -23,7 +23,6 @@ struct Item<'a> {
     value: &'a RawValue,
 }
 
-/// Handles `GET /keys`.
 pub(super) async fn start(node: &ReplicaApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["prefix"])?;
     let prefix = parameters.get("prefix").unwrap_or_default().to_owned();

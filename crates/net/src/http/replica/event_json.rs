@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::replica::{Event, Position};
 
-/// Returns the name and the JSON of `event`. Returns `None` for responses to requests, and for rejected writes, which are reported [after
-/// they are saved](rejected).
+/// Returns the name and the JSON of `event`. Returns `None` for responses to requests and for rejected writes. Rejected writes are reported
+/// [after they are saved](rejected).
 pub fn of(event: &Event) -> Option<(&'static str, Value)> {
     let name = |id: &NodeId| id.as_str().to_owned();
     let (event, mut json) = match event {
@@ -33,13 +33,13 @@ pub fn of(event: &Event) -> Option<(&'static str, Value)> {
     Some((event, json))
 }
 
-/// Builds the event that reports that writes missing on the leader were saved to `file` and will be rolled back.
+/// Builds the `rejected` event: writes that the leader lacks were saved to `file` and will be rolled back.
 pub fn rejected(fork: Position, writes: usize, complete: bool, file: &dyn Display) -> Value {
     let json = json!({ "writes": writes, "fork": position_json(fork), "complete": complete, "file": file.to_string() });
     named("rejected", json)
 }
 
-/// Builds the event that reports that rejected writes cannot be saved to a file.
+/// Builds the `not_saved` event: the rejected writes cannot be saved to a file.
 pub fn not_saved(why: &str) -> Value {
     named("not_saved", json!({ "why": why }))
 }
@@ -49,7 +49,6 @@ pub fn warning(what: Option<&str>) -> Value {
     named("warning", json!({ "warning": what }))
 }
 
-/// Encodes a log position as JSON.
 pub(super) fn position_json(position: Position) -> Value {
     json!({ "term": position.epoch.term.0, "history": history(position), "offset": position.offset.0 })
 }

@@ -38,7 +38,6 @@ const FEED_EVENTS: usize = 1024;
 #[derive(Clone, Debug)]
 pub struct Feed {
     latest: Arc<Mutex<Latest>>,
-    /// Id of the latest event.
     last_id: Arc<watch::Sender<u64>>,
     slots: Arc<Semaphore>,
     shutdown: CancellationToken,

@@ -17,7 +17,6 @@ use netbelt_machines::defaults::MAX_VALUE_BYTES;
 use netbelt_machines::kv::command::{Operation, Outcome, SessionRequest, Versioned};
 use netbelt_machines::replica::{Answer, Ask, Offset, Term};
 
-/// Handles `PUT /key/KEY`.
 pub(super) async fn put(node: &ReplicaApi, request: Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["term", "timeout"])?;
@@ -40,7 +39,6 @@ pub(super) async fn put(node: &ReplicaApi, request: Request<Incoming>, key: &str
     Ok(node.memory.reserve_or_reuse(room, with_tag(json(StatusCode::OK, &written), version)))
 }
 
-/// Handles `DELETE /key/KEY`.
 pub(super) async fn delete(node: &ReplicaApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["term", "timeout"])?;
     let (key, term) = (key_in_path(key)?, term_of(&parameters)?);
@@ -55,7 +53,6 @@ pub(super) async fn delete(node: &ReplicaApi, request: &Request<Incoming>, key: 
     Ok(json(StatusCode::OK, &Written { success: true, key, value: None, leader_id, term, offset, acks }))
 }
 
-/// Handles `GET /key/KEY`.
 pub(super) async fn get(node: &ReplicaApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["after", "timeout"])?;
     let key = key_in_path(key)?;

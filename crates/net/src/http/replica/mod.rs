@@ -49,7 +49,6 @@ use super::upgrade::PeerProtocol;
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::replica::PROTOCOL;
 
-/// The peer protocol of replica nodes.
 #[derive(Debug)]
 pub struct ReplicaProtocol;
 

@@ -14,7 +14,6 @@ use crate::http::request::Parameters;
 use crate::threads;
 use netbelt_machines::defaults::LIST_LIMIT;
 
-/// Handles `GET /rejected`.
 pub(super) async fn list(node: &ReplicaApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["after", "limit"])?;
     let limit = if parameters.get("limit").is_some() { limit_of(&parameters)? } else { LIST_LIMIT };

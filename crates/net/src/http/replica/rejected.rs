@@ -98,9 +98,6 @@ impl RejectedFiles {
     }
 
     /// Finishes or discards the files that a crash left behind. `is_in_log` returns true if the log still contains a position.
-    ///
-    /// # Errors
-    /// Returns any I/O error.
     pub fn settle(&self, is_in_log: impl Fn(Position) -> bool) -> io::Result<()> {
         for name in self.names()? {
             let path = self.dir.join(&name);
@@ -122,9 +119,6 @@ impl RejectedFiles {
     }
 
     /// Saves `rejected` durably in a temporary file. Merges in the contents of an earlier file for the same writes.
-    ///
-    /// # Errors
-    /// Returns any I/O error.
     pub fn save(&self, rejected: &Rejected) -> io::Result<Saved> {
         let made = !self.dir.try_exists()?;
         fs::create_dir_all(&self.dir)?;
@@ -150,9 +144,6 @@ impl RejectedFiles {
     }
 
     /// Gives the file its final name. Call this after the writes were truncated from the log.
-    ///
-    /// # Errors
-    /// Returns any I/O error.
     pub fn keep(&self, saved: &Saved) -> io::Result<()> {
         match fs::rename(&saved.saving, &saved.file) {
             Err(error) if error.kind() == ErrorKind::NotFound && saved.file.try_exists()? => {} // already renamed
@@ -162,9 +153,6 @@ impl RejectedFiles {
     }
 
     /// Deletes the temporary file. Call this if the leader changed and the writes stay in the log.
-    ///
-    /// # Errors
-    /// Returns any I/O error.
     pub fn discard(&self, saved: &Saved) -> io::Result<()> {
         match fs::remove_file(&saved.saving) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
@@ -173,9 +161,6 @@ impl RejectedFiles {
     }
 
     /// Returns the paths of the final files, oldest writes first.
-    ///
-    /// # Errors
-    /// Returns any I/O error.
     pub fn files(&self) -> io::Result<Vec<PathBuf>> {
         Ok(self.final_names()?.into_iter().map(|name| self.dir.join(name)).collect())
     }
@@ -254,7 +239,6 @@ impl FromStr for Cursor {
     }
 }
 
-/// Error: the text is not a valid page cursor.
 #[derive(Debug)]
 pub(super) struct InvalidCursor;
 

@@ -88,8 +88,9 @@ pub(super) struct Status {
     #[serde(skip_serializing_if = "Option::is_none")]
     behind: Option<Behind>,
     guarantee: String,
-    /// The netbelt version. The next field is the version of the peer protocol.
+    /// The netbelt version.
     netbelt: &'static str,
+    /// The version of the peer protocol.
     protocol: u32,
     rule: &'static str,
     sticky: bool,
@@ -105,7 +106,7 @@ pub(super) struct Status {
     /// Number of writes that this node has rolled back since its last boot.
     rejected_writes: u64,
     health: String,
-    /// Set if this node is a leader without votes and is not connected to a majority.
+    /// A split-brain warning. Set if this node became the leader without a vote and is not connected to a majority.
     #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<String>,
     /// Problems that need an operator's attention although the node can serve requests.
@@ -151,7 +152,7 @@ fn name(id: NodeId) -> String {
     id.as_str().to_owned()
 }
 
-/// Returns a split-brain warning if this node is the leader under a rule without votes and is not connected to a majority.
+/// Returns a split-brain warning if this node became the leader without a vote and is not connected to a majority.
 pub fn minority_leader_warning(rule: Rule, leads: bool, living: usize, nodes: usize) -> Option<String> {
     if rule == Rule::Vote || !leads || living + 1 >= majority(nodes) {
         return None;
@@ -174,7 +175,6 @@ impl NodeInfo {
         Clock(self.epoch)
     }
 
-    /// Returns the address of `node`, if known.
     pub(super) fn addr_of(&self, node: NodeId) -> Option<String> {
         if node == self.id { Some(self.addr.clone()) } else { self.roster.peers().get(&node).cloned() }
     }

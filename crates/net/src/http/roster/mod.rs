@@ -47,8 +47,8 @@ use crate::net::peer_addrs::PeerAddrs;
 use crate::net::session::Session;
 use netbelt_machines::node_id::NodeId;
 
-/// How long a starting node waits for the connections of its previous run to close, before it concludes that another node uses its name.
-/// This covers `PEER_STALL` plus the time to reconnect.
+/// How long a starting node waits for the connections of its previous boot to close. After that, it assumes that another node uses its
+/// name. This covers `PEER_STALL` plus the time to reconnect.
 const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(3);
 const SETTINGS: HeaderName = HeaderName::from_static("netbelt-settings");
 const BOOT: HeaderName = HeaderName::from_static("netbelt-boot");
@@ -208,13 +208,13 @@ impl<S: RosterProtocol> Roster<S> {
         Self { cluster: Some(cluster), ..self }
     }
 
-    /// Queries the cluster id of `peer`. `place` is this node's address.
+    /// Queries the cluster id of `peer`. `own_addr` is this node's address.
     pub async fn cluster_of(&self, peer: NodeId, place: &ServerAddress) -> Option<ClusterInfo> {
         let addr = self.peers().remove(&peer).filter(|_| !self.view.borrow().addrs.is_cut(peer))?;
         upgrade::query_name(&addr, S::PROTOCOL, (self.id, place)).await.ok().and_then(|(_, said)| cluster_in(&said))
     }
 
-    /// Sends one name query to each unnamed peer. `place` is this node's address. The caller must pass each result to the machine first,
+    /// Sends one name query to each unnamed peer. `own_addr` is this node's address. The caller must pass each result to the machine first,
     /// and only then to [`Roster::name`] or [`Roster::forget`].
     pub async fn ask_names(&self, place: &ServerAddress) -> Vec<(String, NameLookup)> {
         let mut asked = JoinSet::new();
@@ -258,7 +258,7 @@ impl<S: RosterProtocol> Roster<S> {
         });
     }
 
-    /// Removes the unnamed address `addr`, which does not belong to an additional node.
+    /// Removes the unnamed address `addr`. Call this if the address is not a new peer, for example if it belongs to this node.
     pub fn forget(&self, addr: &str) {
         self.view.send_modify(|view| drop(view.unnamed.remove(addr)));
     }
@@ -287,7 +287,7 @@ impl<S: RosterProtocol> Roster<S> {
         self.known.as_deref()
     }
 
-    /// Maintains a link to every peer and never returns. `place` is this node's address.
+    /// Maintains a link to every peer and never returns. `own_addr` is this node's address.
     pub async fn follow(self: Arc<Self>, place: ServerAddress) {
         let mut views = self.view.subscribe();
         loop {
@@ -340,8 +340,8 @@ impl<S: RosterProtocol> Roster<S> {
         Ok(())
     }
 
-    /// Waits until peers have reported a duplicate of this node for `DUPLICATE_TIMEOUT`, and returns a peer's message. The delay lets
-    /// connections from the previous boot close. Unreachable peers do not count.
+    /// Waits until peers have continuously reported for `DUPLICATE_TIMEOUT` that another node has this node's name. Returns a peer's
+    /// message. The delay lets connections from the previous boot close. Unreachable peers do not count.
     pub async fn until_duplicate(&self) -> String {
         let mut views = self.view.subscribe();
         let says = |view: &View| {
@@ -413,7 +413,7 @@ impl<S: RosterProtocol> Roster<S> {
         }
     }
 
-    /// Adopts the cluster id of an accepted peer if the peer has data, and this node has no data or no cluster id.
+    /// Adopts the cluster id of an accepted peer that has data, unless this node already has both data and a cluster id.
     fn adopt_cluster_id(&self, theirs: Option<ClusterInfo>) {
         if let (Some(cluster), Some(theirs)) = (&self.cluster, theirs)
             && let Err(error) = cluster.adopt_from_peer(theirs)
