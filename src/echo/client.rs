@@ -39,7 +39,6 @@ pub enum EchoError {
         sent: u64,
         /// Unit of `received` and `sent`: "bytes", "lines" or "frames".
         unit: &'static str,
-        /// The timeout that expired.
         after: Duration,
     },
     /// The reply is not a valid frame.
@@ -51,7 +50,6 @@ fn format_cause(source: Option<&io::Error>) -> String {
     source.map_or_else(String::new, |source| format!(" ({source})"))
 }
 
-/// A connection to an echo server.
 #[derive(Debug)]
 pub struct Client {
     framing: Framing,
@@ -136,12 +134,10 @@ impl Client {
         Self { framing, timeout, input, output, sent: Cell::default() }
     }
 
-    /// Returns the totals of the data that was sent.
     pub const fn sent(&self) -> Sum {
         self.sent.get()
     }
 
-    /// Returns the totals of the data that was received.
     pub const fn received(&self) -> Sum {
         self.input.received
     }
@@ -222,8 +218,8 @@ impl Client {
                     Err(_) if nothing_owed && ended.get() => return Ok(()), // the server keeps the connection open
                     Err(_) if nothing_owed => continue,                     // the user may be typing slowly
                     Ok(Ok(None) | Err(ReadError::Io(_))) if nothing_owed => {
-                        // The server has closed the connection. Wait briefly for `messages`: its end means success, and more data is an
-                        // error because it gets no echo.
+                        // The server has closed the connection. Wait briefly for `messages`. If it ends, the run has succeeded. If it has
+                        // more data, that data gets no echo, which is an error.
                         if ended.get() || tokio::time::timeout(LINGER, progress.notified()).await.is_err() {
                             return Ok(());
                         }

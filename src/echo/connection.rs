@@ -19,7 +19,6 @@ use super::registry::Watched;
 use crate::defaults::{ECHO_READ, MAX_HELD};
 use crate::wire::frame::{FrameError, Framing, Scanner};
 
-/// An error that ends a connection.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ConnectionError {
     #[error("{0}")]
@@ -240,7 +239,6 @@ fn write(watched: &Watched, bytes: &[u8]) -> io::Result<usize> {
     }
 }
 
-/// Writes all of `bytes`.
 pub(super) async fn send(watched: &Watched, mut bytes: &[u8]) -> io::Result<()> {
     while !bytes.is_empty() {
         watched.stream().writable().await?;

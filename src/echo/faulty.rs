@@ -23,7 +23,7 @@ use crate::wire::frame::{Framing, Scanner};
 /// When `tcp-echo serve` delays its responses, it stops reading from a client that has this many bytes of delayed responses.
 const ECHO_MAX_LATE: usize = 16 << 20;
 
-/// The faults to inject. The fate of a message depends only on the seed, the connection number and the message number.
+/// The faults to inject. Whether a fault affects a message depends only on the seed, the connection number and the message number.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Faults {
     /// Time between the arrival of a message and its reply.

@@ -73,12 +73,10 @@ impl Watched {
         add(&self.written, bytes);
     }
 
-    /// Returns the number of bytes written so far.
     pub fn written(&self) -> u64 {
         self.written.load(Ordering::Relaxed)
     }
 
-    /// Returns the number of bytes read so far.
     pub fn read(&self) -> u64 {
         self.read.load(Ordering::Relaxed)
     }
@@ -156,12 +154,10 @@ impl Registry {
         }
     }
 
-    /// Returns the number of open connections.
     pub fn len(&self) -> usize {
         lock(&self.open).len()
     }
 
-    /// Returns the open connections.
     pub fn open(&self) -> Vec<Arc<Watched>> {
         lock(&self.open).values().cloned().collect()
     }

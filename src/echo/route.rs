@@ -22,15 +22,10 @@ pub enum Route {
         /// Idle time after which a TCP keepalive probe is sent.
         keep_alive: Option<Duration>,
     },
-    /// The path of a Unix socket.
     Unix(PathBuf),
 }
 
 impl Route {
-    /// Connects to the server.
-    ///
-    /// # Errors
-    /// Returns the error of the operating system.
     pub async fn connect(&self) -> io::Result<TcpStream> {
         let (stream, keep_alive) = match self {
             Self::Unix(path) => return unix::connect(path).await,
@@ -44,7 +39,6 @@ impl Route {
     }
 }
 
-/// A listening socket of the server.
 #[derive(Debug)]
 pub enum Listener {
     Tcp(TcpListener),
@@ -54,7 +48,6 @@ pub enum Listener {
 /// The identity of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Peer {
-    /// The address of a TCP client.
     Address(SocketAddr),
     /// The process id of a Unix socket client. It is unknown if the client runs in another container.
     Process(Option<i32>),

@@ -100,7 +100,6 @@ pub enum End {
     Reset,
     /// The server stopped, and the pending data could not be sent in time.
     Cut,
-    /// An I/O error occurred.
     Broken(io::Error),
 }
 
@@ -124,17 +123,14 @@ impl fmt::Display for End {
 pub struct Totals {
     /// Number of accepted connections.
     pub connections: u64,
-    /// Number of rejected connections.
     pub rejected: u64,
     /// Number of bytes sent.
     pub bytes: u64,
     /// Number of bytes received.
     pub received: u64,
-    /// Number of open connections.
     pub open: usize,
 }
 
-/// An echo server.
 pub struct Server {
     options: Options,
     on_event: Box<dyn Fn(Event) + Send + Sync>,

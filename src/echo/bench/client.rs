@@ -28,7 +28,7 @@ use crate::echo::{connection, one_way};
 use crate::net::tcp;
 use crate::net::tcp_info::TcpInfo;
 
-/// Delay of a load generator's client after an error, so that the benchmark does not measure the speed of errors.
+/// Time that a client waits after an error, so that the benchmark does not measure how fast requests fail.
 const BENCH_PAUSE: Duration = Duration::from_millis(20);
 
 /// State that all clients of a benchmark share.
@@ -52,7 +52,6 @@ pub(super) struct Shared {
     pub(super) connecting: Semaphore,
 }
 
-/// The reason why a connection of the benchmark failed.
 #[derive(Debug, Error)]
 enum ClientError {
     #[error("cannot connect: {0}")]
@@ -137,7 +136,7 @@ impl Client {
         self.shared.oldest_pending[self.number].store(since, Ordering::Relaxed);
     }
 
-    /// Like `set_oldest_pending`, but keeps an existing time, so that a reply lost with a failed connection still counts as pending.
+    /// Like `set_oldest_pending`, but keeps an existing time. A message whose connection failed therefore still counts as pending.
     fn set_oldest_pending_if_unset(&self, due: Instant) {
         if self.shared.oldest_pending[self.number].load(Ordering::Relaxed) == 0 {
             self.set_oldest_pending(Some(due));

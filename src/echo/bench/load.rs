@@ -9,7 +9,6 @@ use tokio::time::Instant;
 use crate::echo::route::Route;
 use crate::wire::frame::Framing;
 
-/// The parameters of a benchmark.
 #[derive(Clone, Debug)]
 pub struct Load {
     pub route: Route,
